@@ -36,7 +36,7 @@ static int connect_and_receive(const struct cli *cli, const struct recv_options 
 
 /* --- output into files --- */
 
-/* The command may end at once, which removes the file. */
+/* Tells the user that a run is being resumed, and which file to delete to start a new one. */
 static void show_continued(const struct run_file *run)
 {
     (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s%s", run->dir->path, run->dir->path,

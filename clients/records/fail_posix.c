@@ -21,7 +21,7 @@ static int on_event(void *context, const struct weft_event *event)
     return 0;
 }
 
-/* Until the node has passed the failure on. */
+/* Waits until the node has forwarded the failure to the sinks. */
 static void wait(struct weft_source *source)
 {
     uint64_t deadline_ms = client_now_ms() + FAIL_MS;

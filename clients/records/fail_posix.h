@@ -1,7 +1,8 @@
-/* A source that fails before it begins, since its input cannot be read.
+/* Reports to the sinks that `weft send` has failed before it began, because its input cannot be
+ * read.
  *
- * Sinks that wait for it must not take the records of the next job instead. So they get a
- * source that fails without a record, and end. */
+ * Sinks that are waiting for this source must not receive the records of the next job instead. They
+ * are therefore given a source that fails without sending a record, which ends their input. */
 #pragma once
 
 #include <stdint.h>
@@ -10,7 +11,7 @@
 
 struct cli;
 
-/* `sinks`: how many the source would have waited for. Takes half a second at most. Prints
- * nothing. */
+/* `sinks` is the number of sinks for which the source would have waited. This function takes at
+ * most half a second and prints nothing. */
 void fail_at_sinks(
         const struct cli *cli, const char *stage, uint32_t sinks, enum weft_format format);

@@ -16,7 +16,7 @@ enum {
     SUGGESTION_MAX = 4096, /* bytes of a message with a command */
 };
 
-/* 0, or the errno of reading the file. */
+/* Returns 0 if the file can be read, and otherwise an errno value. */
 static int check_readable(const char *path)
 {
     int flags = files_is_stdin(path) ? fcntl(STDIN_FILENO, F_GETFL) : 0;
@@ -39,7 +39,7 @@ static int refuse_magic(const struct files_options *options, size_t index,
     return ERR_INVALID;
 }
 
-/* Reads the first rows as they will be read when they are sent. Fails after a message. */
+/* Reads the first rows as they will be read when they are sent. Prints a message if it fails. */
 static int check_rows(const struct files_options *options, size_t index, struct rows *rows)
 {
     const char *path = files_path_at(options, index);

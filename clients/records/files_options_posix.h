@@ -9,14 +9,14 @@
 struct cli;
 
 struct files_options {
-    const struct cli *cli; /* for suggested commands; NULL = without flags */
+    const struct cli *cli; /* The flags to repeat in a suggested command, or NULL. */
     const char *stage;
     char *const *paths; /* `-` is standard input */
-    size_t paths_count; /* 0 = standard input */
+    size_t paths_count; /* 0 if only standard input is read */
     struct rows_options rows;
     uint64_t to; /* LaminarDB node that gets raw records */
-    const char *name; /* of the source; NULL = none */
-    struct spool *spool; /* instead of paths; NULL = none */
+    const char *name; /* the name of the source, or NULL */
+    struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
 };
 
 /* The number of files and their paths. Without paths, standard input is the only file. */

@@ -142,7 +142,7 @@ void files_close(struct files *f)
     free(f->header);
 }
 
-/* `fd` has been opened. `name` is for messages. */
+/* Starts reading `fd`, which is already open. `name` is used in messages. */
 static void begin_file(struct files *f, const char *name)
 {
     rows_begin(&f->rows, name);
@@ -271,8 +271,8 @@ int files_read(struct files *f, struct error *err)
 
 /* --- sending --- */
 
-/* The source is ready, so it takes the record unless it has failed. `hash` is that of the
- * key, if the format needs it. Inline, as it runs for every record. */
+/* The source is ready, so it accepts the record unless it has failed. `hash` is the hash of the
+ * key, if the format needs it. This function is inline because it runs for every record. */
 static inline int send_row(struct files *f, const struct row *row, uint64_t hash, struct error *err)
 {
     const uint8_t *data = row->record.body.data;
@@ -299,8 +299,8 @@ static inline int send_row(struct files *f, const struct row *row, uint64_t hash
     return rc == WEFT_OK ? 0 : error_set(err, ERR_IO, "%s", weft_source_error(f->source));
 }
 
-/* The first file's header goes to every sink, so that each of them writes a complete CSV file:
- * as HEADER, and to plain ones and earlier releases as a record. */
+/* The first file's header goes to every sink, so that each of them writes a complete CSV file: it
+ * is sent as a HEADER frame, and also as a record for at-most-once sinks and earlier releases. */
 static void take_header(struct files *f, struct bytes header)
 {
     weft_source_set_header(f->source, header.data, header.size);
@@ -314,7 +314,7 @@ static void take_header(struct files *f, struct bytes header)
     f->sinks_at = f->sinks;
 }
 
-/* Sends the header to the next sink, or ends that if there is none. */
+/* Sends the header to the next sink, or frees it if every sink has received it. */
 static int put_header(struct files *f, struct error *err)
 {
     const struct row row = {.record.body = bytes_of(f->header, f->header_bytes)};
@@ -357,8 +357,8 @@ static int check_begin(struct files *f, struct error *err)
     return reject_file(f, ERR_INVALID);
 }
 
-/* Sends lines that are their own keys, up to the first one that needs next_record or finds
- * the source not ready. The hot path. */
+/* Sends lines that are their own keys, up to the first one that needs send_next or that the source
+ * is not ready for. This is the hot path. */
 static void send_lines(struct files *f)
 {
     struct weft_record lines[LINES_MAX];
@@ -447,7 +447,7 @@ static int next_spooled(struct files *f, struct error *err)
     return rc == 0 && f->is_idle && f->options->spool->is_exhausted ? end_of_input(f, err) : rc;
 }
 
-/* The present file is read. */
+/* Moves on after the current file has been read completely. */
 static int next_input(struct files *f, struct error *err)
 {
     if (f->options->spool != NULL) {
@@ -456,7 +456,7 @@ static int next_input(struct files *f, struct error *err)
     return f->next < files_count(f->options) ? open_next(f, err) : end_of_input(f, err);
 }
 
-/* Records that are committed need no sink. */
+/* Committed records are only skipped, so reading them does not have to wait for a sink. */
 static bool can_go_on(const struct files *f)
 {
     return files_is_passing(f) || weft_source_is_ready(f->source);

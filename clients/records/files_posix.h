@@ -12,13 +12,13 @@ struct files {
     struct weft_source *source; /* set before files_begin */
     enum weft_format format;
     struct rows rows;
-    uint64_t records; /* sent */
-    uint64_t bytes; /* of them */
-    char *sinks; /* a vnode of each sink, in digits, as the node sent them */
-    char *header; /* to be sent to the sinks from `sinks_at` on; NULL = none */
+    uint64_t records; /* the number of records sent */
+    uint64_t bytes; /* the size of those records */
+    char *sinks; /* The node's list of one vnode per sink, as decimal numbers. */
+    char *header; /* A CSV header that is still due to the sinks from `sinks_at` on, or NULL. */
     size_t header_bytes;
     const char *sinks_at;
-    uint64_t headers; /* sent, one to each sink */
+    uint64_t headers; /* the number of headers that were sent as records, one per sink */
     /* The number of records at the beginning of the input that are already committed. */
     uint64_t committed;
     /* How many of the committed records have been read and skipped. */
@@ -33,12 +33,12 @@ struct files {
     /* The first file of a named source whose last line has no line feed, or NULL. */
     const char *unterminated;
     uint64_t before; /* records that were read before this file of the spool */
-    /* path of a file of the spool that stays after an error in it, or NULL */
+    /* The path of a spool file that is kept because it contains an error, or NULL. */
     const char *kept;
-    size_t next; /* file to open */
+    size_t next; /* the index of the next file to open */
     int fd; /* -1 = none */
     struct input_file file; /* reads and decompresses `fd` */
-    bool has_long_header; /* which committing sinks do not get */
+    bool has_long_header; /* The header is too long to be sent to committing sinks. */
     bool needs_input; /* all bytes that were read are sent */
     bool is_idle; /* waits for another file of the spool */
 };

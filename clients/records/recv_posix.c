@@ -28,15 +28,15 @@ struct recv {
     enum recv_state state;
     struct output output;
     struct progress progress;
-    struct commit_directory *files; /* NULL = the output is `out` */
+    struct commit_directory *files; /* NULL if the records go to `out` */
     struct stdout_file out;
     bool has_other_columns; /* a source had another header */
-    char *header; /* the latest one of CSV records; NULL = none yet */
+    char *header; /* the latest CSV header, or NULL */
     bool is_attached; /* the node has answered */
     int flags; /* RECV_LEFT_OUT, RECV_IS_OVER */
     uint64_t deadline_ms;
     uint64_t rotation_due_ms; /* the next check of the output directory */
-    uint64_t still_ms; /* since when the output is not read; 0 = it is */
+    uint64_t still_ms; /* the time since which the output has not been read, or 0 */
     struct error waiting; /* the node's reason for a wait */
     char *sentences[RECV_SENTENCES_MAX]; /* printed after all output */
     size_t sentences_count; /* including those not kept */
@@ -65,14 +65,14 @@ static void finish_with(struct recv *r, struct bytes text)
     r->state = FINISHING;
 }
 
-/* Ends at once: the remaining records cannot be written. */
+/* Keeps an error message, and stops without writing the remaining records. */
 static void end_with(struct recv *r, struct bytes text)
 {
     keep_sentence(r, text);
     r->state = ENDED;
 }
 
-/* With --follow it is reported at once, because the output may never end. */
+/* With --follow a loss is reported at once, because the output may never end. */
 static void report_loss(struct recv *r, const char *text)
 {
     if (r->options->sources == 0) {
@@ -106,7 +106,8 @@ static void write_files(struct recv *r)
     }
 }
 
-/* Applies a mark or an outcome to the files. False if the command has ended: a mark is not returned then. */
+/* Applies a mark or an outcome to the files. Returns false after an error, in which case the mark
+ * is not confirmed. */
 static bool settle_files_at(struct recv *r, const struct weft_event *event)
 {
     struct error err;
@@ -118,7 +119,8 @@ static bool settle_files_at(struct recv *r, const struct weft_event *event)
     return true;
 }
 
-/* With --follow it is reported at once, because the command may never end. */
+/* With --follow a file that can never be settled is reported at once, because the command may never
+ * end. */
 static void report_lost_file(struct recv *r)
 {
     if (r->options->sources == 0 && settle_has_lost(settle_of(r))) {
@@ -165,8 +167,9 @@ static void settle_if_due(struct recv *r)
 
 /* --- the sink's events --- */
 
-/* A file would have records under the wrong header. Standard output has the header of each
- * source, and its reader may want both tables, to join them: that is only a warning. */
+/* With files this is an error, because a file would contain records under the wrong header. On
+ * standard output it is only a warning, because each source's header is printed, and the reader may
+ * want to join the two tables. */
 static void report_other_columns(struct recv *r)
 {
     struct error err;
@@ -184,7 +187,8 @@ static void report_other_columns(struct recv *r)
     }
 }
 
-/* Each file begins with the header of its first records; "" = they have none. */
+/* Each file begins with the header of its first records. An empty header means that they have
+ * none. */
 static void on_header(struct recv *r, const char *header)
 {
     size_t size = strlen(header);
@@ -330,7 +334,8 @@ static void on_end_of_input(struct recv *r)
     r->state = FINISHING;
 }
 
-/* True if more records can be taken: the last ones are copied. */
+/* Returns true if more records can be taken, which requires that the previous frame has been
+ * copied. */
 static bool is_listening(const struct recv *r)
 {
     return (r->state == WAITING || r->state == RUNNING) && !output_has_frame(&r->output);
@@ -433,8 +438,7 @@ enum {
     WATCHED,
 };
 
-/* The output is watched without pending bytes too, to notice that its reader has gone.
- */
+/* The output is watched even when no bytes are pending, to notice when its reader exits. */
 static void watched_fds(const struct recv *r, struct pollfd fds[static WATCHED])
 {
     struct weft_poll node = weft_sink_poll(r->sink);
@@ -493,7 +497,7 @@ static void wait_and_act(struct recv *r)
     }
 }
 
-/* Without a progress line a message says that the output is not read. */
+/* If there is no progress line to show it, a message reports that the output is not being read. */
 static void check_reader(struct recv *r, uint64_t now_ms)
 {
     if (r->progress.has_line || output_pending(&r->output).size == 0) {

@@ -19,33 +19,34 @@
 
 enum {
     RECV_SENTENCES_MAX = 64, /* messages kept; further ones are counted */
-    RECV_STILL_MS = 10000, /* without a reader of the output, until a message */
+    RECV_STILL_MS = 10000, /* how long the output may go unread before a message is printed */
     RECV_ROTATION_MS = 500, /* between checks of the output directory's path */
-    RECV_LEFT_OUT = 1 << 8, /* added to the exit code */
-    RECV_IS_OVER = 1 << 9, /* the same */
+    RECV_LEFT_OUT = 1 << 8, /* a flag in the result of recv_run */
+    RECV_IS_OVER = 1 << 9, /* another such flag */
 };
 
 struct cli;
 
 struct recv_options {
     const char *stage;
-    uint32_t sources; /* end after so many; 0 = never */
+    uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
     uint32_t workers; /* sinks of this node that must attach first, or 0 */
     enum output_mode mode;
     struct committer *committer; /* NULL if the records go to standard output */
-    uint32_t number; /* that this one had before; 0 = none */
+    uint32_t number; /* The sink's number before it was left out, or 0. */
     uint64_t deadline_ms; /* of the wait for the first source */
     bool shows_progress;
     bool shows_count; /* of records, in the progress line */
     bool shows_marks; /* one line on standard error a checkpoint */
 };
 
-/* Attaches a sink at a connected socket, which it closes, and writes all records. Returns
- * the exit code, and has printed the reason if it is not 0. With `committer`, RECV_IS_OVER is added
- * after the end of the input; and RECV_LEFT_OUT if the node sends the uncommitted records to
- * other sinks: the sink should settle its files and attach again. */
+/* Attaches a sink on a connected socket, writes all records, and closes the socket. Returns the
+ * exit code, and has printed the reason if that is not 0. With `committer`, the result may include
+ * one of two flags. RECV_IS_OVER means that the input has ended. RECV_LEFT_OUT means that the node
+ * sends the uncommitted records to other sinks, so this sink should settle its files and attach
+ * again. */
 int recv_run(int fd, const struct recv_options *options);
 
-/* The command `weft recv`. With --commit-to, files of earlier runs come first. This is
- * repeated when the node has left out the sink, which then attaches again. */
+/* The command `weft recv`. With --commit-to, it drives the life cycle of
+ * clients/c/lifecycle/lifecycle.h, and calls recv_run each time that the sink attaches. */
 int cmd_recv(const struct cli *cli);

@@ -40,19 +40,19 @@ struct send {
     enum send_state state;
     struct files files;
     struct progress progress;
-    uint64_t asked_ms; /* last request for the blocker; 0 = none */
+    uint64_t asked_ms; /* the time of the last request for the blocker, or 0 */
     char blocker[BLOCKER_BYTES]; /* what a stalled source waits for, or "" */
     uint64_t deadline_ms;
     uint64_t started_ms; /* when the source was attached */
-    uint64_t acked; /* records, as the node reports at the end */
-    bool is_confirmed; /* it has reported that */
+    uint64_t acked; /* acknowledged records, as the node reports them at the end */
+    bool is_confirmed; /* The node has reported `acked`. */
     bool has_reported_skipping;
     bool has_no_input; /* the first file could not be opened */
-    bool has_committed; /* a checkpoint has committed, with: */
+    bool has_committed; /* A checkpoint has committed, so the next two fields are valid. */
     uint64_t committed_records;
     uint64_t committed_epoch;
     char *summary; /* JSON with a row for each sink node; NULL = none */
-    struct error failure; /* message for the end; "" = success */
+    struct error failure; /* the error message to print on exit, or "" after success */
     int exit;
 };
 
@@ -95,8 +95,8 @@ static void report_skipping(struct send *s)
             doubt.text);
 }
 
-/* While a source with a name waits for sinks: if all of its input is committed, and it has
- * ended before, it needs none. */
+/* Skips the committed records of a named source while it waits for sinks. The source needs no sink
+ * if its whole input is committed and it has ended before. */
 static void pass_files(struct send *s)
 {
     uint64_t committed;
@@ -147,8 +147,8 @@ static void end_with_error(struct send *s, int exit, const char *format, ...)
     s->state = ENDED;
 }
 
-/* Ends after give_up, whose reason is already in `failure`. The node does not read sources
- * with a slow sink, so it may not have answered in time. */
+/* Finishes what give_up began; the reason is already in `failure`. The node stops reading from a
+ * source whose sink is slow, so it may not have answered in time. */
 static void end_given_up(struct send *s)
 {
     uint64_t records = s->files.records;
@@ -384,7 +384,7 @@ static void wait_and_act(struct send *s)
 
 /* --- progress --- */
 
-/* The object of an array with this text in `field`, or NULL. */
+/* Returns the object in `array` whose `field` has this text, or NULL. */
 static struct json_object *find_object(
         struct json_object *array, const char *field, struct bytes text)
 {
@@ -422,8 +422,8 @@ static void request_blocker(
     json_close(info);
 }
 
-/* What a stalled source waits for. The node knows it only while records are in flight.
- */
+/* Returns what a stalled source is waiting for. The node knows this only while records are in
+ * flight. */
 static const char *blocker(struct send *s, uint64_t now_ms)
 {
     const struct send_options *options = s->options;
@@ -586,7 +586,8 @@ int send_run(int fd, const struct send_options *options)
             show_progress(&s);
             advance(&s);
         }
-        /* A spool may be empty and over when the source starts: nothing would end the wait. */
+        /* Do not wait right after the source has started. Its spool may be empty and finished, and
+         * then nothing would end the wait. */
         if (s.state != ENDED && !(was_waiting && s.state == SENDING)) {
             wait_and_act(&s);
         }

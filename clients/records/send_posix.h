@@ -1,4 +1,4 @@
-/* `weft send`: files and standard input for a source (clients/c/weft.h).
+/* `weft send`: feeds files or standard input into a source (clients/c/weft.h).
  *
  *   WAITING ──WEFT_STARTED──► SENDING ──end of input──► DRAINING ──WEFT_END──► ENDED
  *      │                         │                         │                     ▲
@@ -18,19 +18,19 @@ struct cli;
 
 struct send_options {
     struct files_options files;
-    uint32_t sinks; /* to wait for */
+    uint32_t sinks; /* the number of sinks to wait for */
     uint64_t deadline_ms; /* of the wait for sinks; UINT64_MAX = never */
     bool is_json; /* print a report on standard output */
     bool shows_progress;
-    const char *socket; /* the node's, for requests during a stall */
-    int stop_fd; /* a signalfd; a signal interrupts the source; -1 = none */
+    const char *socket; /* the node's socket, for requests during a stall */
+    int stop_fd; /* a signalfd whose signals interrupt the source, or -1 */
 };
 
-/* Attaches a source at a connected socket, which it closes, and sends all records. Returns
- * the exit code, and has printed the reason if it is not 0. */
+/* Attaches a source on a connected socket, sends all records, and closes the socket. Returns the
+ * exit code, and has printed the reason if it is not 0. */
 int send_run(int fd, const struct send_options *options);
 
-/* Those that the flags give. The caller adds the files. */
+/* Returns the options that the command's flags specify. The caller adds the files. */
 struct send_options send_options_of(const struct cli *cli);
 
 int cmd_send(const struct cli *cli);

@@ -14,8 +14,8 @@ static bool is_read_only(int fd)
     return (fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDONLY;
 }
 
-/* Opens the pipe behind `fd` again, non-blocking. -1 if it is no writable pipe, if
- * there is no /proc, or if the pipe belongs to another user. */
+/* Reopens the pipe that `fd` refers to in non-blocking mode. Returns -1 if `fd` is not a writable
+ * pipe, if there is no /proc, or if the pipe belongs to another user. */
 static int open_pipe(int fd)
 {
     char path[32];
@@ -59,7 +59,7 @@ void stdout_close(struct stdout_file *out)
     out->fd = -1;
 }
 
-/* The system may refuse it: a user's pipes have a limit together. */
+/* The system may refuse to grow the pipe, because it limits the total size of a user's pipes. */
 static void grow_if_fast(struct stdout_file *out, size_t bytes, uint64_t now_ms)
 {
     if (now_ms - out->since_ms > 1000) {

@@ -22,14 +22,14 @@ enum {
 struct stdout_file {
     int fd; /* standard output, or its pipe opened again; -1 = closed */
     size_t write_max; /* bytes of one write that cannot block */
-    bool may_grow; /* a pipe below STDOUT_PIPE_BYTES */
-    size_t taken_bytes; /* by it, since: */
+    bool may_grow; /* The output is a pipe that is smaller than STDOUT_PIPE_BYTES. */
+    size_t taken_bytes; /* bytes that the pipe has accepted since `since_ms` */
     uint64_t since_ms;
 };
 
-/* -1 if standard output is open for reading only. It must be closed in any case. */
+/* Returns -1 if standard output is open only for reading. Call stdout_close even then. */
 int stdout_open(struct stdout_file *out);
 void stdout_close(struct stdout_file *out);
 
-/* Writes a part, after poll has reported room. The same result as write. */
+/* Writes some of `data`, after poll has reported room. Returns the same as write(2). */
 ssize_t stdout_write(struct stdout_file *out, struct bytes data, uint64_t now_ms);

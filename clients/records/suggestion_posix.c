@@ -13,7 +13,7 @@
 #include "clients/records/input_file_posix.h"
 
 enum {
-    BEGIN_BYTES = 4096, /* of each other file */
+    BEGIN_BYTES = 4096, /* how much of each of the other files is examined */
 };
 
 /* The path of standard input if it is a file, or NULL. */
