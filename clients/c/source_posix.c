@@ -33,6 +33,14 @@ struct position {
     uint8_t data[WEFT_POSITION_MAX];
 };
 
+/*   OPEN ──weft_source_finish──► DRAINING
+ *     └───────weft_source_fail──────┴──► FAILING */
+enum source_input {
+    SOURCE_INPUT_OPEN,
+    SOURCE_INPUT_DRAINING, /* The end of the input has been queued for the node. */
+    SOURCE_INPUT_FAILING, /* The program has failed the source, and awaits the node's answer. */
+};
+
 struct weft_source {
     struct stream stream;
     struct linger linger;
@@ -49,8 +57,7 @@ struct weft_source {
     bool has_ended; /* An earlier source with this name ended after the committed records. */
     /* The node's limit for a record and its header, or 0 for the common limit. */
     size_t record_max;
-    bool is_draining; /* the input has ended */
-    bool is_failing; /* the program has failed the source */
+    enum source_input input;
 };
 
 /* A record that is not encoded yet. The format determines which fields are used. */
@@ -124,7 +131,7 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
     struct stream *st = &s->stream;
     struct shuffle_wire_state state;
 
-    if (s->is_failing) {
+    if (s->input == SOURCE_INPUT_FAILING) {
         return;
     }
     if (st->state != STREAM_ATTACHING || !shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
@@ -168,7 +175,7 @@ static void on_end(struct weft_source *s, uint64_t acked, const struct bytes *re
                 bytes_of(NULL, 0))) {
         return;
     }
-    if (s->is_failing) {
+    if (s->input == SOURCE_INPUT_FAILING) {
         (void)stream_fail(st, "%s", st->waiting.text);
     } else if (reason != NULL) {
         (void)stream_fail(st, "%.*s", (int)reason->size, (const char *)reason->data);
@@ -263,7 +270,7 @@ static void on_disconnect(struct weft_source *s)
 {
     char sent[FORMAT_TEXT_BYTES];
 
-    if (s->is_failing) {
+    if (s->input == SOURCE_INPUT_FAILING) {
         (void)stream_fail(&s->stream, "%s", s->stream.waiting.text);
     } else if (s->awaits_answer) {
         (void)stream_fail(&s->stream, "the node closed the connection: it has stopped, or its "
@@ -352,7 +359,7 @@ static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 
 static bool is_ready(const struct weft_source *s)
 {
-    return s->stream.state == STREAM_RUNNING && !s->is_draining && !s->is_failing &&
+    return s->stream.state == STREAM_RUNNING && s->input == SOURCE_INPUT_OPEN &&
            !s->stream.client.is_cut_off && client_queued(&s->stream.client) < SOURCE_QUEUE_BYTES;
 }
 
@@ -423,7 +430,7 @@ static int check_item(struct weft_source *s, const struct item *item)
                 "a record of %zu bytes is too long; the sinks accept at most %zu", item->body.size,
                 most);
     }
-    if (s->is_draining || s->is_failing) {
+    if (s->input != SOURCE_INPUT_OPEN) {
         return error_set(err, WEFT_ERROR, "a record cannot be sent after the end of the input");
     }
     return WEFT_OK;
@@ -509,7 +516,7 @@ static int wait_for_name(struct weft_source *s)
 
 static void put_position(struct weft_source *s, struct bytes position)
 {
-    if (s->node_stores_positions && !s->is_draining && !s->is_failing) {
+    if (s->node_stores_positions && s->input == SOURCE_INPUT_OPEN) {
         store_position(&s->unsent, s->packer.records, position);
     }
 }
@@ -537,7 +544,7 @@ static int set_position(struct weft_source *s, struct bytes position)
                 "the position has %zu bytes, and must have between 1 and %d", position.size,
                 WEFT_POSITION_MAX);
     }
-    if (s->stream.state == STREAM_ENDED || s->is_draining || s->is_failing) {
+    if (s->stream.state == STREAM_ENDED || s->input != SOURCE_INPUT_OPEN) {
         return error_set(err, WEFT_ERROR, "a position cannot be set after the end of the input");
     }
     if (!may_be_skipping(s)) {
@@ -558,7 +565,7 @@ static void put_drain(struct weft_source *s)
                     .flags = SHUFFLE_FLAG_DRAIN,
             });
     client_put_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);
-    s->is_draining = true;
+    s->input = SOURCE_INPUT_DRAINING;
 }
 
 static int finish_source(struct weft_source *s)
@@ -571,7 +578,7 @@ static int finish_source(struct weft_source *s)
         return WEFT_OK;
     }
     while (rc == WEFT_OK) {
-        if (s->stream.state == STREAM_RUNNING && !s->is_draining && !s->is_failing) {
+        if (s->stream.state == STREAM_RUNNING && s->input == SOURCE_INPUT_OPEN) {
             put_drain(s);
         }
         rc = exchange_frames(s, deadline_ms);
@@ -596,7 +603,7 @@ static void put_failure(struct weft_source *s, const char *reason)
                     .text = bytes_text(s->stream.waiting.text),
             });
     client_put_payload(&s->stream.client, SHUFFLE_TAG_FAIL, &w);
-    s->is_failing = true;
+    s->input = SOURCE_INPUT_FAILING;
 }
 
 /* --- public functions, which take the lock --- */
