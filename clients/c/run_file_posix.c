@@ -71,7 +71,7 @@ int run_file_migrate(struct run_file *r, uint64_t node, struct error *err)
 }
 
 /* Resumes the run of a program that has exited, if there is one. */
-static int continue_run(struct run_file *r, uint64_t node, struct error *err)
+static int resume_run(struct run_file *r, uint64_t node, struct error *err)
 {
     struct marker_search search = {r, node, false, err};
     struct stat marker;
@@ -85,7 +85,7 @@ static int continue_run(struct run_file *r, uint64_t node, struct error *err)
     }
     r->end = marker.st_size < RUN_ENDED_WITH_LOSS ? (enum run_end)marker.st_size
                                                   : RUN_ENDED_WITH_LOSS;
-    r->is_continued = true;
+    r->is_resumed = true;
     return 0;
 }
 
@@ -136,8 +136,8 @@ int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
     if (!r->is_counting || r->marker.fd >= 0) {
         return 0;
     }
-    rc = continue_run(r, is_sole ? 0 : node->id, err);
-    if (rc != 0 || r->is_continued) {
+    rc = resume_run(r, is_sole ? 0 : node->id, err);
+    if (rc != 0 || r->is_resumed) {
         return rc;
     }
     if (!knows_latest(r, client, &decided)) {

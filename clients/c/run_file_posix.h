@@ -47,7 +47,7 @@ struct run_file {
     struct sink_dir *dir; /* borrowed */
     struct commit_file file; /* its `checkpoint` is RUN */
     struct sink_file marker; /* closed until a run has begun */
-    bool is_continued; /* The marker was created by an earlier program. */
+    bool is_resumed; /* The marker was created by an earlier program. */
     enum run_end end; /* The state in which an earlier program left the run. */
     bool is_counting; /* the node counts ended sources */
     /* The epoch that the node must know before a new run begins, or 0 if none is chosen yet. */

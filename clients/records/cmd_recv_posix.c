@@ -37,7 +37,7 @@ static int connect_and_receive(const struct cli *cli, const struct recv_options 
 /* --- output into files --- */
 
 /* Tells the user that a run is being resumed, and which file to delete to start a new one. */
-static void show_continued(const struct run_file *run)
+static void show_resumed(const struct run_file *run)
 {
     (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s%s", run->dir->path, run->dir->path,
             sink_dir_prefix(run->dir, &run->marker), run->marker.name);
@@ -61,7 +61,7 @@ static void begin_attempt(struct driver *d, uint64_t deadline_ms)
 static int begin_run(struct driver *d, struct client *client)
 {
     struct committer *c = &d->committer;
-    bool was_continued = c->run.is_continued;
+    bool was_resumed = c->run.is_resumed;
     struct error err;
     int rc;
 
@@ -71,8 +71,8 @@ static int begin_run(struct driver *d, struct client *client)
     } else {
         rc = committer_begin_run(c, client, &err);
     }
-    if (c->run.is_continued && !was_continued) {
-        show_continued(&c->run);
+    if (c->run.is_resumed && !was_resumed) {
+        show_resumed(&c->run);
     }
     return rc < 0 ? fail_with(&err) : CLI_EXIT_DONE;
 }

@@ -333,7 +333,7 @@ static int put_header(struct files *f, struct error *err)
 
 /* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
  * set if more bytes are needed. */
-static int check_begin(struct files *f, struct error *err)
+static int check_first_bytes(struct files *f, struct error *err)
 {
     const struct input *in = &f->rows.input;
     const struct magic *magic;
@@ -457,7 +457,7 @@ static int next_input(struct files *f, struct error *err)
 }
 
 /* Committed records are only skipped, so reading them does not have to wait for a sink. */
-static bool can_go_on(const struct files *f)
+static bool can_process_row(const struct files *f)
 {
     return files_is_passing(f) || weft_source_is_ready(f->source);
 }
@@ -499,12 +499,12 @@ int files_send(struct files *f, struct error *err)
      * commit within the first read would otherwise leave nothing to verify. */
     bool sends_one = f->has_positions && f->committed == 0 && f->records == 0;
     int status = ROWS_RECORD;
-    int rc = f->is_idle ? next_input(f, err) : check_begin(f, err);
+    int rc = f->is_idle ? next_input(f, err) : check_first_bytes(f, err);
 
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;
     }
-    while (status > ROWS_MORE && can_go_on(f) && !(sends_one && f->records > 0)) {
+    while (status > ROWS_MORE && can_process_row(f) && !(sends_one && f->records > 0)) {
         if (f->header != NULL) {
             rc = put_header(f, err);
             status = rc == 0 ? status : rc;
@@ -513,7 +513,7 @@ int files_send(struct files *f, struct error *err)
         if (f->format == WEFT_WHOLE && f->rows.titles == 0 && !sends_one && !files_is_passing(f)) {
             send_lines(f);
         }
-        if (can_go_on(f)) {
+        if (can_process_row(f)) {
             status = send_next(f, err);
         }
     }

@@ -38,37 +38,37 @@ struct recv {
     uint64_t rotation_due_ms; /* the next check of the output directory */
     uint64_t still_ms; /* the time since which the output has not been read, or 0 */
     struct error waiting; /* the node's reason for a wait */
-    char *sentences[RECV_SENTENCES_MAX]; /* printed after all output */
-    size_t sentences_count; /* including those not kept */
+    char *messages[RECV_MESSAGES_MAX]; /* printed after all output */
+    size_t messages_count; /* including those not kept */
     int exit;
 };
 
 /* --- messages --- */
 
 /* Keeps an error message until all output is written. */
-static void keep_sentence(struct recv *r, struct bytes text)
+static void keep_message(struct recv *r, struct bytes text)
 {
-    if (r->sentences_count < RECV_SENTENCES_MAX) {
+    if (r->messages_count < RECV_MESSAGES_MAX) {
         char *copy = xcalloc(1, text.size + 1);
 
         (void)snprintf(copy, text.size + 1, "%.*s", (int)text.size, (const char *)text.data);
-        r->sentences[r->sentences_count] = copy;
+        r->messages[r->messages_count] = copy;
     }
-    r->sentences_count++;
+    r->messages_count++;
     r->exit = CLI_EXIT_NO;
 }
 
 /* Keeps an error message, and writes the remaining records. */
 static void finish_with(struct recv *r, struct bytes text)
 {
-    keep_sentence(r, text);
+    keep_message(r, text);
     r->state = FINISHING;
 }
 
 /* Keeps an error message, and stops without writing the remaining records. */
 static void end_with(struct recv *r, struct bytes text)
 {
-    keep_sentence(r, text);
+    keep_message(r, text);
     r->state = ENDED;
 }
 
@@ -79,7 +79,7 @@ static void report_loss(struct recv *r, const char *text)
         progress_clear(&r->progress);
         r->exit = cmd_fail(CLI_EXIT_NO, "%s", text);
     } else {
-        keep_sentence(r, bytes_text(text));
+        keep_message(r, bytes_text(text));
     }
 }
 
@@ -391,7 +391,7 @@ static void on_write_failed(struct recv *r, int reason)
     if (reason == EPIPE) {
         r->state = ENDED;
         r->exit = CLI_EXIT_DONE;
-        r->sentences_count = 0;
+        r->messages_count = 0;
         return;
     }
     (void)error_set(&err, ERR_IO, "cannot write to standard output: %s", strerror(reason));
@@ -565,16 +565,16 @@ static void send_the_rest(struct recv *r)
     }
 }
 
-static void print_sentences(const struct recv *r)
+static void print_messages(const struct recv *r)
 {
     char more[FORMAT_TEXT_BYTES];
 
-    for (size_t i = 0; i < r->sentences_count && i < RECV_SENTENCES_MAX; i++) {
-        (void)cmd_fail(0, "%s", r->sentences[i]);
+    for (size_t i = 0; i < r->messages_count && i < RECV_MESSAGES_MAX; i++) {
+        (void)cmd_fail(0, "%s", r->messages[i]);
     }
-    if (r->sentences_count > RECV_SENTENCES_MAX) {
+    if (r->messages_count > RECV_MESSAGES_MAX) {
         (void)cmd_fail(0, "and %s more similar messages",
-                format_count(r->sentences_count - RECV_SENTENCES_MAX, more));
+                format_count(r->messages_count - RECV_MESSAGES_MAX, more));
     }
 }
 
@@ -626,9 +626,9 @@ int recv_run(int fd, const struct recv_options *options)
     receive_all(&r);
     send_the_rest(&r);
     progress_clear(&r.progress);
-    print_sentences(&r);
-    for (size_t i = 0; i < RECV_SENTENCES_MAX; i++) {
-        free(r.sentences[i]);
+    print_messages(&r);
+    for (size_t i = 0; i < RECV_MESSAGES_MAX; i++) {
+        free(r.messages[i]);
     }
     if (r.files != NULL) {
         r.files->header.size = 0;

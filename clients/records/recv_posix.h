@@ -18,7 +18,7 @@
 #include "clients/formats/output.h"
 
 enum {
-    RECV_SENTENCES_MAX = 64, /* messages kept; further ones are counted */
+    RECV_MESSAGES_MAX = 64, /* messages kept; further ones are counted */
     RECV_STILL_MS = 10000, /* how long the output may go unread before a message is printed */
     RECV_ROTATION_MS = 500, /* between checks of the output directory's path */
     RECV_LEFT_OUT = 1 << 8, /* a flag in the result of recv_run */

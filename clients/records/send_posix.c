@@ -47,7 +47,7 @@ struct send {
     uint64_t acked; /* acknowledged records, as the node reports them at the end */
     bool is_confirmed; /* The node has reported `acked`. */
     bool has_reported_skipping;
-    bool has_no_input; /* the first file could not be opened */
+    bool has_event_error; /* An event handler has failed, and could not give up by itself. */
     bool has_committed; /* A checkpoint has committed, so the next two fields are valid. */
     uint64_t committed_records;
     uint64_t committed_epoch;
@@ -199,7 +199,7 @@ static void on_start(struct send *s, const char *sinks)
         s->deadline_ms = UINT64_MAX;
         s->started_ms = client_now_ms();
         progress_go_on(&s->progress, s->options->files.stage);
-        s->has_no_input = files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
+        s->has_event_error = files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
     }
 }
 
@@ -220,7 +220,7 @@ static void on_commit(struct send *s, const struct weft_event *event)
 {
     if (event->records != WEFT_NO_MARK &&
             files_committed(&s->files, event->records, &s->failure) != 0) {
-        s->has_no_input = true;
+        s->has_event_error = true;
     }
     if (event->records != WEFT_NO_MARK && event->records >= s->committed_records) {
         s->has_committed = true;
@@ -290,8 +290,8 @@ static void advance(struct send *s)
         end_given_up(s);
     } else if (rc == WEFT_ERROR) {
         end_failed(s);
-    } else if (s->has_no_input) {
-        s->has_no_input = false;
+    } else if (s->has_event_error) {
+        s->has_event_error = false;
         give_up(s, CLI_EXIT_NO);
     }
 }
