@@ -7,10 +7,22 @@
 #include <stdlib.h>
 
 #include "base/sort.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/waits.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/open_accept.h"
+#include "shuffle/stream/outstream.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/rotate.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
 #include "shuffle/stream/streams.h"
 
 enum {
@@ -450,12 +462,12 @@ static void notify_clients(
     for (struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL;
             s = shuffle_source_from(s->next, false)) {
         if (shuffle_source_is_established(s)) {
-            (void)shuffle_notify_outcome(st, s->client, &s->outcomes, outcome, is_for_all);
+            (void)shuffle_cut_notify_source(st, s, outcome, is_for_all);
         }
     }
     for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, false); s != NULL;
             s = shuffle_sink_from(s->next, false)) {
-        (void)shuffle_notify_outcome(st, s->client, &s->outcomes, outcome, is_for_all);
+        shuffle_cut_notify_sink(st, s, outcome, is_for_all);
     }
     for (size_t i = 0; i < l->sources_count; i++) {
         (void)shuffle_notify_outcome(
@@ -543,7 +555,7 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
     }
     for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, false); sink != NULL;
             sink = shuffle_sink_from(sink->next, false)) {
-        assert(sink->cut == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
+        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
                 b->cut.phase == SHUFFLE_PHASE_FAILED);
     }
 }

@@ -1,12 +1,17 @@
 /* What the announced cut of a checkpoint waits for, and what it has parked. */
-#include "shuffle/stream/barriers.h"
-
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
@@ -125,16 +130,16 @@ static void count_stream(
  * none. */
 static void count_deliveries(const struct shuffle_sink *sink, struct rest *rest)
 {
-    uint64_t records = sink->delivered_records - sink->acked_records;
+    uint64_t records = sink->output.delivered_records - sink->output.acked_records;
 
-    if (sink->cut == SHUFFLE_SINK_CUT_MARKED && sink->echoes.count > 0) {
-        uint64_t next = sink->echoes.marks[sink->echoes.count - 1].next;
+    if (sink->cut.state == SHUFFLE_SINK_CUT_MARKED && sink->cut.echoes.count > 0) {
+        uint64_t next = sink->cut.echoes.marks[sink->cut.echoes.count - 1].next;
 
-        records = next > sink->acked_records ? next - sink->acked_records : 0;
+        records = next > sink->output.acked_records ? next - sink->output.acked_records : 0;
     }
-    for (size_t i = 0; records > 0 && i < sink->deliveries_count; i++) {
+    for (size_t i = 0; records > 0 && i < sink->deliveries.count; i++) {
         const struct shuffle_delivery *d =
-                &sink->deliveries[(sink->deliveries_head + i) % SHUFFLE_DELIVERIES_MAX];
+                &sink->deliveries.items[(sink->deliveries.head + i) % SHUFFLE_DELIVERIES_MAX];
 
         rest->bytes += d->bytes;
         records -= d->records < records ? d->records : records;
@@ -163,11 +168,11 @@ static void add_sink(struct list *a, const struct shuffle_sink *sink)
     const struct shuffle_cut *cut = &a->st->barriers.cut;
     struct rest rest = {0};
 
-    if (cut->phase == SHUFFLE_PHASE_WRITING && sink->cut == SHUFFLE_SINK_CUT_NONE) {
+    if (cut->phase == SHUFFLE_PHASE_WRITING && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
         return; /* the echo has arrived */
     }
     count_deliveries(sink, &rest);
-    if (sink->cut == SHUFFLE_SINK_CUT_MARKED) {
+    if (sink->cut.state == SHUFFLE_SINK_CUT_MARKED) {
         if (rest.bytes == 0) {
             add_blocker(a, "the sink of %s has not confirmed the checkpoint", sink->stage->name);
         }

@@ -1,12 +1,16 @@
 /* Marks in plain streams, also those of cuts that are not announced yet. */
-#include "shuffle/stream/barriers.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
@@ -194,7 +198,7 @@ void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_i
 {
     /* The node aligned without this stream: all its records are behind the
      * cut. */
-    if (!in->sink->commits && in->sink->cut == SHUFFLE_SINK_CUT_PENDING) {
+    if (!in->sink->commits && in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
         const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers.cut, 0);
 
         shuffle_cut_park(in, &mark);

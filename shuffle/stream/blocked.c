@@ -4,7 +4,17 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/waits.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/pace.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
+#include "shuffle/stream/streams.h"
 
 enum {
     CHECK_MS = 100, /* between two searches while a stage is blocked */
@@ -67,7 +77,7 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
                     !out->was_open || out->state == SHUFFLE_OUT_OPEN);
         }
     }
-    if (source->replay.head != NULL) {
+    if (source->spill.replay.head != NULL) {
         shuffle_blocked_add(st, source->stage,
                 "waiting for node %" PRIu64
                 " to resend the records of a lost sink to the other sinks",
@@ -114,7 +124,7 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
             sink = shuffle_sink_from(sink->next, true)) {
         const struct shuffle_instream *in = find_unmarked(st, sink);
 
-        if (sink->cut == SHUFFLE_SINK_CUT_NONE) {
+        if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
             continue;
         }
         if (in != NULL) {

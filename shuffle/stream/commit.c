@@ -7,12 +7,26 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/names.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/state/waits.h"
 #include "shuffle/stream/blocked.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
 #include "shuffle/stream/named.h"
 #include "shuffle/stream/open_send.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/pace.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 
@@ -196,7 +210,7 @@ static void leave_out_unplaced(struct shuffle_streams *st)
             sink = shuffle_sink_from(sink->next, true)) {
         struct bytes stage = bytes_text(sink->stage->name);
 
-        if (sink->packed == NULL && find_place(&st->commit, stage) == NULL) {
+        if (sink->placement.packed == NULL && find_place(&st->commit, stage) == NULL) {
             shuffle_waits_add(&st->commit.cut.without, stage, "%s", "");
         }
     }
@@ -249,7 +263,7 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
         const struct shuffle_wire_mark *mark)
 {
     if (shuffle_cut_find_finished(&st->commit.cut, mark->checkpoint) != NULL ||
-            mark->epoch <= in->sink->epoch || in->mark.checkpoint == mark->checkpoint ||
+            mark->epoch <= in->sink->placement.epoch || in->mark.checkpoint == mark->checkpoint ||
             mark->next < in->received_records) {
         return; /* late, repeated, or behind what it should stop: the cut fails */
     }
@@ -263,7 +277,7 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
     if (!shuffle_cut_is_running(&st->commit.cut)) {
         return false;
     }
-    sink->cut_records = sink->delivered_records;
+    sink->commit.cut_records = sink->output.delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint == st->commit.cut.checkpoint) {
             st->commit.difference -= weight(&in->source, &id, in->mark.next);
@@ -275,7 +289,7 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
 
 void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (sink->cut != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit.cut)) {
+    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit.cut)) {
         shuffle_blocked_add(st, sink->stage,
                 "waiting for a new sink: the sink on node %" PRIu64
                 " has exited or detached; its own messages, or weft info there, show why",
@@ -286,7 +300,7 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
 
 bool shuffle_commit_is_clean(const struct shuffle_sink *sink)
 {
-    return sink->committed_records == sink->delivered_records;
+    return sink->commit.committed_records == sink->output.delivered_records;
 }
 
 /* ---- lost sources ---- */
@@ -296,7 +310,8 @@ static bool is_counted(const struct shuffle_streams *st, const struct shuffle_in
 {
     return shuffle_cut_is_undecided(&st->commit.cut) &&
            in->mark.checkpoint == st->commit.cut.checkpoint &&
-           in->sink->cut != SHUFFLE_SINK_CUT_PENDING && in->delivered_records >= in->mark.next;
+           in->sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
+           in->delivered_records >= in->mark.next;
 }
 
 void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
@@ -348,7 +363,7 @@ bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *o
     if (!out->source->commits || !shuffle_source_is_established(out->source)) {
         return false;
     }
-    if (out->source->leaves_ms != 0) {
+    if (shuffle_source_is_lingering(out->source)) {
         shuffle_outstream_finish(st, out); /* its records are committed */
         st->has_facts = true;
         return true;
@@ -387,7 +402,7 @@ static bool must_take_back(
 static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks)
 {
-    struct block_list waiting = source->replay;
+    struct block_list uncommitted = {.head = NULL};
     bool is_fine = true;
 
     if (!shuffle_source_is_established(source)) {
@@ -399,18 +414,18 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
     if (source->placement.epoch >= sinks->epoch) {
         return;
     }
-    source->replay = (struct block_list){.head = NULL};
+
     for (size_t i = 0; is_fine && i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
         if (must_take_back(out, sinks)) {
             shuffle_outstream_fail(
                     st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
-            is_fine = shuffle_outstream_take_back(st, out, &source->replay);
+            is_fine = shuffle_outstream_take_back(st, out, &uncommitted);
         }
     }
-    block_list_move(&source->replay, &waiting);
-    source->has_replayed |= source->replay.head != NULL;
+    shuffle_route_replay(source, &uncommitted);
+    source->has_replayed |= source->spill.replay.head != NULL;
     if (is_fine) {
         shuffle_open_send_replace(st, source, sinks);
     } else {
@@ -425,7 +440,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
 static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->mark.checkpoint != 0 && in->mark.epoch <= sink->epoch &&
+        if (in->mark.checkpoint != 0 && in->mark.epoch <= sink->placement.epoch &&
                 !shuffle_cut_is_current(&st->commit.cut, in->mark.checkpoint)) {
             shuffle_cut_remove_mark(in);
         }
@@ -442,9 +457,10 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (is_placed) {
         shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
         remove_decided_marks(st, sink);
-    } else if (sink->packed != NULL && st->drain_at_ms != 0 && shuffle_commit_is_clean(sink)) {
-        sink->is_removed = true;
-    } else if (sink->packed != NULL) {
+    } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
+               shuffle_commit_is_clean(sink)) {
+        shuffle_sink_retire(sink);
+    } else if (sink->placement.packed != NULL) {
         shuffle_sink_leave_out(
                 st, sink, "was detached, because its keys have moved to other sinks");
     }
@@ -461,7 +477,7 @@ static void place(struct shuffle_streams *st, const struct shuffle_cut_placement
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
-        if (s->stage == stage && s->commits && s->leaves_ms == 0) {
+        if (s->stage == stage && s->commits && !shuffle_source_is_lingering(s)) {
             move_source(st, s, &p->sinks);
         }
     }
@@ -484,7 +500,7 @@ static void end_source(struct shuffle_streams *st, struct shuffle_source *source
         const struct shuffle_wire_outcome *outcome)
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
-    bool is_over = is_committed && source->is_cut_final && source->leaves_ms == 0;
+    bool is_over = is_committed && source->cut.is_final && !shuffle_source_is_lingering(source);
 
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
@@ -499,8 +515,8 @@ static void end_source(struct shuffle_streams *st, struct shuffle_source *source
         }
     }
     source->has_replayed &= !is_committed;
-    if (shuffle_notify_outcome(st, source->client, &source->outcomes, outcome, false) &&
-            is_committed && source->is_cut_final) {
+    if (shuffle_cut_notify_source(st, source, outcome, false) && is_committed &&
+            source->cut.is_final) {
         shuffle_source_committed(st, source);
     }
 }
@@ -511,7 +527,7 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
 
     if (is_committed) {
-        sink->committed_records = sink->cut_records;
+        sink->commit.committed_records = sink->commit.cut_records;
     }
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (!is_committed || in->mark.checkpoint != outcome->checkpoint) {
@@ -524,7 +540,7 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
             shuffle_instream_settle(in);
         }
     }
-    (void)shuffle_notify_outcome(st, sink->client, &sink->outcomes, outcome, false);
+    shuffle_cut_notify_sink(st, sink, outcome, false);
 }
 
 static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
@@ -593,14 +609,14 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
     for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
             s = next_source) {
         next_source = shuffle_source_from(s->next, true);
-        if (shuffle_source_is_established(s) && s->leaves_ms == 0 &&
+        if (shuffle_source_is_established(s) && !shuffle_source_is_lingering(s) &&
                 !is_spared(bytes_text(s->stage->name), spared, spared_count)) {
             shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
         }
     }
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
-        if (sink->commits && sink->packed != NULL &&
+        if (sink->commits && sink->placement.packed != NULL &&
                 !is_spared(bytes_text(sink->stage->name), spared, spared_count)) {
             shuffle_sink_leave_out(
                     st, sink, "was detached, because an epoch was committed without it");
@@ -623,11 +639,12 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
         next = s->next_of_stage;
         if (s->commits && s->state == SHUFFLE_SOURCE_OPENING) {
             shuffle_open_send_withdraw(st, s, "the stage has no sinks");
-        } else if (s->commits && shuffle_source_is_established(s) && s->leaves_ms == 0) {
+        } else if (s->commits && shuffle_source_is_established(s) &&
+                   !shuffle_source_is_lingering(s)) {
             shuffle_source_fail(st, s, text);
         }
     }
-    if (stage->sink != NULL && stage->sink->commits && stage->sink->packed != NULL) {
+    if (stage->sink != NULL && stage->sink->commits && stage->sink->placement.packed != NULL) {
         (void)snprintf(text, sizeof(text), "was detached, because %s", why);
         shuffle_sink_leave_out(st, stage->sink, text);
     }
@@ -709,14 +726,15 @@ static enum need need_of_source(
 {
     enum need need = NONE;
 
-    if (!source->commits || source->leaves_ms != 0 || source->replay.head != NULL ||
-            find_lost(source) != NULL || is_blocked(st, source->stage)) {
+    if (!source->commits || shuffle_source_is_lingering(source) ||
+            source->spill.replay.head != NULL || find_lost(source) != NULL ||
+            is_blocked(st, source->stage)) {
         return NONE;
     }
     if (!shuffle_source_is_established(source)) {
         /* A sink that has refused it, or this node, may lack the latest epoch: nodes learn
          * of what they have missed when the next one begins. */
-        return source->retry_ms == 0 ? NONE : SOON;
+        return source->opening.retry_ms == 0 ? NONE : SOON;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
@@ -730,7 +748,7 @@ static enum need need_of_source(
                     source->stage->kept_bytes >= shuffle_outstream_room(st, source->stage) / 2)) {
         need = NOW;
     }
-    return source->is_drained && !shuffle_route_is_spilled(source) ? NOW : need;
+    return shuffle_source_has_read_all(source) && !shuffle_route_is_spilled(source) ? NOW : need;
 }
 
 /* The node of an open stream's source asks itself. */
@@ -878,8 +896,8 @@ void shuffle_commit_check(const struct shuffle_streams *st)
 
     for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
             sink = shuffle_sink_from(sink->next, true)) {
-        assert(sink->committed_records <= sink->delivered_records);
-        assert(sink->cut == SHUFFLE_SINK_CUT_NONE || is_cut);
+        assert(sink->commit.committed_records <= sink->output.delivered_records);
+        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || is_cut);
     }
     for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
             s = shuffle_source_from(s->next, true)) {

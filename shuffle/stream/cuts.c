@@ -2,8 +2,19 @@
 
 #include <assert.h>
 
+#include "shuffle/state/cut.h"
+#include "shuffle/state/marks.h"
+#include "shuffle/state/waits.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
@@ -85,7 +96,7 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
     shuffle_cut_unmark(st, cut, cut->checkpoint);
     for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits); sink != NULL;
             sink = shuffle_sink_from(sink->next, cut->commits)) {
-        sink->cut = SHUFFLE_SINK_CUT_NONE;
+        sink->cut.state = SHUFFLE_SINK_CUT_NONE;
     }
     for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
             s = shuffle_source_from(s->next, cut->commits)) {
@@ -124,15 +135,14 @@ static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *ou
     }
 }
 
-static void hold(struct shuffle_streams *st, struct shuffle_source *source, size_t spill_held)
+static void hold(struct shuffle_streams *st, struct shuffle_source *source, size_t offset)
 {
     const struct shuffle_cut *cut = shuffle_cut_of(st, source->commits);
 
     if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves(cut, source->stage)) {
-        source->spill_held = spill_held;
-        source->is_held = true;
+        shuffle_route_hold(source, offset);
         if (!source->commits) {
-            shuffle_pending_outcomes_add(&source->held_by, cut->checkpoint);
+            shuffle_pending_outcomes_add(&source->cut.held_by, cut->checkpoint);
         }
         shuffle_route_resume(st, source);
     }
@@ -142,18 +152,19 @@ static void hold(struct shuffle_streams *st, struct shuffle_source *source, size
  * established has sent nothing, but some of its streams may be open. */
 static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    source->cut_records = shuffle_route_cut(source);
-    source->is_cut_final = source->is_drained && source->cut_records == source->read_records;
+    source->cut.records = shuffle_route_cut(source);
+    source->cut.is_final =
+            shuffle_source_has_read_all(source) && source->cut.records == source->input.records;
     for (size_t i = 0; i < source->streams_count; i++) {
         if (needs_mark(source->streams[i])) {
             mark_stream(st, source->streams[i]);
         }
     }
     if (shuffle_source_is_established(source)) {
-        hold(st, source, source->commits ? source->spill_used : shuffle_route_end(source));
-        shuffle_notify_mark(st, source->client,
-                shuffle_cut_mark(shuffle_cut_of(st, source->commits), source->cut_records),
-                &source->outcomes);
+        hold(st, source, source->commits ? source->spill.routed_bytes : shuffle_route_end(source));
+        shuffle_notify_mark(st, source->program.client,
+                shuffle_cut_mark(shuffle_cut_of(st, source->commits), source->cut.records),
+                &source->cut.outcomes);
     }
 }
 
@@ -162,7 +173,7 @@ void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_c
     assert(shuffle_cut_is_running(cut));
     for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
             s = shuffle_source_from(s->next, cut->commits)) {
-        if (s->leaves_ms == 0 && shuffle_cut_includes(cut, s->stage)) {
+        if (!shuffle_source_is_lingering(s) && shuffle_cut_includes(cut, s->stage)) {
             mark_source(st, s);
         }
     }
@@ -172,7 +183,7 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
 {
     for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
             s = shuffle_source_from(s->next, cut->commits)) {
-        s->is_held = false;
+        shuffle_route_release(s);
     }
     shuffle_streams_unsettle(st);
 }
@@ -192,7 +203,8 @@ void shuffle_cut_source_established(struct shuffle_streams *st, struct shuffle_s
     const struct shuffle_cut *cut = shuffle_cut_of(st, source->commits);
 
     if (!source->commits && shuffle_cut_is_undecided(cut)) {
-        shuffle_notify_mark(st, source->client, shuffle_cut_mark(cut, 0), &source->outcomes);
+        shuffle_notify_mark(
+                st, source->program.client, shuffle_cut_mark(cut, 0), &source->cut.outcomes);
     }
     hold(st, source, 0);
 }
@@ -248,7 +260,7 @@ static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_cut *cut = shuffle_cut_of(st, sink->commits);
 
-    sink->cut = SHUFFLE_SINK_CUT_MARKED;
+    sink->cut.state = SHUFFLE_SINK_CUT_MARKED;
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         shuffle_laminar_unpark(&st->laminar);
     }
@@ -267,8 +279,8 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
     cut->phase = SHUFFLE_PHASE_WRITING;
     for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits); sink != NULL;
             sink = shuffle_sink_from(sink->next, cut->commits)) {
-        if (!sink->is_end_sent && shuffle_cut_includes(cut, sink->stage)) {
-            sink->cut = SHUFFLE_SINK_CUT_PENDING;
+        if (sink->state != SHUFFLE_SINK_END_SENT && shuffle_cut_includes(cut, sink->stage)) {
+            sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
         } else if (!sink->commits) {
             unpark(st, sink);
         }
@@ -300,15 +312,14 @@ static bool are_delivered(const struct shuffle_streams *st, const struct shuffle
 bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_wire_mark mark =
-            shuffle_cut_mark(shuffle_cut_of(st, sink->commits), sink->delivered_records);
+            shuffle_cut_mark(shuffle_cut_of(st, sink->commits), sink->output.delivered_records);
 
-    if (sink->cut != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
-            shuffle_pending_echoes_is_full(&sink->echoes) || !are_delivered(st, sink) ||
+    if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
+            shuffle_pending_echoes_is_full(&sink->cut.echoes) || !are_delivered(st, sink) ||
             (sink->commits && !shuffle_commit_count_sink(st, sink))) {
         return false;
     }
-    shuffle_notify_mark(st, sink->client, mark, &sink->outcomes);
-    shuffle_pending_echoes_add(&sink->echoes, &mark);
+    shuffle_cut_send_mark(st, sink, &mark);
     unpark(st, sink);
     return true;
 }
@@ -319,7 +330,7 @@ bool shuffle_cut_echoed(
     if (!shuffle_cut_is_current(shuffle_cut_of(st, sink->commits), mark->checkpoint)) {
         return false;
     }
-    sink->cut = SHUFFLE_SINK_CUT_NONE;
+    sink->cut.state = SHUFFLE_SINK_CUT_NONE;
     st->is_unsettled = true;
     return true;
 }
@@ -328,8 +339,41 @@ bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuff
 {
     const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits);
 
-    while (sink != NULL && sink->cut == SHUFFLE_SINK_CUT_NONE) {
+    while (sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
         sink = shuffle_sink_from(sink->next, cut->commits);
     }
     return sink == NULL;
+}
+
+void shuffle_cut_send_mark(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    shuffle_notify_mark(st, sink->program.client, *mark, &sink->cut.outcomes);
+    shuffle_pending_echoes_add(&sink->cut.echoes, mark);
+}
+
+bool shuffle_cut_match_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    return shuffle_pending_echoes_match(&sink->cut.echoes, mark);
+}
+
+/* ---- outcomes ---- */
+
+void shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_outcome *outcome, bool is_for_all)
+{
+    (void)shuffle_notify_outcome(
+            st, sink->program.client, &sink->cut.outcomes, outcome, is_for_all);
+}
+
+bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_outcome *outcome, bool is_for_all)
+{
+    return shuffle_notify_outcome(
+            st, source->program.client, &source->cut.outcomes, outcome, is_for_all);
+}
+
+bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t checkpoint, bool is_final)
+{
+    return shuffle_pending_outcomes_match(&source->cut.held_by, checkpoint, is_final);
 }

@@ -129,3 +129,25 @@ bool shuffle_cut_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
 
 /* True if all sinks have written their part. */
 bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut);
+
+/* Sends a MARK to the sink's client, which must echo it and is then owed an outcome. */
+void shuffle_cut_send_mark(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_mark *mark);
+
+/* Takes an echo from the sink's client. Returns false if no such mark is outstanding. */
+bool shuffle_cut_match_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark);
+
+/* --- outcomes --- */
+
+/* Sends the outcome to the sink's client if it was sent the cut's MARK, or if `is_for_all` is
+ * set. */
+void shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_outcome *outcome, bool is_for_all);
+
+/* Sends the outcome to the source's client if it was sent the cut's MARK, or if `is_for_all` is
+ * set. Returns true if it was sent the MARK. */
+bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_outcome *outcome, bool is_for_all);
+
+/* Returns true if the checkpoint has held the source. A final outcome also forgets that. */
+bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t checkpoint, bool is_final);

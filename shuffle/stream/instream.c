@@ -5,10 +5,15 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/commit.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/pace.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/sink_streams.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 
@@ -121,7 +126,7 @@ struct shuffle_instream *shuffle_instream_new(
     st->source_buckets[source_bucket(&in->source)] = in;
     st->instreams_count++;
     shuffle_sink_add(st, sink, in);
-    shuffle_barriers_stream_begins(st, in);
+
     return in;
 }
 
@@ -133,8 +138,8 @@ void shuffle_instream_settle(struct shuffle_instream *in)
     if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->end_next) {
         in->state = SHUFFLE_IN_DRAINED;
         in->expires_ms = UINT64_MAX;
-        if (!in->sink->counts_names || !shuffle_source_has_name(&in->source)) {
-            in->sink->ended++;
+        if (!in->sink->ended.counts_names || !shuffle_source_has_name(&in->source)) {
+            shuffle_sink_count_ended(in->sink, 1);
         }
     }
 }
@@ -336,7 +341,7 @@ void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *
 void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->state == SHUFFLE_IN_OPEN && !shuffle_source_has_name(&in->source)) {
-        in->sink->ended++;
+        shuffle_sink_count_ended(in->sink, 1);
     }
     if (in->sink->commits) {
         shuffle_commit_source_lost(st, in);

@@ -13,6 +13,7 @@
 
 #include "base/block.h"
 #include "shuffle/state/marks.h"
+#include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 
 enum shuffle_instream_state {

@@ -3,10 +3,13 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/error.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
 #include "shuffle/stream/cuts.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
@@ -103,7 +106,7 @@ bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32
 
     st->now_ms = now_ms;
     if (l->stage.sink != NULL) {
-        shuffle_program_make_due(st, &l->stage.sink->program);
+        shuffle_programs_wake_sink(st, l->stage.sink);
     }
     if (block == NULL) {
         l->is_out_of_memory = true;

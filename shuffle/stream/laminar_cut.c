@@ -1,9 +1,13 @@
-#include "shuffle/stream/laminar.h"
-
 #include <stdlib.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
 #include "shuffle/stream/barriers.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/laminar.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/streams.h"
 
 /* ---- links ---- */
@@ -36,7 +40,7 @@ static struct block_list *open_queue(struct shuffle_laminar *l)
 {
     const struct shuffle_sink *sink = l->stage.sink;
 
-    return sink != NULL && sink->cut == SHUFFLE_SINK_CUT_PENDING ? &l->behind : &l->waiting;
+    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &l->behind : &l->waiting;
 }
 
 void shuffle_laminar_queue(

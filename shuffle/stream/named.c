@@ -1,16 +1,33 @@
 #include "shuffle/stream/named.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/names.h"
+#include "shuffle/state/positions.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 
 enum {
     REPEAT_MS = 500, /* between two requests for a name */
     NOTIFY_MS = 1000, /* until the program learns why it waits */
 };
+
+void shuffle_named_init(struct shuffle_source *source, struct bytes name)
+{
+    assert(name.size <= SHUFFLE_STAGE_MAX);
+    memcpy(source->name.text, name.data, name.size);
+}
 
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source)
 {
@@ -19,18 +36,18 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
             .count = source->number};
     char text[2 * (SHUFFLE_STAGE_MAX + 1)];
 
-    if (source->name[0] == '\0' || source->has_name) {
+    if (source->name.text[0] == '\0' || source->name.is_granted) {
         return true;
     }
-    if (source->waits_ms == 0) {
-        source->waits_ms = st->now_ms + 1;
+    if (source->name.waiting_ms == 0) {
+        source->name.waiting_ms = st->now_ms + 1;
     }
-    if (st->now_ms >= source->name_ms) {
-        source->name_ms = st->now_ms + REPEAT_MS;
-        (void)snprintf(text, sizeof(text), "%s%s", source->stage->name, source->name);
+    if (st->now_ms >= source->name.request_ms) {
+        source->name.request_ms = st->now_ms + REPEAT_MS;
+        (void)snprintf(text, sizeof(text), "%s%s", source->stage->name, source->name.text);
         shuffle_actions_push(&st->actions, &action, bytes_text(text));
     }
-    shuffle_streams_arm(st, source->name_ms);
+    shuffle_streams_arm(st, source->name.request_ms);
     return false;
 }
 
@@ -39,7 +56,7 @@ static struct shuffle_name name_of(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     return (struct shuffle_name){.stage = bytes_text(source->stage->name),
-            .name = bytes_text(source->name),
+            .name = bytes_text(source->name.text),
             .node = st->options.id,
             .generation = st->options.generation,
             .number = source->number};
@@ -63,19 +80,20 @@ bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
     for (size_t i = 0; i < source->streams_count; i++) {
         routed += source->streams[i]->routed_records;
     }
-    return source->has_name && shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
-           position.records <= source->read_records &&
-           shuffle_positions_add(&source->positions, &position, routed);
+    return source->name.is_granted &&
+           shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
+           position.records <= source->input.records &&
+           shuffle_positions_add(&source->name.positions, &position, routed);
 }
 
 static void add_cut_position(const struct shuffle_source *source, struct shuffle_name *name)
 {
     const struct shuffle_position *position =
-            shuffle_positions_find(&source->positions, source->cut_records);
+            shuffle_positions_find(&source->name.positions, source->cut.records);
 
     if (position != NULL) {
         name->position = bytes_of(position->data, position->size);
-        name->position_at = source->base_records + position->records;
+        name->position_at = source->name.base_records + position->records;
     }
 }
 
@@ -88,16 +106,16 @@ void shuffle_named_count(struct shuffle_streams *st)
         struct shuffle_name name = name_of(st, s);
         bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
 
-        if (!s->has_name || s->leaves_ms != 0) {
+        if (!s->name.is_granted || shuffle_source_is_lingering(s)) {
             continue;
         }
-        name.records = s->base_records + (is_cut ? s->cut_records : committed_records(s));
+        name.records = s->name.base_records + (is_cut ? s->cut.records : committed_records(s));
         if (is_cut) {
             add_cut_position(s, &name);
         }
-        if (is_cut && s->is_cut_final) {
+        if (is_cut && s->cut.is_final) {
             name.node = 0;
-            name.ended = s->given_up == NULL ? cut->epoch : 0;
+            name.ended = s->input.state != SHUFFLE_INPUT_ABANDONED ? cut->epoch : 0;
         }
         shuffle_names_set(&st->commit.names, &name);
     }
@@ -109,7 +127,7 @@ void shuffle_named_fail(struct shuffle_streams *st)
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
-        if (s->has_name && s->leaves_ms == 0) {
+        if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
             shuffle_source_fail(st, s,
                     "a node has joined whose version of Weft does not support named sources");
         }
@@ -121,14 +139,14 @@ void shuffle_named_fail(struct shuffle_streams *st)
 static void continue_source(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
-    if (!source->has_name) {
-        source->has_name = true;
-        source->base_records = name->records;
-        source->next_status_ms = st->now_ms;
-        shuffle_notify(st, source->client, SHUFFLE_TAG_POSITION,
+    if (!source->name.is_granted) {
+        source->name.is_granted = true;
+        source->name.base_records = name->records;
+        shuffle_open_send_reset_status(st, source);
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_POSITION,
                 &(struct shuffle_wire_position){
                         .records = name->position_at, .position = name->position});
-        shuffle_notify(st, source->client, SHUFFLE_TAG_GRANT,
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT,
                 &(struct shuffle_wire_grant){
                         .taken = name->records, .is_paused = name->ended != 0});
         shuffle_open_send_try(st, source);
@@ -141,7 +159,7 @@ static void end_former(
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(reason, sizeof(reason), "a source on node %llu has taken over the name \"%s\"",
-            (unsigned long long)name->node, source->name);
+            (unsigned long long)name->node, source->name.text);
     shuffle_source_fail(st, source,
             name->node != 0 ? reason : "its name was released while its node was considered dead");
 }
@@ -175,7 +193,7 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
         }
         if (shuffle_name_has_same_source(&own, name)) {
             continue_source(st, s, name);
-        } else if (s->has_name && s->leaves_ms == 0) {
+        } else if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
             end_former(st, s, name);
         }
     }
@@ -192,10 +210,8 @@ void shuffle_streams_name_removed(
     const struct shuffle_stage *stage = shuffle_stage_find(st, name->stage);
     struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
 
-    /* The sink has counted this source as ended, but the table no longer lists it. */
-    if (sink != NULL && sink->counts_names && sink->named_ended > 0 &&
-            name->ended > sink->names_since) {
-        sink->named_ended--;
+    if (sink != NULL) {
+        shuffle_sink_forget_named(sink, name->ended);
     }
     if (name->node != 0) {
         shuffle_streams_named(st, now_ms, &released, name);
@@ -207,7 +223,7 @@ void shuffle_streams_name_waits(
 {
     st->now_ms = now_ms;
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->number == number && now_ms >= s->waits_ms + NOTIFY_MS) {
+        if (s->number == number && now_ms >= s->name.waiting_ms + NOTIFY_MS) {
             shuffle_open_send_notify(st, s, text);
         }
     }

@@ -14,6 +14,9 @@
 #include "shuffle/state/names.h"
 #include "shuffle/stream/source.h"
 
+/* Stores the name that a new source asks for. */
+void shuffle_named_init(struct shuffle_source *source, struct bytes name);
+
 /* False while the source waits for its name, which it requests. */
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
 

@@ -2,13 +2,17 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/commit.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
@@ -173,7 +177,7 @@ static bool is_outdated(const struct shuffle_streams *st, const struct shuffle_s
 {
     const struct shuffle_cut *cut = &st->commit.cut;
 
-    return sink->placement_id != open->placement_id ||
+    return sink->placement.id != open->placement_id ||
            (shuffle_cut_is_undecided(cut) && shuffle_cut_moves(cut, sink->stage));
 }
 
@@ -204,6 +208,8 @@ static void accept_stream(
         refuse_open(st, link, open->stream, SHUFFLE_OPENED_FULL, NULL);
         return;
     }
+    shuffle_sink_stream_added(st, in);
+    shuffle_barriers_stream_begins(st, in);
     shuffle_instream_bind(st, in, link, open->stream);
     answer_ok(st, link, in);
 }
@@ -218,7 +224,7 @@ static void resume_stream(struct shuffle_streams *st, uint32_t link,
         return;
     }
     if (in->sink->commits || in->placement_id == open->placement_id ||
-            in->sink->placement_id == open->placement_id) {
+            in->sink->placement.id == open->placement_id) {
         in->placement_id = open->placement_id; /* a rotation may change it */
         in->expires_ms = UINT64_MAX;
         shuffle_instream_bind(st, in, link, open->stream);

@@ -6,12 +6,21 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/stream/commit.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/named.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/rotate.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 
@@ -29,17 +38,18 @@ enum {
 void shuffle_open_send_notify(
         struct shuffle_streams *st, struct shuffle_source *source, const char *text)
 {
-    bool has_changed = strncmp(source->waits_for, text, sizeof(source->waits_for) - 1) != 0;
+    bool has_changed =
+            strncmp(source->opening.waits_for, text, sizeof(source->opening.waits_for) - 1) != 0;
 
-    if (has_changed && source->next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
-        source->next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
+    if (has_changed && source->opening.next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
+        source->opening.next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
     }
-    (void)snprintf(source->waits_for, sizeof(source->waits_for), "%s", text);
-    if (st->now_ms >= source->next_status_ms) {
-        shuffle_notify_state(st, source->client, SHUFFLE_STATE_WAITING, text);
-        source->next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
+    (void)snprintf(source->opening.waits_for, sizeof(source->opening.waits_for), "%s", text);
+    if (st->now_ms >= source->opening.next_status_ms) {
+        shuffle_notify_state(st, source->program.client, SHUFFLE_STATE_WAITING, text);
+        source->opening.next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
     }
-    shuffle_streams_arm(st, source->next_status_ms);
+    shuffle_streams_arm(st, source->opening.next_status_ms);
 }
 
 static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_source *source,
@@ -80,8 +90,8 @@ static void notify_opening(struct shuffle_streams *st, struct shuffle_source *so
 
     (void)snprintf(text, sizeof(text), "waiting for the sink%s of stage %s on %s to respond%s%s",
             source->placement.sinks_count == 1 ? "" : "s", source->stage->name,
-            shuffle_nodes_text(&sinks, nodes), source->obstacle[0] == '\0' ? "" : "; ",
-            source->obstacle);
+            shuffle_nodes_text(&sinks, nodes), source->opening.obstacle[0] == '\0' ? "" : "; ",
+            source->opening.obstacle);
     shuffle_open_send_notify(st, source, text);
 }
 
@@ -218,9 +228,9 @@ static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_s
     uint8_t *copy = shuffle_allocated(malloc(sinks->packed.size));
 
     memcpy(copy, sinks->packed.data, sinks->packed.size);
-    free(source->hint);
-    source->hint = copy;
-    source->hint_sinks =
+    free(source->opening.hint);
+    source->opening.hint = copy;
+    source->opening.hint_sinks =
             (struct shuffle_wire_sinks){sinks->epoch, bytes_of(copy, sinks->packed.size)};
 }
 
@@ -235,7 +245,7 @@ void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *
     source->streams = NULL;
     source->streams_count = 0;
     shuffle_placement_close(&source->placement);
-    source->opening_count = 0;
+    source->opening.unanswered = 0;
 }
 
 void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage)
@@ -265,24 +275,24 @@ static uint64_t next_retry_ms(struct shuffle_streams *st)
 void shuffle_open_send_withdraw(
         struct shuffle_streams *st, struct shuffle_source *source, const char *format, ...)
 {
-    char before[sizeof(source->obstacle)];
+    char before[sizeof(source->opening.obstacle)];
     va_list args;
 
-    memcpy(before, source->obstacle, sizeof(before));
+    memcpy(before, source->opening.obstacle, sizeof(before));
     va_start(args, format);
-    (void)vsnprintf(source->obstacle, sizeof(source->obstacle), format, args);
+    (void)vsnprintf(source->opening.obstacle, sizeof(source->opening.obstacle), format, args);
     va_end(args);
-    source->connecting = 0;
-    if (strcmp(before, source->obstacle) != 0) {
-        source->next_status_ms = st->now_ms; /* with the next try */
+    source->opening.connecting = 0;
+    if (strcmp(before, source->opening.obstacle) != 0) {
+        source->opening.next_status_ms = st->now_ms; /* with the next try */
     }
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_fail(
                 st, source->streams[i], SHUFFLE_FAIL_NOT_STARTED, "another sink is not ready");
     }
     shuffle_open_send_close(st, source);
-    source->state = SHUFFLE_SOURCE_WAITING;
-    source->retry_ms = next_retry_ms(st);
+    shuffle_source_enter(source, SHUFFLE_SOURCE_WAITING);
+    source->opening.retry_ms = next_retry_ms(st);
 }
 
 void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outstream *out)
@@ -361,14 +371,14 @@ static void drain_stream(
 /* Sends OPEN to the new sinks. */
 static void open_streams(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    source->opening_count = 0;
+    source->opening.unanswered = 0;
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
         if (out->was_open) {
             continue;
         }
-        source->opening_count++;
+        source->opening.unanswered++;
         shuffle_open_send_deadline(st, out);
         shuffle_outstream_open(st, out);
     }
@@ -406,9 +416,9 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
 static void open_first_streams(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks)
 {
-    source->asked_ms = 0;
+    source->opening.asked_ms = 0;
     shuffle_open_send_replace(st, source, sinks);
-    source->state = SHUFFLE_SOURCE_OPENING;
+    shuffle_source_enter(source, SHUFFLE_SOURCE_OPENING);
     notify_opening(st, source);
 }
 
@@ -445,18 +455,18 @@ static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source 
             .count = source->want};
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    if (source->asked_ms == 0) {
-        source->asked_ms = st->now_ms + 1;
+    if (source->opening.asked_ms == 0) {
+        source->opening.asked_ms = st->now_ms + 1;
         shuffle_actions_push(&st->actions, &action, action.stage);
         want_links(st, live);
     }
-    if (st->now_ms >= source->asked_ms + ASK_NOTIFY_MS) {
+    if (st->now_ms >= source->opening.asked_ms + ASK_NOTIFY_MS) {
         (void)snprintf(text, sizeof(text),
                 "waiting for the other nodes to report their sinks of stage %s",
                 source->stage->name);
         shuffle_open_send_notify(st, source, text);
     } else {
-        shuffle_streams_arm(st, source->asked_ms + ASK_NOTIFY_MS);
+        shuffle_streams_arm(st, source->opening.asked_ms + ASK_NOTIFY_MS);
     }
 }
 
@@ -492,8 +502,8 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     if (source->state != SHUFFLE_SOURCE_WAITING) {
         return;
     }
-    if (st->now_ms < source->retry_ms) {
-        shuffle_streams_arm(st, source->retry_ms);
+    if (st->now_ms < source->opening.retry_ms) {
+        shuffle_streams_arm(st, source->opening.retry_ms);
         return;
     }
     if (!shuffle_named_may_open(st, source)) {
@@ -512,13 +522,13 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
         open_first_streams(st, source, &live);
         return;
     }
-    if (source->name[0] != '\0') {
+    if (source->name.text[0] != '\0') {
         shuffle_open_send_notify(st, source,
                 "waiting for an exactly-once sink, which a named source needs; the stage's sinks "
                 "are at-most-once (no --commit-to)");
         return;
     }
-    take_if_newer(&live, &source->hint_sinks, &sinks);
+    take_if_newer(&live, &source->opening.hint_sinks, &sinks);
     find_own_latest(source->stage, &live, &sinks);
     if (sinks.packed.size > 0) {
         open_first_streams(st, source, &sinks);
@@ -535,10 +545,10 @@ void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source 
     const struct shuffle_excluded none = {0};
     struct shuffle_wire_sinks live;
 
-    if (source->state != SHUFFLE_SOURCE_WAITING || source->asked_ms == 0) {
+    if (source->state != SHUFFLE_SOURCE_WAITING || source->opening.asked_ms == 0) {
         return;
     }
-    source->asked_ms = 0;
+    source->opening.asked_ms = 0;
     if (sinks == NULL) {
         live = shuffle_open_send_sinks(st, bytes_text(source->stage->name), &none);
         if (shuffle_wire_sinks_count(&live) >= source->want) {
@@ -547,18 +557,18 @@ void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source 
     } else if (shuffle_wire_sinks_count(sinks) >= source->want) {
         open_first_streams(st, source, sinks);
     } else {
-        source->retry_ms = next_retry_ms(st);
+        source->opening.retry_ms = next_retry_ms(st);
     }
 }
 
 static void establish(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    source->state = SHUFFLE_SOURCE_RUNNING;
-    source->next_status_ms = st->now_ms; /* a later wait is another one */
-    source->obstacle[0] = '\0';
-    free(source->hint);
-    source->hint = NULL;
-    source->hint_sinks = (struct shuffle_wire_sinks){0};
+    shuffle_source_enter(source, SHUFFLE_SOURCE_RUNNING);
+    source->opening.next_status_ms = st->now_ms; /* a later wait is another one */
+    source->opening.obstacle[0] = '\0';
+    free(source->opening.hint);
+    source->opening.hint = NULL;
+    source->opening.hint_sinks = (struct shuffle_wire_sinks){0};
     source->stage->established_count++;
     shuffle_open_send_publish(st, source->stage);
     st->has_facts = true;
@@ -570,8 +580,8 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
 /* Hundreds of sources may wait for memory: each tries again four times later than usual. */
 static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    source->retry_ms += 3 * (source->retry_ms - st->now_ms);
-    shuffle_streams_arm(st, source->retry_ms);
+    source->opening.retry_ms += 3 * (source->opening.retry_ms - st->now_ms);
+    shuffle_streams_arm(st, source->opening.retry_ms);
 }
 
 /* A sink node has refused the stream. An established source fails, or tries again if that
@@ -613,7 +623,7 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
         }
         (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", source->stage->name,
                 node, why[opened->code]);
-        shuffle_notify_refused(st, source->client, text);
+        shuffle_notify_refused(st, source->program.client, text);
         shuffle_source_abandon(st, source);
     } else if (opened->code == SHUFFLE_OPENED_FULL) {
         out->retry_ms = next_retry_ms(st);
@@ -638,13 +648,13 @@ bool shuffle_open_send_answered(struct shuffle_streams *st, struct shuffle_outst
         return false;
     }
     out->state = SHUFFLE_OUT_OPEN;
-    out->source->opening_count -= out->was_open ? 0 : 1;
+    out->source->opening.unanswered -= out->was_open ? 0 : 1;
     out->was_open = true;
     out->retry_ms = 0;
     out->credit_limit = opened->limit;
     shuffle_outstream_send_header(st, out);
     shuffle_cut_stream_opened(st, out);
-    if (out->source->opening_count > 0) {
+    if (out->source->opening.unanswered > 0) {
         return true;
     }
     if (shuffle_source_is_established(out->source)) {
@@ -661,7 +671,7 @@ void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *s
     if (source->state == SHUFFLE_SOURCE_OPENING) {
         notify_opening(st, source);
     }
-    for (size_t i = 0; source->opening_count > 0 && i < source->streams_count; i++) {
+    for (size_t i = 0; source->opening.unanswered > 0 && i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
         if (out->state != SHUFFLE_OUT_WANTED || out->retry_ms == 0) {
@@ -673,4 +683,42 @@ void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *s
             shuffle_streams_arm(st, out->retry_ms);
         }
     }
+}
+
+/* ---- connections ---- */
+
+void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->source->opening.connecting == out->sink.node) {
+        out->source->opening.connecting = 0;
+        out->source->opening.obstacle[0] = '\0';
+    }
+    if (out->state == SHUFFLE_OUT_WANTED) {
+        shuffle_outstream_open(st, out);
+    }
+}
+
+/* STATE 1 names the connection only if it takes SHUFFLE_CONNECTING_MS. */
+void shuffle_open_send_connecting(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to)
+{
+    struct shuffle_source *source = out->source;
+    uint64_t at_ms = st->now_ms + SHUFFLE_CONNECTING_MS;
+
+    if (out->state != SHUFFLE_OUT_WANTED || shuffle_source_is_established(source) ||
+            source->opening.obstacle[0] != '\0') {
+        return;
+    }
+    source->opening.connecting = out->sink.node;
+    (void)snprintf(source->opening.obstacle, sizeof(source->opening.obstacle),
+            "still connecting to %s", to);
+    if (at_ms < source->opening.next_status_ms) {
+        source->opening.next_status_ms = at_ms;
+        shuffle_streams_arm(st, at_ms);
+    }
+}
+
+void shuffle_open_send_reset_status(const struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->opening.next_status_ms = st->now_ms;
 }

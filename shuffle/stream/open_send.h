@@ -68,3 +68,13 @@ void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *
 /* Publishes the latest placement of the stage's established sources, or deletes
  * it. */
 void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+/* Changes of the connection to the stream's node. */
+void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstream *out);
+
+void shuffle_open_send_connecting(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to);
+
+/* Lets the next reason for waiting be sent to the client without delay. */
+void shuffle_open_send_reset_status(
+        const struct shuffle_streams *st, struct shuffle_source *source);

@@ -2,11 +2,17 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/frame.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/stream/cuts.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
 #include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
@@ -383,7 +389,7 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
 {
     const struct shuffle_stage *stage = out->source->stage;
 
-    return out->kept == NULL || out->source->replay.head != NULL ||
+    return out->kept == NULL || out->source->spill.replay.head != NULL ||
            (out->has_cut_mark && out->sent_records < out->cut_next) ||
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
@@ -497,7 +503,7 @@ static struct block *new_block(
 {
     struct block *block = block_new(st->options.blocks, capacity);
 
-    if (block == NULL && (source->replay.head != NULL || has_no_block(source))) {
+    if (block == NULL && (source->spill.replay.head != NULL || has_no_block(source))) {
         block = block_new(&st->windows, capacity);
     }
     return block;
@@ -567,9 +573,9 @@ static bool goes_on_filling(const struct shuffle_streams *st, const struct shuff
 {
     const struct shuffle_source *source = out->source;
 
-    return source->has_more && source->is_read && source->placement.sinks_count > 1 &&
-           out->filling != NULL && !out->has_cut_mark && !out->is_leaving &&
-           st->now_ms < out->filling_ms + SHUFFLE_FILLING_MS;
+    return source->input.has_more && source->input.is_reading &&
+           source->placement.sinks_count > 1 && out->filling != NULL && !out->has_cut_mark &&
+           !out->is_leaving && st->now_ms < out->filling_ms + SHUFFLE_FILLING_MS;
 }
 
 void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source)
@@ -605,12 +611,12 @@ void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_ou
 {
     const struct shuffle_source *source = out->source;
 
-    if (source->header != NULL && out->state == SHUFFLE_OUT_OPEN &&
+    if (source->input.header != NULL && out->state == SHUFFLE_OUT_OPEN &&
             !shuffle_members_is_earlier(&st->members, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
                         .flags = SHUFFLE_FLAG_COMMIT,
-                        .header = bytes_of(source->header, source->header_bytes)});
+                        .header = bytes_of(source->input.header, source->input.header_bytes)});
     }
 }
 
@@ -623,7 +629,9 @@ void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outst
     mark.stream = out->number;
     if (source->commits) {
         mark.flags = SHUFFLE_FLAG_COMMIT |
-                     (source->is_cut_final && source->given_up == NULL ? SHUFFLE_FLAG_DRAIN : 0);
+                     (source->cut.is_final && source->input.state != SHUFFLE_INPUT_ABANDONED
+                                     ? SHUFFLE_FLAG_DRAIN
+                                     : 0);
     }
     if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark && !out->is_cut_mark_sent) {
         out->is_cut_mark_sent = true;

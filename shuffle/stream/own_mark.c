@@ -1,28 +1,33 @@
 #include "shuffle/stream/own_mark.h"
 
 #include "base/hash.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/sink_streams.h"
+#include "shuffle/stream/streams.h"
 
 /* Its number is that of no cut. After a crash the client asks for its outcome: when the epoch
  * is decided, that is "aborted". */
 bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,
-            sink->delivered_records, st->now_ms};
-    const struct shuffle_wire_mark mark = {.next = sink->delivered_records,
+            sink->output.delivered_records, st->now_ms};
+    const struct shuffle_wire_mark mark = {.next = sink->output.delivered_records,
             .checkpoint = hash_words(parts, 5),
             .epoch = st->commit.cut.epoch + 1};
 
-    if (st->is_fenced || sink->own_mark != 0 || sink->echoes.count > 0 ||
-            sink->outcomes.count > 0 || sink->cut != SHUFFLE_SINK_CUT_NONE) {
+    if (st->is_fenced || sink->own_mark != 0 || sink->cut.echoes.count > 0 ||
+            sink->cut.outcomes.count > 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
         return false;
     }
     sink->own_mark = mark.checkpoint;
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         in->is_end_marked = in->state == SHUFFLE_IN_DRAINED;
     }
-    shuffle_notify_mark(st, sink->client, mark, &sink->outcomes);
-    shuffle_pending_echoes_add(&sink->echoes, &mark);
+    shuffle_cut_send_mark(st, sink, &mark);
     return true;
 }
 
@@ -38,7 +43,7 @@ bool shuffle_own_mark_echoed(
         return false;
     }
     sink->own_mark = 0;
-    (void)shuffle_notify_outcome(st, sink->client, &sink->outcomes, &aborted, false);
+    shuffle_cut_notify_sink(st, sink, &aborted, false);
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->is_end_marked) {
             in->is_shown = true;

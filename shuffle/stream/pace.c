@@ -1,6 +1,13 @@
 #include "shuffle/stream/pace.h"
 
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/instream.h"
 #include "shuffle/stream/own_mark.h"
+#include "shuffle/stream/programs.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/sink_streams.h"
+#include "shuffle/stream/streams.h"
 
 enum {
     /* until the sources have paused, and the last records are here */
@@ -11,17 +18,17 @@ enum {
 };
 
 static void enter(
-        struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace pace)
+        struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace_state pace)
 {
     bool was_pausing = shuffle_pace_pauses(sink);
 
-    sink->pace = pace;
-    sink->pace_ms = st->now_ms;
+    sink->pace.state = pace;
+    sink->pace.since_ms = st->now_ms;
     st->is_unsettled = true;
     if (shuffle_pace_pauses(sink) == was_pausing) {
         return;
     }
-    sink->paused_ms = st->now_ms;
+    sink->pace.paused_ms = st->now_ms;
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
             in->is_grant_due = true; /* GRANT carries the pause */
@@ -33,28 +40,29 @@ static void enter(
 /* The client has got all records that have arrived, and has written them. */
 static bool is_empty(const struct shuffle_sink *sink)
 {
-    return shuffle_sink_has_delivered_all(sink) && sink->acked_records == sink->delivered_records &&
-           sink->echoes.count == 0;
+    return shuffle_sink_has_delivered_all(sink) &&
+           sink->output.acked_records == sink->output.delivered_records &&
+           sink->cut.echoes.count == 0;
 }
 
 void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     shuffle_pace_echoed(st, sink);
-    if (sink->pace != SHUFFLE_SINK_EMPTYING) {
+    if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
-        sink->pace_ms = st->commit.begun_ms;
-        sink->emptying_ms = st->commit.begun_ms;
+        sink->pace.since_ms = st->commit.begun_ms;
+        sink->pace.emptying_ms = st->commit.begun_ms;
     }
 }
 
 bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    switch (sink->pace) {
+    switch (sink->pace.state) {
     case SHUFFLE_SINK_PROMPT:
     case SHUFFLE_SINK_READY:
         return false;
     case SHUFFLE_SINK_FILLING:
-        return (sink->pause_cut == 0 || sink->pause_cut != st->commit.cut.checkpoint) &&
+        return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit.cut.checkpoint) &&
                (!shuffle_commit_is_clean(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
@@ -65,14 +73,14 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
 
 bool shuffle_pace_pauses(const struct shuffle_sink *sink)
 {
-    return sink->pace == SHUFFLE_SINK_EMPTYING || sink->pace == SHUFFLE_SINK_SYNCING ||
-           sink->pace == SHUFFLE_SINK_READY;
+    return sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING ||
+           sink->pace.state == SHUFFLE_SINK_READY;
 }
 
 void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->pace == SHUFFLE_SINK_READY) {
-        sink->pause_cut = st->commit.cut.checkpoint;
+    if (sink->pace.state == SHUFFLE_SINK_READY) {
+        sink->pace.pause_cut = st->commit.cut.checkpoint;
         enter(st, sink, SHUFFLE_SINK_FILLING);
     }
 }
@@ -82,22 +90,22 @@ void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t took_ms = st->now_ms - st->commit.begun_ms;
 
-    if (sink->pace == SHUFFLE_SINK_FILLING && sink->pause_cut == st->commit.cut.checkpoint &&
-            took_ms >= QUICK_MS) {
-        sink->turn_ms = st->now_ms + TURN_SHARE * took_ms;
+    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
+            sink->pace.pause_cut == st->commit.cut.checkpoint && took_ms >= QUICK_MS) {
+        sink->pace.turn_ms = st->now_ms + TURN_SHARE * took_ms;
     }
 }
 
 void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->pace != SHUFFLE_SINK_SYNCING) {
+    if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
         return;
     }
-    sink->wrote_ms = st->now_ms - sink->emptying_ms;
-    if (sink->wrote_ms < QUICK_MS || shuffle_commit_is_clean(sink)) {
+    sink->pace.wrote_ms = st->now_ms - sink->pace.emptying_ms;
+    if (sink->pace.wrote_ms < QUICK_MS || shuffle_commit_is_clean(sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
-    } else if (st->now_ms < sink->turn_ms) {
-        sink->pause_cut = 0;
+    } else if (st->now_ms < sink->pace.turn_ms) {
+        sink->pace.pause_cut = 0;
         enter(st, sink, SHUFFLE_SINK_FILLING);
     } else {
         enter(st, sink, SHUFFLE_SINK_READY);
@@ -108,22 +116,23 @@ void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t for_ms = sink->wrote_ms > SHUFFLE_COMMIT_MS ? sink->wrote_ms : SHUFFLE_COMMIT_MS;
+    uint64_t for_ms =
+            sink->pace.wrote_ms > SHUFFLE_COMMIT_MS ? sink->pace.wrote_ms : SHUFFLE_COMMIT_MS;
 
-    if (st->now_ms < sink->pace_ms + for_ms) {
-        shuffle_streams_arm(st, sink->pace_ms + for_ms);
+    if (st->now_ms < sink->pace.since_ms + for_ms) {
+        shuffle_streams_arm(st, sink->pace.since_ms + for_ms);
     } else if (!shuffle_pace_blocks(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
-    } else if (sink->cut == SHUFFLE_SINK_CUT_NONE) {
+    } else if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
-        sink->emptying_ms = st->now_ms;
+        sink->pace.emptying_ms = st->now_ms;
     }
 }
 
 static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (st->now_ms < sink->paused_ms + PAUSE_MS) {
-        shuffle_streams_arm(st, sink->paused_ms + PAUSE_MS);
+    if (st->now_ms < sink->pace.paused_ms + PAUSE_MS) {
+        shuffle_streams_arm(st, sink->pace.paused_ms + PAUSE_MS);
     } else if (is_empty(sink) && shuffle_own_mark_send(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_SYNCING);
     }
@@ -132,7 +141,7 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* A client that does not get on holds up its stage. */
 static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t last_ms = sink->pace_ms + shuffle_commit_wait_max_ms(st);
+    uint64_t last_ms = sink->pace.since_ms + shuffle_commit_wait_max_ms(st);
 
     if (st->now_ms >= last_ms) {
         shuffle_sink_leave_out(st, sink,
@@ -154,14 +163,14 @@ void shuffle_pace_flush(struct shuffle_streams *st)
         if (sink == NULL || !sink->commits) {
             continue;
         }
-        st->commit.has_slow_sink |= sink->pace != SHUFFLE_SINK_PROMPT;
-        if (sink->pace == SHUFFLE_SINK_FILLING) {
+        st->commit.has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;
+        if (sink->pace.state == SHUFFLE_SINK_FILLING) {
             end_filling(st, sink);
         }
-        if (sink->pace == SHUFFLE_SINK_EMPTYING) {
+        if (sink->pace.state == SHUFFLE_SINK_EMPTYING) {
             end_emptying(st, sink);
         }
-        if (sink->pace == SHUFFLE_SINK_EMPTYING || sink->pace == SHUFFLE_SINK_SYNCING) {
+        if (sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING) {
             check_time(st, sink);
         }
     }

@@ -2,7 +2,12 @@
 
 #include <assert.h>
 
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/route.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source_state.h"
 #include "shuffle/stream/streams.h"
 
 /* ---- by number ---- */
@@ -103,15 +108,15 @@ static bool lacks_memory(const struct shuffle_streams *st, const struct shuffle_
             return true;
         }
     }
-    return source->replay.head != NULL ||
+    return source->spill.replay.head != NULL ||
            (shuffle_route_is_spilled(source) && !shuffle_route_is_stuck(source) &&
-                   !source->is_paused);
+                   !source->input.is_paused);
 }
 
 /* True if the source has to be looked at until the next epoch has its records. */
 static bool needs_epoch(const struct shuffle_source *source)
 {
-    if (!source->commits || source->leaves_ms != 0) {
+    if (!source->commits || shuffle_source_is_lingering(source)) {
         return false;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -121,7 +126,7 @@ static bool needs_epoch(const struct shuffle_source *source)
             return true;
         }
     }
-    return source->is_drained || !shuffle_source_is_established(source);
+    return shuffle_source_has_read_all(source) || !shuffle_source_is_established(source);
 }
 
 /* True if the next turn sends a frame of the stream. Otherwise it waits for one. */
@@ -144,13 +149,13 @@ static bool has_busy_stream(const struct shuffle_sink *sink)
 
 static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    bool is_ending = sink->state == SHUFFLE_SINK_ENDING && !sink->is_end_sent;
+    bool is_ending = sink->state == SHUFFLE_SINK_ENDING;
 
-    if (st->drain_at_ms != 0 || sink->cut != SHUFFLE_SINK_CUT_NONE || is_ending ||
+    if (st->drain_at_ms != 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE || is_ending ||
             has_busy_stream(sink)) {
         return false;
     }
-    return !sink->commits || (sink->due == NULL && sink->pace == SHUFFLE_SINK_PROMPT &&
+    return !sink->commits || (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
                                      shuffle_commit_is_clean(sink));
 }
 
@@ -188,4 +193,38 @@ void shuffle_programs_check(const struct shuffle_streams *st)
     for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
         check_program(st, &s->program);
     }
+}
+
+void shuffle_programs_add_source(
+        struct shuffle_streams *st, struct shuffle_source *source, uint32_t client)
+{
+    source->program = (struct shuffle_program){.client = client, .source = source};
+    shuffle_program_add(st, &source->program);
+}
+
+void shuffle_programs_add_sink(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client)
+{
+    sink->program = (struct shuffle_program){.client = client, .sink = sink};
+    shuffle_program_add(st, &sink->program);
+}
+
+void shuffle_programs_remove_source(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_program_remove(st, &source->program);
+}
+
+void shuffle_programs_wake_source(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_program_make_due(st, &source->program);
+}
+
+void shuffle_programs_remove_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    shuffle_program_remove(st, &sink->program);
+}
+
+void shuffle_programs_wake_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    shuffle_program_make_due(st, &sink->program);
 }

@@ -57,3 +57,23 @@ void shuffle_programs_settle(struct shuffle_streams *st);
 
 /* Asserts that no program that should be due is missing. */
 void shuffle_programs_check(const struct shuffle_streams *st);
+
+/* Registers a source under its client number, and makes it due. */
+void shuffle_programs_add_source(
+        struct shuffle_streams *st, struct shuffle_source *source, uint32_t client);
+
+/* Registers a sink under its client number, and makes it due. */
+void shuffle_programs_add_sink(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client);
+
+/* Unregisters the source. */
+void shuffle_programs_remove_source(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Makes the source due. */
+void shuffle_programs_wake_source(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Unregisters the sink. */
+void shuffle_programs_remove_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Makes the sink due. */
+void shuffle_programs_wake_sink(struct shuffle_streams *st, struct shuffle_sink *sink);

@@ -1,16 +1,16 @@
 #include "shuffle/stream/rotate.h"
 
-#include <assert.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "base/hash.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 
 /* ---- sources ---- */
@@ -18,7 +18,7 @@
 /* True if all records before the cut are routed, and none behind it. */
 static bool is_at_cut(const struct shuffle_source *source)
 {
-    return source->is_held && source->spill_used == shuffle_route_end(source);
+    return source->spill.is_held && source->spill.routed_bytes == shuffle_route_end(source);
 }
 
 static void fail_missed(struct shuffle_streams *st, struct shuffle_source *source)
@@ -85,7 +85,7 @@ void shuffle_rotate_decided(
     struct shuffle_source *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
-        bool was_held = shuffle_pending_outcomes_match(&s->held_by, outcome->checkpoint, is_final);
+        bool was_held = shuffle_cut_match_hold(s, outcome->checkpoint, is_final);
 
         next = s->next;
         if (was_held && is_missed && s->state == SHUFFLE_SOURCE_RUNNING &&

@@ -1,12 +1,19 @@
 #include "shuffle/stream/route.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/hash.h"
 #include "base/reader.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
@@ -96,15 +103,15 @@ __attribute__((always_inline)) static inline void route_all(struct shuffle_strea
 bool shuffle_route_header(
         struct shuffle_streams *st, struct shuffle_source *source, struct bytes header)
 {
-    if (source->read_records > 0 || source->header != NULL) {
+    if (source->input.records > 0 || source->input.header != NULL) {
         return false;
     }
     if (header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
         return true;
     }
-    source->header = shuffle_allocated(malloc(header.size));
-    source->header_bytes = header.size;
-    memcpy(source->header, header.data, header.size);
+    source->input.header = shuffle_allocated(malloc(header.size));
+    source->input.header_bytes = header.size;
+    memcpy(source->input.header, header.data, header.size);
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_send_header(st, source->streams[i]);
     }
@@ -130,32 +137,33 @@ static struct shuffle_records records_of(const struct shuffle_source *source, st
 
 bool shuffle_route_is_spilled(const struct shuffle_source *source)
 {
-    return source->spill != NULL;
+    return source->spill.block != NULL;
 }
 
 size_t shuffle_route_spilled_bytes(const struct shuffle_source *source)
 {
-    return source->spill == NULL ? 0 : source->spill->size - source->spill_used;
+    return source->spill.block == NULL ? 0 : source->spill.block->size - source->spill.routed_bytes;
 }
 
 size_t shuffle_route_end(const struct shuffle_source *source)
 {
-    if (source->opening_count > 0) {
-        return source->spill_used;
+    if (source->opening.unanswered > 0) {
+        return source->spill.routed_bytes;
     }
-    if (source->is_held) {
-        return source->spill_held;
+    if (source->spill.is_held) {
+        return source->spill.hold_offset;
     }
-    return source->spill == NULL ? 0 : source->spill->size;
+    return source->spill.block == NULL ? 0 : source->spill.block->size;
 }
 
 /* Those that may be routed now. */
 static struct shuffle_records spilled_records(const struct shuffle_source *source)
 {
-    const uint8_t *start = source->spill == NULL ? NULL : block_bytes(source->spill).data;
+    const uint8_t *start =
+            source->spill.block == NULL ? NULL : block_bytes(source->spill.block).data;
 
-    return records_of(source, bytes_of(start == NULL ? NULL : start + source->spill_used,
-                                      shuffle_route_end(source) - source->spill_used));
+    return records_of(source, bytes_of(start == NULL ? NULL : start + source->spill.routed_bytes,
+                                      shuffle_route_end(source) - source->spill.routed_bytes));
 }
 
 /* Adds the spill's records to the counts of their streams. */
@@ -201,7 +209,7 @@ bool shuffle_route_is_stuck(const struct shuffle_source *source)
 /* True while records must wait in the spill for the next placement. */
 static bool is_held(const struct shuffle_source *source)
 {
-    return source->is_held || source->opening_count > 0;
+    return source->spill.is_held || source->opening.unanswered > 0;
 }
 
 static bool find_paused(const struct shuffle_source *source)
@@ -216,13 +224,13 @@ static bool find_paused(const struct shuffle_source *source)
 
 static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    bool on = source->state == SHUFFLE_SOURCE_RUNNING && !source->is_drained &&
-              source->replay.head == NULL && !shuffle_route_is_spilled(source) &&
-              !shuffle_route_is_stuck(source) && !is_held(source) && !source->is_paused;
+    bool on = source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_has_read_all(source) &&
+              source->spill.replay.head == NULL && !shuffle_route_is_spilled(source) &&
+              !shuffle_route_is_stuck(source) && !is_held(source) && !source->input.is_paused;
 
-    if (on != source->is_read) {
-        source->is_read = on;
-        shuffle_notify_read(st, source->client, on);
+    if (on != source->input.is_reading) {
+        source->input.is_reading = on;
+        shuffle_notify_read(st, source->program.client, on);
     }
 }
 
@@ -230,11 +238,11 @@ static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
  * routed. The marks of a committing source's cuts do that. */
 static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    if (source->state != SHUFFLE_SOURCE_RUNNING || !source->is_drained || source->commits ||
-            shuffle_route_is_spilled(source) || is_held(source)) {
+    if (source->state != SHUFFLE_SOURCE_RUNNING || !shuffle_source_has_read_all(source) ||
+            source->commits || shuffle_route_is_spilled(source) || is_held(source)) {
         return;
     }
-    source->state = SHUFFLE_SOURCE_DRAINING;
+    shuffle_source_enter(source, SHUFFLE_SOURCE_DRAINING);
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_mark_end(st, source->streams[i]);
     }
@@ -274,7 +282,7 @@ static struct shuffle_outstream *find_large(struct shuffle_streams *st,
         return NULL;
     }
     if (record->whole.size > out->record_max) {
-        source->too_large = out;
+        source->input.too_large = out;
         st->has_facts = true;
         return NULL;
     }
@@ -298,7 +306,7 @@ static void move_large(struct shuffle_streams *st, struct shuffle_source *source
 /* Routes a large record at the head of the spill. False: there is none, or no room. */
 static bool route_large(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    struct block *block = source->spill;
+    struct block *block = source->spill.block;
     struct bytes all = block_bytes(block);
     struct shuffle_record record;
     struct shuffle_outstream *out = find_large(st, source, spilled_records(source), &record);
@@ -308,13 +316,13 @@ static bool route_large(struct shuffle_streams *st, struct shuffle_source *sourc
         return false;
     }
     end = (size_t)(record.whole.data + record.whole.size - all.data);
-    source->spill = NULL;
+    source->spill.block = NULL;
     if (end < all.size) {
-        source->spill = new_spill(st, all.size - end);
-        block_append(source->spill, bytes_skip(all, end));
+        source->spill.block = new_spill(st, all.size - end);
+        block_append(source->spill.block, bytes_skip(all, end));
     }
-    source->spill_used = 0;
-    source->spill_held = source->is_held ? source->spill_held - end : 0;
+    source->spill.routed_bytes = 0;
+    source->spill.hold_offset = source->spill.is_held ? source->spill.hold_offset - end : 0;
     move_large(st, source, out, block, &record);
     return true;
 }
@@ -325,16 +333,16 @@ static void route_spill(struct shuffle_streams *st, struct shuffle_source *sourc
         struct shuffle_records records = spilled_records(source);
 
         route(st, source, &records);
-        source->spill_used = (size_t)(records.at - block_bytes(source->spill).data);
-        if (source->spill_used == source->spill->size) {
-            block_free(source->spill);
-            source->spill = NULL;
-            source->spill_used = 0;
-            source->spill_held = 0;
+        source->spill.routed_bytes = (size_t)(records.at - block_bytes(source->spill.block).data);
+        if (source->spill.routed_bytes == source->spill.block->size) {
+            block_free(source->spill.block);
+            source->spill.block = NULL;
+            source->spill.routed_bytes = 0;
+            source->spill.hold_offset = 0;
             return;
         }
-    } while (route_large(st, source) && source->spill != NULL);
-    if (source->spill_used < shuffle_route_end(source)) {
+    } while (route_large(st, source) && source->spill.block != NULL);
+    if (source->spill.routed_bytes < shuffle_route_end(source)) {
         shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
     }
 }
@@ -345,8 +353,8 @@ static void route_replay(struct shuffle_streams *st, struct shuffle_source *sour
 {
     const struct shuffle_stage before = *source->stage;
 
-    while (source->replay.head != NULL && !is_held(source)) {
-        struct block *block = source->replay.head;
+    while (source->spill.replay.head != NULL && !is_held(source)) {
+        struct block *block = source->spill.replay.head;
         struct shuffle_records records = records_of(source, block_bytes(block));
         struct shuffle_outstream *out;
         struct shuffle_record record;
@@ -354,7 +362,7 @@ static void route_replay(struct shuffle_streams *st, struct shuffle_source *sour
         route(st, source, &records);
         out = find_large(st, source, records, &record);
         if (out != NULL) {
-            move_large(st, source, out, block_list_pop(&source->replay), &record);
+            move_large(st, source, out, block_list_pop(&source->spill.replay), &record);
             continue;
         }
         block_skip(block, (size_t)(records.at - block_bytes(block).data));
@@ -362,9 +370,9 @@ static void route_replay(struct shuffle_streams *st, struct shuffle_source *sour
             shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
             break;
         }
-        block_free(block_list_pop(&source->replay));
+        block_free(block_list_pop(&source->spill.replay));
     }
-    if (source->replay.head == NULL) {
+    if (source->spill.replay.head == NULL) {
         st->commit.checked_ms = 0; /* the stage is blocked no longer */
     }
     source->stage->records_in = before.records_in;
@@ -376,15 +384,15 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
     if (!shuffle_source_is_established(source)) {
         return;
     }
-    if (source->replay.head != NULL) {
+    if (source->spill.replay.head != NULL) {
         route_replay(st, source);
-        if (source->replay.head != NULL) {
+        if (source->spill.replay.head != NULL) {
             set_read(st, source);
             return;
         }
     }
-    source->is_paused = source->is_paused && find_paused(source);
-    if (!source->is_paused && source->spill_used < shuffle_route_end(source)) {
+    source->input.is_paused = source->input.is_paused && find_paused(source);
+    if (!source->input.is_paused && source->spill.routed_bytes < shuffle_route_end(source)) {
         route_spill(st, source);
     }
     mark_end(st, source);
@@ -396,7 +404,7 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
 static bool spill(struct shuffle_streams *st, struct shuffle_source *source, struct bytes rest,
         struct block **own)
 {
-    struct block *before = source->spill;
+    struct block *before = source->spill.block;
     size_t count;
 
     if (rest.size == 0) {
@@ -405,21 +413,21 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
     if (!shuffle_records_count(rest, source->format, SHUFFLE_RECORD_MAX, &count)) {
         return false;
     }
-    source->read_records += count;
+    source->input.records += count;
     if (before == NULL && *own != NULL && (*own)->pool == st->options.blocks) {
-        source->spill = *own;
+        source->spill.block = *own;
         *own = NULL;
-        block_skip(source->spill, source->spill->size - rest.size);
+        block_skip(source->spill.block, source->spill.block->size - rest.size);
         return true;
     }
     if (before == NULL || rest.size > block_room(before)) {
-        source->spill = new_spill(st, rest.size + (before == NULL ? 0 : before->size));
+        source->spill.block = new_spill(st, rest.size + (before == NULL ? 0 : before->size));
         if (before != NULL) {
-            block_append(source->spill, block_bytes(before));
+            block_append(source->spill.block, block_bytes(before));
             block_free(before);
         }
     }
-    block_append(source->spill, rest);
+    block_append(source->spill.block, rest);
     return true;
 }
 
@@ -430,10 +438,10 @@ static bool accept(struct shuffle_streams *st, struct shuffle_source *source, st
     struct shuffle_records records = records_of(source, bytes);
     uint64_t before = source->stage->records_in;
 
-    if (shuffle_source_is_established(source) && source->replay.head == NULL &&
-            !shuffle_route_is_spilled(source) && !is_held(source) && !source->is_paused) {
+    if (shuffle_source_is_established(source) && source->spill.replay.head == NULL &&
+            !shuffle_route_is_spilled(source) && !is_held(source) && !source->input.is_paused) {
         route(st, source, &records);
-        source->read_records += source->stage->records_in - before;
+        source->input.records += source->stage->records_in - before;
     }
     return !records.failed &&
            spill(st, source, bytes_of(records.at, (size_t)(records.end - records.at)), own);
@@ -448,30 +456,66 @@ static bool is_full(size_t bytes, uint64_t records)
 bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_data *data, struct block **own)
 {
-    uint64_t before = source->read_records;
+    uint64_t before = source->input.records;
 
-    if (data->first != before || data->records.size == 0 || source->is_drained ||
+    if (data->first != before || data->records.size == 0 || shuffle_source_has_read_all(source) ||
             !accept(st, source, data->records, own)) {
         return false;
     }
-    source->has_more = is_full(data->records.size, source->read_records - before);
+    source->input.has_more = is_full(data->records.size, source->input.records - before);
     if (data->records.size > SHUFFLE_RECORD_COMMON_MAX) {
         shuffle_route_resume(st, source);
     } else {
         set_read(st, source);
     }
-    return source->read_records == before + 1 ||
+    return source->input.records == before + 1 ||
            data->records.size + SHUFFLE_DATA_HEAD_BYTES < SHUFFLE_DATA_FRAME_MAX;
 }
 
 bool shuffle_route_mark(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_mark *mark)
 {
-    if (mark->next != source->read_records || source->is_drained ||
+    if (mark->next != source->input.records || shuffle_source_has_read_all(source) ||
             (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
         return false;
     }
-    source->is_drained = true;
+    source->input.state = SHUFFLE_INPUT_COMPLETE;
     shuffle_route_resume(st, source);
     return true;
+}
+
+void shuffle_route_hold(struct shuffle_source *source, size_t offset)
+{
+    source->spill.hold_offset = offset;
+    source->spill.is_held = true;
+}
+
+void shuffle_route_release(struct shuffle_source *source)
+{
+    source->spill.is_held = false;
+}
+
+void shuffle_route_pause(struct shuffle_source *source)
+{
+    source->input.is_paused = true;
+}
+
+void shuffle_route_abandon(struct shuffle_source *source, const char *reason)
+{
+    assert(source->input.state == SHUFFLE_INPUT_OPEN);
+    source->input.state = SHUFFLE_INPUT_ABANDONED;
+    source->input.abandon_reason = reason;
+}
+
+void shuffle_route_replay(struct shuffle_source *source, struct block_list *records)
+{
+    block_list_move(records, &source->spill.replay);
+    block_list_move(&source->spill.replay, records);
+}
+
+void shuffle_route_close(struct shuffle_source *source)
+{
+    block_list_free(&source->spill.replay);
+    block_free(source->spill.block);
+    free(source->input.header);
 }

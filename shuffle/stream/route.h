@@ -11,9 +11,9 @@
  * becomes that of the stream, so that it is not copied. */
 #pragma once
 
+#include "base/block.h"
 #include "shuffle/wire/wire.h"
 
-struct block;
 struct shuffle_source;
 struct shuffle_streams;
 
@@ -49,3 +49,21 @@ uint64_t shuffle_route_cut(struct shuffle_source *source);
 
 /* True if a full frame waits for credit, or for memory. */
 bool shuffle_route_is_stuck(const struct shuffle_source *source);
+
+/* Holds back the records after `offset` in the spill, and all that are read later. */
+void shuffle_route_hold(struct shuffle_source *source, size_t offset);
+
+/* Ends a hold. The records are routed in the next turn. */
+void shuffle_route_release(struct shuffle_source *source);
+
+/* Stops routing until none of the source's open streams is paused. */
+void shuffle_route_pause(struct shuffle_source *source);
+
+/* Ends the input early. `reason` must be a string constant. */
+void shuffle_route_abandon(struct shuffle_source *source, const char *reason);
+
+/* Takes over records of lost sinks, and queues them ahead of any that are waiting to be resent. */
+void shuffle_route_replay(struct shuffle_source *source, struct block_list *records);
+
+/* Frees the spill, the records to resend, and the CSV header. */
+void shuffle_route_close(struct shuffle_source *source);

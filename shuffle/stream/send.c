@@ -4,7 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/marks.h"
 #include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
@@ -95,7 +99,8 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
  * are committed under the source's name. It also shows that this node accepts HEADER. */
 static void notify_record_max(struct shuffle_streams *st, const struct shuffle_source *source)
 {
-    struct shuffle_wire_grant grant = {.taken = source->base_records, .record_max = st->record_max};
+    struct shuffle_wire_grant grant = {
+            .taken = source->name.base_records, .record_max = st->record_max};
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         if (source->streams[i]->record_max < grant.record_max) {
@@ -103,14 +108,14 @@ static void notify_record_max(struct shuffle_streams *st, const struct shuffle_s
         }
     }
     if (grant.record_max > 0 || source->commits) {
-        shuffle_notify(st, source->client, SHUFFLE_TAG_GRANT, &grant);
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
     }
 }
 
 void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_FRAME,
-            .client = source->client,
+            .client = source->program.client,
             .tag = SHUFFLE_TAG_STATE};
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 

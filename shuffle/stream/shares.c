@@ -3,6 +3,12 @@
 #include <assert.h>
 
 #include "base/hash.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/stream/workers.h"
@@ -40,7 +46,8 @@ static uint32_t record_max(const struct shuffle_sink *sink)
             least = all->active[i]->record_max;
         }
     }
-    return sink->streams != NULL && least < sink->record_max ? sink->record_max : least;
+    return sink->streams != NULL && least < sink->output.record_max ? sink->output.record_max
+                                                                    : least;
 }
 
 /* Remembers which records each worker has to acknowledge for those up to `end`. */
@@ -74,8 +81,8 @@ static bool is_span_acked(const struct shuffle_workers *all, size_t at)
 void shuffle_shares_grant(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_workers *all = sink->workers;
-    struct shuffle_wire_grant grant = {
-            .limit = credit_limit(all, sink->delivered_bytes), .record_max = record_max(sink)};
+    struct shuffle_wire_grant grant = {.limit = credit_limit(all, sink->output.delivered_bytes),
+            .record_max = record_max(sink)};
 
     while (all->spans_count > 0 && is_span_acked(all, all->spans_head)) {
         all->acked_records = all->spans[all->spans_head].end;
@@ -90,8 +97,9 @@ void shuffle_shares_grant(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink)
 {
-    return sink->acked_records == sink->delivered_records && sink->echoes.count == 0 &&
-           (!sink->commits || (shuffle_commit_is_clean(sink) && sink->outcomes.count == 0));
+    return sink->output.acked_records == sink->output.delivered_records &&
+           sink->cut.echoes.count == 0 &&
+           (!sink->commits || (shuffle_commit_is_clean(sink) && sink->cut.outcomes.count == 0));
 }
 
 static void send_header(struct shuffle_streams *st, const struct shuffle_workers *all,
@@ -155,15 +163,15 @@ void shuffle_shares_assign(struct shuffle_streams *st, struct shuffle_sink *sink
     }
     assert(count > 0 && all->active_count == count);
     balance_slots(all);
-    sink->credit_limit = credit_limit(all, sink->delivered_bytes);
-    sink->record_max = record_max(sink);
+    shuffle_sink_set_limits(
+            sink, credit_limit(all, sink->output.delivered_bytes), record_max(sink));
 }
 
 void shuffle_shares_begin(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    sink->workers->acked_records = sink->acked_records;
+    sink->workers->acked_records = sink->output.acked_records;
     shuffle_shares_assign(st, sink, 1);
-    add_to_span(sink->workers, sink->delivered_records, 0);
+    add_to_span(sink->workers, sink->output.delivered_records, 0);
 }
 
 /* True if the records that wait have their keys. */
@@ -199,7 +207,7 @@ void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink
 
 bool shuffle_shares_hold(const struct shuffle_sink *sink)
 {
-    return (!sink->commits || sink->outcomes.count > 0) && is_move_due(sink);
+    return (!sink->commits || sink->cut.outcomes.count > 0) && is_move_due(sink);
 }
 
 /* ---- records ---- */
@@ -290,7 +298,7 @@ size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *s
         const struct shuffle_instream *in, struct block *block)
 {
     struct shuffle_workers *all = sink->workers;
-    uint64_t end = sink->delivered_records + block->records;
+    uint64_t end = sink->output.delivered_records + block->records;
     size_t bytes = 0;
 
     if (all->active_count == 1 && shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE) {
@@ -306,6 +314,7 @@ size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *s
         bytes += (size_t)(all->active[i]->delivered_bytes - before);
     }
     add_to_span(all, end, bytes);
-    sink->credit_limit = credit_limit(all, sink->delivered_bytes + bytes);
+    shuffle_sink_set_limits(
+            sink, credit_limit(all, sink->output.delivered_bytes + bytes), sink->output.record_max);
     return bytes;
 }

@@ -4,12 +4,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/commit.h"
 #include "shuffle/stream/cuts.h"
+#include "shuffle/stream/instream.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/own_mark.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/shares.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/sink_streams.h"
 #include "shuffle/stream/source.h"
+#include "shuffle/stream/stage.h"
+#include "shuffle/stream/stalled.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/stream/workers.h"
@@ -47,23 +57,6 @@ bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_s
     return shuffle_wire_has_sink(sinks, &id);
 }
 
-/* True if sources run under a placement without this sink. A placement that a
- * cut has replaced does not count: its publisher is about to replace it too. */
-static bool is_late(const struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    struct shuffle_wire_sinks latest = {0};
-
-    if (sink->streams != NULL || sink->is_removed || sink->commits) {
-        return false;
-    }
-    shuffle_open_send_latest(st, sink->stage, NULL, &latest);
-    if (latest.packed.size == 0) {
-        sink->adopted_epoch = 0; /* no source uses that placement any more */
-        return false;
-    }
-    return latest.epoch >= sink->adopted_epoch && !shuffle_sink_is_in(st, sink, &latest);
-}
-
 /* The sink takes records when all its workers have attached. */
 static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
@@ -80,8 +73,7 @@ void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
     if (!shuffle_sink_is_run_over(sink)) {
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_GATHERING;
-        sink->adopted_epoch = 0;
-        sink->packed_bytes = 0;
+        shuffle_sink_unplace(sink);
     }
 }
 
@@ -100,6 +92,7 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
         shuffle_workers_share(st, sink);
     }
     shuffle_workers_add(st, sink, client, attach);
+    sink->status.next_ms = 0; /* the new worker has not been told why the sink waits */
     start_if_gathered(st, sink);
     shuffle_sink_update(st, sink);
 }
@@ -122,6 +115,7 @@ void shuffle_sink_attach(
 {
     struct shuffle_stage *stage = shuffle_stage_of(st, attach->stage);
     bool commits = shuffle_role_commits(attach->role);
+    bool is_shared = attach->role == SHUFFLE_ROLE_WORKER || shuffle_attach_workers(attach) > 1;
     struct shuffle_sink *sink = stage->sink;
 
     if (sink != NULL) {
@@ -136,17 +130,13 @@ void shuffle_sink_attach(
     }
     sink = shuffle_allocated(calloc(1, sizeof(*sink)));
     sink->stage = stage;
-    sink->client = client;
+
     sink->number = ++st->sinks_count;
     sink->want = attach->want;
     sink->format = attach->format;
     sink->commits = commits;
-    sink->ended = ended_before(st, stage, attach);
-    if (attach->role == SHUFFLE_ROLE_WORKER || shuffle_attach_workers(attach) > 1) {
-        shuffle_workers_open(sink);
-    }
-    sink->program = (struct shuffle_program){.client = sink->client, .sink = sink};
-    shuffle_program_add(st, &sink->program);
+    shuffle_sink_count_ended(sink, ended_before(st, stage, attach));
+    shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
     st->sinks = sink;
     stage->sink = sink;
@@ -154,7 +144,7 @@ void shuffle_sink_attach(
         shuffle_workers_add(st, sink, client, attach);
     }
     start_if_gathered(st, sink);
-    sink->is_waiting = true; /* until STATE 0 is sent */
+    sink->status.is_waiting = true; /* until STATE 0 is sent */
     shuffle_sink_update(st, sink);
 }
 
@@ -163,22 +153,22 @@ static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sin
         char text[static SHUFFLE_MESSAGE_BYTES])
 {
     if (sink->commits) {
-        return sink->had_source && !shuffle_stalled_is_long(st, sink->stage)
+        return sink->status.had_source && !shuffle_stalled_is_long(st, sink->stage)
                        ? NULL
                        : shuffle_commit_why_waiting(st, sink->stage, text);
     }
     if (shuffle_workers_why_waiting(st, sink, text)) {
         return text;
     }
-    if (sink->state != SHUFFLE_SINK_RUNNING || !is_late(st, sink)) {
-        sink->late_ms = 0;
+    if (sink->state != SHUFFLE_SINK_RUNNING || !shuffle_sink_is_late(st, sink)) {
+        sink->status.late_ms = 0;
         return NULL;
     }
-    if (sink->late_ms == 0) {
-        sink->late_ms = st->now_ms;
+    if (sink->status.late_ms == 0) {
+        sink->status.late_ms = st->now_ms;
     }
-    if (st->options.asks_for_placement && st->now_ms < sink->late_ms + LATE_NOTIFY_MS) {
-        shuffle_streams_arm(st, sink->late_ms + LATE_NOTIFY_MS);
+    if (st->options.asks_for_placement && st->now_ms < sink->status.late_ms + LATE_NOTIFY_MS) {
+        shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
         return NULL;
     }
     (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
@@ -193,107 +183,31 @@ void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
     char text[SHUFFLE_MESSAGE_BYTES];
     const char *why = why_sink_waits(st, sink, text);
 
-    if (why == NULL && sink->is_waiting) {
-        shuffle_notify_state(st, sink->client, SHUFFLE_STATE_ATTACHED, "");
+    if (why == NULL && sink->status.is_waiting) {
+        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_ATTACHED, "");
     }
-    if (why != NULL && (!sink->is_waiting || st->now_ms >= sink->next_status_ms)) {
-        shuffle_notify_state(st, sink->client, SHUFFLE_STATE_WAITING, why);
-        sink->next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
+    if (why != NULL && (!sink->status.is_waiting || st->now_ms >= sink->status.next_ms)) {
+        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_WAITING, why);
+        sink->status.next_ms = st->now_ms + SHUFFLE_STATUS_MS;
     }
-    sink->is_waiting = why != NULL;
-    if (sink->is_waiting) {
-        shuffle_streams_arm(st, sink->next_status_ms);
+    sink->status.is_waiting = why != NULL;
+    if (sink->status.is_waiting) {
+        shuffle_streams_arm(st, sink->status.next_ms);
     }
 }
 
-struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client)
+void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    const struct shuffle_program *program = shuffle_program_find(st, client);
+    struct shuffle_sink *sink = in->sink;
 
-    return program == NULL ? NULL : program->sink;
-}
-
-struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, bool commits)
-{
-    while (first != NULL && first->commits != commits) {
-        first = first->next;
-    }
-    return first;
-}
-
-/* ---- its streams ---- */
-
-void shuffle_sink_add(
-        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
-{
-    in->sink = sink;
-    in->keyed_at = UINT64_MAX;
-    in->may_lack_keys = !sink->commits && in->format == SHUFFLE_FORMAT_WHOLE &&
-                        shuffle_members_is_earlier(&st->members, in->source.node);
-    if (in->may_lack_keys) {
-        sink->keyless_count++;
-        st->has_facts = true;
-    }
     if (sink->workers != NULL && sink->workers->needs_keys) {
         shuffle_window_keep_keys(in);
     }
-    in->next = sink->streams;
-    in->at = &sink->streams;
-    sink->streams = in;
-    if (in->next != NULL) {
-        in->next->at = &in->next;
-    }
-    if (!sink->had_source || sink->is_waiting) {
-        shuffle_notify_state(st, sink->client, SHUFFLE_STATE_ATTACHED,
-                sink->had_source ? "" : "the first source has come");
-        sink->had_source = true;
-        sink->is_waiting = false;
-    }
-}
-
-void shuffle_sink_serve(struct shuffle_instream *in)
-{
-    struct shuffle_instream **first = &in->sink->due;
-
-    if (in->due_at != NULL) {
-        return;
-    }
-    in->next_due = *first;
-    in->due_at = first;
-    *first = in;
-    if (in->next_due != NULL) {
-        in->next_due->due_at = &in->next_due;
-    }
-}
-
-static void remove_due(struct shuffle_sink *sink, struct shuffle_instream *in)
-{
-    if (in->due_at == NULL) {
-        return;
-    }
-    *in->due_at = in->next_due;
-    if (in->next_due != NULL) {
-        in->next_due->due_at = in->due_at;
-    }
-    in->due_at = NULL;
-    if (sink->turn == in) {
-        sink->turn = in->next_due;
-    }
-}
-
-/* Acks for the deliveries of a removed stream are dropped. */
-void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
-{
-    remove_due(sink, in);
-    sink->keyless_count -= in->may_lack_keys ? 1 : 0;
-    *in->at = in->next;
-    if (in->next != NULL) {
-        in->next->at = in->at;
-    }
-    for (size_t i = 0; i < sink->deliveries_count; i++) {
-        if (shuffle_sink_delivery(sink, i)->in == in) {
-            shuffle_sink_delivery(sink, i)->in = NULL;
-        }
+    if (!sink->status.had_source || sink->status.is_waiting) {
+        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_ATTACHED,
+                sink->status.had_source ? "" : "the first source has come");
+        sink->status.had_source = true;
+        sink->status.is_waiting = false;
     }
 }
 
@@ -325,12 +239,12 @@ static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
 bool shuffle_sink_done(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_done *done)
 {
-    if (!sink->is_end_sent || done->taken != sink->delivered_records) {
+    if (sink->state != SHUFFLE_SINK_END_SENT || done->taken != sink->output.delivered_records) {
         return false;
     }
     (void)shuffle_sink_acked(st, sink, done->taken);
     end_streams(st, sink, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
-    shuffle_notify_close(st, sink->client);
+    shuffle_notify_close(st, sink->program.client);
     detach_sink(st, sink);
     return true;
 }
@@ -355,8 +269,8 @@ void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
 static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_fail_code code, const char *text)
 {
-    shuffle_notify_fail(st, sink->client, sink->acked_records, code, text);
-    shuffle_notify_close(st, sink->client);
+    shuffle_notify_fail(st, sink->program.client, sink->output.acked_records, code, text);
+    shuffle_notify_close(st, sink->program.client);
     leave_cut(st, sink);
     end_streams(st, sink, SHUFFLE_IN_FAILED, code);
     detach_sink(st, sink);
@@ -377,7 +291,8 @@ void shuffle_sink_leave_out(struct shuffle_streams *st, struct shuffle_sink *sin
 
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
             (unsigned long long)st->options.id, why);
-    sink->stage->left_ended = sink->ended - (sink->counts_names ? sink->named_ended : 0);
+    sink->stage->left_ended =
+            sink->ended.count - (sink->ended.counts_names ? sink->ended.named_count : 0);
     sink->stage->left_want = sink->want;
     sink->stage->left_ms = st->now_ms + 1;
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
@@ -393,16 +308,16 @@ void shuffle_sink_declared_dead(
     (void)snprintf(text, sizeof(text),
             "node %llu %s: its sink received %s records of %s and confirmed %s",
             (unsigned long long)st->options.id, fate,
-            shuffle_count_text(sink->delivered_records, got), sink->stage->name,
-            shuffle_count_text(sink->acked_records, acked));
+            shuffle_count_text(sink->output.delivered_records, got), sink->stage->name,
+            shuffle_count_text(sink->output.acked_records, acked));
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
 void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over)
 {
-    bool is_idle = sink->state != SHUFFLE_SINK_ENDING && sink->streams == NULL &&
-                   sink->acked_records == sink->delivered_records &&
-                   sink->cut == SHUFFLE_SINK_CUT_NONE &&
+    bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
+                   sink->output.acked_records == sink->output.delivered_records &&
+                   sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
                    (!sink->commits || shuffle_commit_is_clean(sink));
 
     if (is_over || is_idle) {
@@ -423,7 +338,8 @@ static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
             shuffle_count_text(in->received_records, count),
             shuffle_records_word(in->received_records), why);
     if (!shuffle_source_has_name(&in->source)) { /* else another one continues */
-        shuffle_notify_fail(st, sink->client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
+        shuffle_notify_fail(
+                st, sink->program.client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
     }
 }
 
@@ -488,7 +404,7 @@ static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
         } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next) {
             end_stream(st, sink, in);
         } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
-            remove_due(sink, in);
+            shuffle_sink_remove_due(sink, in);
         }
     }
 }
@@ -515,9 +431,9 @@ bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
 
 bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
 {
-    bool is_enough = sink->want > 0 && sink->ended >= sink->want;
+    bool is_enough = sink->want > 0 && sink->ended.count >= sink->want;
 
-    return (is_enough || sink->is_removed) && !shuffle_sink_has_open_stream(sink);
+    return (is_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
 }
 
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -527,12 +443,12 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_ENDING;
     }
-    if (sink->state == SHUFFLE_SINK_ENDING && !sink->is_end_sent &&
-            sink->cut != SHUFFLE_SINK_CUT_PENDING && shuffle_sink_has_delivered_all(sink)) {
-        sink->is_end_sent = true;
-        shuffle_notify(st, sink->client, SHUFFLE_TAG_MARK,
+    if (sink->state == SHUFFLE_SINK_ENDING && sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
+            shuffle_sink_has_delivered_all(sink)) {
+        sink->state = SHUFFLE_SINK_END_SENT;
+        shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){
-                        .next = sink->delivered_records, .flags = SHUFFLE_FLAG_DRAIN});
+                        .next = sink->output.delivered_records, .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 
@@ -559,9 +475,9 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
     *at = sink->next;
     shuffle_workers_close(st, sink);
-    shuffle_program_remove(st, &sink->program);
+    shuffle_programs_remove_sink(st, sink);
     sink->stage->sink = NULL;
-    free(sink->packed);
+    free(sink->placement.packed);
     free(sink);
 }
 
@@ -570,23 +486,23 @@ void shuffle_sink_check(const struct shuffle_sink *sink)
     uint64_t unconfirmed = 0;
 
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-        assert(sink->streams == NULL && sink->deliveries_count == 0);
+        assert(sink->streams == NULL && sink->deliveries.count == 0);
         return;
     }
-    for (size_t i = 0; i < sink->deliveries_count; i++) {
-        size_t slot = (sink->deliveries_head + i) % SHUFFLE_DELIVERIES_MAX;
+    for (size_t i = 0; i < sink->deliveries.count; i++) {
+        size_t slot = (sink->deliveries.head + i) % SHUFFLE_DELIVERIES_MAX;
 
-        unconfirmed += sink->deliveries[slot].records;
+        unconfirmed += sink->deliveries.items[slot].records;
     }
-    assert(sink->acked_records + unconfirmed == sink->delivered_records);
-    assert(sink->delivered_bytes <= sink->credit_limit ||
-            sink->acked_records < sink->delivered_records);
+    assert(sink->output.acked_records + unconfirmed == sink->output.delivered_records);
+    assert(sink->output.delivered_bytes <= sink->output.credit_limit ||
+            sink->output.acked_records < sink->output.delivered_records);
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         assert(in->sink == sink);
         assert(in->due_at != NULL ||
                 (in->waiting.head == NULL && !in->is_grant_due && in->state != SHUFFLE_IN_LOST));
         shuffle_instream_check(in);
     }
-    assert(!sink->is_end_sent || sink->state == SHUFFLE_SINK_ENDING);
+
     shuffle_workers_check(sink);
 }

@@ -22,108 +22,10 @@
  * itself, and a stream gets DONE when all its records are acked. */
 #pragma once
 
-#include "shuffle/state/marks.h"
-#include "shuffle/stream/instream.h"
-#include "shuffle/stream/programs.h"
-#include "shuffle/stream/stage.h"
-
-enum {
-    SHUFFLE_DELIVERIES_MAX = 1024,
-    SHUFFLE_DELIVERY_BYTES = 32 << 10, /* up to which two of one stream join */
-};
-
-enum shuffle_sink_state {
-    SHUFFLE_SINK_GATHERING, /* fewer workers have attached than they expect */
-    SHUFFLE_SINK_RUNNING,
-    SHUFFLE_SINK_ENDING, /* MARK DRAIN follows when all is delivered */
-};
-
-/* A local sink's part in the announced cut. */
-enum shuffle_sink_cut {
-    SHUFFLE_SINK_CUT_NONE, /* no cut, or the sink has written its part */
-    SHUFFLE_SINK_CUT_PENDING, /* MARK follows when all before it is delivered */
-    SHUFFLE_SINK_CUT_MARKED, /* the client must send the echo, or its DONE */
-};
-
-/* How fast a committing sink is (shuffle/stream/pace.h). */
-enum shuffle_sink_pace {
-    SHUFFLE_SINK_PROMPT,
-    SHUFFLE_SINK_FILLING, /* slow; gets records */
-    SHUFFLE_SINK_EMPTYING, /* writes what has arrived */
-    SHUFFLE_SINK_SYNCING,
-    SHUFFLE_SINK_READY, /* for a cut */
-};
-
-struct shuffle_delivery {
-    struct shuffle_instream *in;
-    uint64_t records; /* not yet acked */
-    uint64_t bytes; /* as the stream's credit counts them */
-};
-
-struct shuffle_sink {
-    struct shuffle_sink *next;
-    struct shuffle_program program;
-    struct shuffle_stage *stage;
-    enum shuffle_sink_state state;
-    uint32_t client;
-    struct shuffle_workers *workers; /* that share it, or NULL */
-    uint64_t number;
-    uint32_t want; /* sources; 0 = follow */
-    uint8_t format;
-    bool is_waiting; /* STATE 1 was sent, and no STATE 0 since */
-    bool is_end_sent; /* the client has MARK DRAIN */
-    bool had_source; /* STATE 0 has reported it */
-    bool is_removed; /* a checkpoint moved the stage off this sink */
-    uint64_t adopted_epoch; /* of a placement that a cut brought; 0 = none */
-    bool commits; /* shows records when they are committed */
-    uint64_t header_hash; /* of the CSV header that the client has; 0 = none */
-    uint64_t cut_records; /* delivered before the latest cut */
-    uint64_t committed_records;
-    enum shuffle_sink_pace pace;
-    uint64_t pace_ms; /* since when */
-    uint64_t paused_ms; /* when its sources were paused or resumed */
-    uint64_t emptying_ms; /* when it began to write in advance */
-    uint64_t wrote_ms; /* for how long it did so */
-    uint64_t pause_cut; /* the one that ended its pause */
-    uint64_t turn_ms; /* of the next cut, if it was late for that one */
-    uint64_t own_mark; /* without a cut (shuffle/stream/own_mark.h); 0 = none */
-    enum shuffle_sink_cut cut;
-    struct shuffle_pending_outcomes outcomes;
-    struct shuffle_pending_echoes echoes;
-    uint64_t next_status_ms; /* of STATE 1 */
-    uint64_t late_ms; /* since when sources run without it; 0 = none does */
-    uint64_t ended; /* sources that have drained or failed */
-    uint64_t named_ended; /* of these, with names; only if: */
-    bool counts_names; /* the node counts them, with and without a stream here */
-    uint64_t names_since; /* the epoch behind which they count */
-    struct shuffle_instream *streams;
-    size_t keyless_count; /* streams with `may_lack_keys` */
-    struct shuffle_instream *due; /* those with something to do in this turn */
-    uint64_t epoch; /* of the placement in force */
-    uint64_t placement_id;
-    uint8_t *packed; /* its sinks */
-    size_t packed_bytes;
-    struct shuffle_instream *turn; /* served next */
-    uint64_t delivered_records;
-    uint64_t delivered_bytes; /* as the client's credit counts them */
-    uint64_t acked_records;
-    uint64_t progress_ms; /* latest rise of acked_records */
-    uint64_t credit_limit; /* of delivered_bytes, but for large records */
-    uint32_t record_max; /* that its program takes; 0 = no large one */
-    size_t deliveries_head;
-    size_t deliveries_count;
-    struct shuffle_delivery deliveries[SHUFFLE_DELIVERIES_MAX];
-};
+#include "shuffle/stream/sink_state.h"
 
 void shuffle_sink_attach(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach);
-
-/* NULL when the client is no sink. */
-struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client);
-
-/* The first sink from there on that commits, or that does not; NULL if there is
- * none. */
-struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, bool commits);
 
 /* Frames of the client: MARK is the echo of a cut's. False: not possible. */
 bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -137,15 +39,9 @@ bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
  * stream. */
 void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Adds a stream to the run. The client gets STATE 0 with a text for the first
- * one, which may bring no record at all. */
-void shuffle_sink_add(
-        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in);
-void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in);
-
-/* The stream has records, acks or an end to pass on when the turn ends: a turn must not
- * cost more because other streams are idle. */
-void shuffle_sink_serve(struct shuffle_instream *in);
+/* Called for each new stream. The client is told about the first one, which may never bring a
+ * record. */
+void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Puts the placement into force. */
 void shuffle_sink_place(
@@ -171,9 +67,6 @@ void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* The client has written so many records since the start. False: more than it got. */
 bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records);
-
-/* A delivery that is not acked in full, by its order. */
-struct shuffle_delivery *shuffle_sink_delivery(struct shuffle_sink *sink, size_t index);
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
 
@@ -226,3 +119,17 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
 void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 void shuffle_sink_check(const struct shuffle_sink *sink);
+
+/* Replaces the limits of a shared sink, which depend on its workers. */
+void shuffle_sink_set_limits(struct shuffle_sink *sink, uint64_t credit_limit, uint32_t record_max);
+
+/* True if sources are running under a placement that does not include this at-most-once sink. A
+ * placement that a cut has replaced is ignored, because its publisher is about to replace it too. */
+bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Forgets which sinks the placement had, so that a later placement without this sink does not end
+ * its run. */
+void shuffle_sink_unplace(struct shuffle_sink *sink);
+
+/* Notes that the placement no longer includes the sink. Its run ends with its last stream. */
+void shuffle_sink_retire(struct shuffle_sink *sink);

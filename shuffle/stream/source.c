@@ -3,12 +3,20 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/commit.h"
 #include "shuffle/stream/cuts.h"
+#include "shuffle/stream/named.h"
 #include "shuffle/stream/open_send.h"
+#include "shuffle/stream/outstream.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
@@ -25,16 +33,15 @@ void shuffle_source_attach(
     struct shuffle_source *source = shuffle_allocated(calloc(1, sizeof(*source)));
 
     source->stage = shuffle_stage_of(st, attach->stage);
-    source->client = client;
+
     source->number = ++st->sources_count;
     if (attach->name.size > 0) {
         source->number |= 1U << 31; /* shuffle_source_has_name */
-        memcpy(source->name, attach->name.data, attach->name.size);
+        shuffle_named_init(source, attach->name);
     }
     source->want = attach->want == 0 ? 1 : attach->want;
     source->format = attach->format;
-    source->program = (struct shuffle_program){.client = client, .source = source};
-    shuffle_program_add(st, &source->program);
+    shuffle_programs_add_source(st, source, client);
     source->next = st->sources;
     st->sources = source;
     source->next_of_stage = source->stage->sources;
@@ -43,26 +50,6 @@ void shuffle_source_attach(
     st->has_facts = true;
     shuffle_notify_read(st, client, false);
     shuffle_open_send_try(st, source);
-}
-
-struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client)
-{
-    const struct shuffle_program *program = shuffle_program_find(st, client);
-
-    return program == NULL ? NULL : program->source;
-}
-
-struct shuffle_source *shuffle_source_from(struct shuffle_source *first, bool commits)
-{
-    while (first != NULL && first->commits != commits) {
-        first = first->next;
-    }
-    return first;
-}
-
-bool shuffle_source_is_established(const struct shuffle_source *source)
-{
-    return source->state == SHUFFLE_SOURCE_RUNNING || source->state == SHUFFLE_SOURCE_DRAINING;
 }
 
 void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source)
@@ -78,12 +65,11 @@ void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *sou
         at_stage = &(*at_stage)->next_of_stage;
     }
     *at_stage = source->next_of_stage;
-    shuffle_program_remove(st, &source->program);
+    shuffle_programs_remove_source(st, source);
     shuffle_open_send_close(st, source);
-    block_list_free(&source->replay);
-    block_free(source->spill);
-    free(source->hint);
-    free(source->header);
+    shuffle_route_close(source);
+    free(source->opening.hint);
+
     source->stage->sources_count--;
     free(source);
 }
@@ -115,10 +101,10 @@ static uint64_t confirmed_records(const struct shuffle_outstream *out)
 static void notify_summary(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_CLIENT_SUMMARY, .client = source->client};
+            .type = SHUFFLE_STREAMS_CLIENT_SUMMARY, .client = source->program.client};
     struct shuffle_summary_row *rows = (void *)st->scratch;
 
-    if (source->client == 0) {
+    if (source->program.client == 0) {
         return;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -166,10 +152,10 @@ static void end_failed(struct shuffle_streams *st, struct shuffle_source *source
             shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
         }
     }
-    source->stage->lost_records += source->read_records - acked_records(source);
+    source->stage->lost_records += source->input.records - acked_records(source);
     notify_summary(st, source);
-    shuffle_notify_fail(st, source->client, acked_records(source), code, text);
-    shuffle_notify_close(st, source->client);
+    shuffle_notify_fail(st, source->program.client, acked_records(source), code, text);
+    shuffle_notify_close(st, source->program.client);
     detach_source(st, source);
 }
 
@@ -177,7 +163,7 @@ static void end_failed(struct shuffle_streams *st, struct shuffle_source *source
 static void complete(struct shuffle_streams *st, struct shuffle_source *source)
 {
     notify_summary(st, source);
-    shuffle_notify_done(st, source->client, source->read_records);
+    shuffle_notify_done(st, source->program.client, source->input.records);
     detach_source(st, source);
 }
 
@@ -193,7 +179,7 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
     char all[SHUFFLE_COUNT_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
-    if (source->leaves_ms != 0) {
+    if (shuffle_source_is_lingering(source)) {
         complete(st, source);
         return;
     }
@@ -206,7 +192,7 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
 void shuffle_source_fail(
         struct shuffle_streams *st, struct shuffle_source *source, const char *reason)
 {
-    fail_source(st, source, NULL, SHUFFLE_FAIL_NODE_LOST, reason, source->read_records);
+    fail_source(st, source, NULL, SHUFFLE_FAIL_NODE_LOST, reason, source->input.records);
 }
 
 void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_outstream *out)
@@ -252,9 +238,8 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
 /* The node commits what it has read, and fails the source then. */
 static void give_up(struct shuffle_streams *st, struct shuffle_source *source, const char *why)
 {
-    if (!source->is_drained) {
-        source->given_up = why;
-        source->is_drained = true;
+    if (!shuffle_source_has_read_all(source)) {
+        shuffle_route_abandon(source, why);
         st->commit.repeat_ms = 0;
         shuffle_streams_unsettle(st);
     }
@@ -263,10 +248,8 @@ static void give_up(struct shuffle_streams *st, struct shuffle_source *source, c
 /* From now on the source has no program. */
 static void go_on_alone(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    shuffle_program_remove(st, &source->program);
-    source->client = 0;
-    source->program.client = 0;
-    shuffle_program_add(st, &source->program);
+    shuffle_programs_remove_source(st, source);
+    shuffle_programs_add_source(st, source, 0);
 }
 
 static bool can_go_on_alone(const struct shuffle_streams *st, const struct shuffle_source *source)
@@ -274,7 +257,7 @@ static bool can_go_on_alone(const struct shuffle_streams *st, const struct shuff
     size_t count = 0;
 
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        count += s->client == 0 ? 1 : 0;
+        count += s->program.client == 0 ? 1 : 0;
     }
     return source->commits && shuffle_source_is_established(source) && count < ALONE_MAX;
 }
@@ -309,7 +292,7 @@ void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *so
         end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, why);
         return;
     }
-    shuffle_notify_close(st, source->client);
+    shuffle_notify_close(st, source->program.client);
     shuffle_source_abandon(st, source);
 }
 
@@ -318,48 +301,18 @@ void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *sou
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     if (!shuffle_source_is_established(source)) {
-        shuffle_notify_refused(st, source->client, "the node is shutting down");
+        shuffle_notify_refused(st, source->program.client, "the node is shutting down");
         shuffle_source_abandon(st, source);
         return;
     }
     if (is_over) {
         (void)snprintf(reason, sizeof(reason), "node %llu is shutting down",
                 (unsigned long long)st->options.id);
-        fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason, source->read_records);
+        fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason, source->input.records);
     }
 }
 
 /* ---- links and members ---- */
-
-void shuffle_source_link_up(struct shuffle_streams *st, struct shuffle_outstream *out)
-{
-    if (out->source->connecting == out->sink.node) {
-        out->source->connecting = 0;
-        out->source->obstacle[0] = '\0';
-    }
-    if (out->state == SHUFFLE_OUT_WANTED) {
-        shuffle_outstream_open(st, out);
-    }
-}
-
-/* STATE 1 names the connection only if it takes SHUFFLE_CONNECTING_MS. */
-void shuffle_source_connecting(
-        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to)
-{
-    struct shuffle_source *source = out->source;
-    uint64_t at_ms = st->now_ms + SHUFFLE_CONNECTING_MS;
-
-    if (out->state != SHUFFLE_OUT_WANTED || shuffle_source_is_established(source) ||
-            source->obstacle[0] != '\0') {
-        return;
-    }
-    source->connecting = out->sink.node;
-    (void)snprintf(source->obstacle, sizeof(source->obstacle), "still connecting to %s", to);
-    if (at_ms < source->next_status_ms) {
-        source->next_status_ms = at_ms;
-        shuffle_streams_arm(st, at_ms);
-    }
-}
 
 void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
@@ -425,12 +378,12 @@ static bool finish_stream(struct shuffle_streams *st, struct shuffle_outstream *
 
 void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    if (source->given_up != NULL) {
-        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->given_up);
+    if (source->input.state == SHUFFLE_INPUT_ABANDONED) {
+        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->input.abandon_reason);
         return;
     }
-    source->state = SHUFFLE_SOURCE_DRAINING;
-    source->leaves_ms = st->now_ms + SHOWN_MS;
+    shuffle_source_enter(source, SHUFFLE_SOURCE_DRAINING);
+    source->linger_until_ms = st->now_ms + SHOWN_MS;
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
@@ -441,7 +394,7 @@ void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source 
     if (has_ended(source)) {
         complete(st, source);
     } else {
-        shuffle_streams_arm(st, source->leaves_ms);
+        shuffle_streams_arm(st, source->linger_until_ms);
     }
 }
 
@@ -509,17 +462,18 @@ static void fail_too_large(struct shuffle_streams *st, struct shuffle_source *so
 
     (void)snprintf(reason, sizeof(reason),
             "a record is too large for the new sink on node %llu of stage %s",
-            (unsigned long long)source->too_large->sink.node, source->stage->name);
+            (unsigned long long)source->input.too_large->sink.node, source->stage->name);
     shuffle_source_fail(st, source, reason);
 }
 
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    if (source->leaves_ms != 0 && (has_ended(source) || st->now_ms >= source->leaves_ms)) {
+    if (shuffle_source_is_lingering(source) &&
+            (has_ended(source) || st->now_ms >= source->linger_until_ms)) {
         complete(st, source);
         return true;
     }
-    if (source->too_large != NULL) {
+    if (source->input.too_large != NULL) {
         fail_too_large(st, source);
         return true;
     }
@@ -587,7 +541,9 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     }
     out->record_max = grant->record_max;
     out->is_paused = grant->is_paused != 0;
-    out->source->is_paused |= out->is_paused;
+    if (out->is_paused) {
+        shuffle_route_pause(out->source);
+    }
     shuffle_outstream_pump(st, out);
     shuffle_route_resume(st, out->source);
     return true;
@@ -600,7 +556,7 @@ bool shuffle_source_done(struct shuffle_streams *st, struct shuffle_outstream *o
         /* the sink's node may have the outcome before this one */
         out->is_done = true;
         if (out->state == SHUFFLE_OUT_OPEN &&
-                (out->source->leaves_ms != 0 || !shuffle_commit_needs_mark(out))) {
+                (shuffle_source_is_lingering(out->source) || !shuffle_commit_needs_mark(out))) {
             (void)finish_stream(st, out);
         }
         return true;
@@ -653,10 +609,12 @@ void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle
     uint64_t routed = 0;
 
     assert((source->placement.sinks_count > 0) == (source->state != SHUFFLE_SOURCE_WAITING));
-    assert(source->spill_used <= shuffle_route_end(source));
-    assert(source->spill == NULL || (source->spill->size > source->spill_used &&
-                                            shuffle_route_end(source) <= source->spill->size));
-    assert(!source->is_held || source->commits || st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
+    assert(source->spill.routed_bytes <= shuffle_route_end(source));
+    assert(source->spill.block == NULL ||
+            (source->spill.block->size > source->spill.routed_bytes &&
+                    shuffle_route_end(source) <= source->spill.block->size));
+    assert(!source->spill.is_held || source->commits ||
+            st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
     assert(source->streams_count >= source->placement.sinks_count);
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
@@ -665,13 +623,14 @@ void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle
         assert(out->is_leaving == (i >= source->placement.sinks_count));
         assert(!out->has_cut_mark || source->commits ||
                 st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
-        assert(!source->is_held || !out->has_cut_mark || out->routed_records <= out->cut_next);
+        assert(!source->spill.is_held || !out->has_cut_mark ||
+                out->routed_records <= out->cut_next);
         assert(shuffle_outstream_find(st, out->link, out->number) == out);
         routed += out->routed_records;
         shuffle_outstream_check(out);
     }
-    assert(routed <= source->read_records);
-    assert(shuffle_route_is_spilled(source) || source->replay.head != NULL ||
-            !shuffle_source_is_established(source) || routed == source->read_records);
-    assert(!source->is_read || !shuffle_route_is_stuck(source));
+    assert(routed <= source->input.records);
+    assert(shuffle_route_is_spilled(source) || source->spill.replay.head != NULL ||
+            !shuffle_source_is_established(source) || routed == source->input.records);
+    assert(!source->input.is_reading || !shuffle_route_is_stuck(source));
 }

@@ -5,7 +5,15 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/route.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source_state.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 

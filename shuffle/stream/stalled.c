@@ -2,8 +2,17 @@
 
 #include <stdio.h>
 
+#include "shuffle/state/waits.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
 #include "shuffle/stream/open_send.h"
+#include "shuffle/stream/outstream.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
@@ -61,14 +70,14 @@ static const struct shuffle_outstream *find_still(
 /* The stage gets another placement. */
 static bool find_rotation(const struct shuffle_source *source, char text[static SHUFFLE_WAIT_BYTES])
 {
-    if (source->is_held) {
+    if (source->spill.is_held) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
                 "waiting for a checkpoint that moves stage %s to other sinks", source->stage->name);
-    } else if (source->opening_count > 0) {
+    } else if (source->opening.unanswered > 0) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for the new sinks of stage %s to respond",
                 source->stage->name);
     }
-    return source->is_held || source->opening_count > 0;
+    return source->spill.is_held || source->opening.unanswered > 0;
 }
 
 /* A stage whose last sink has ended has no cut, which would report that. */
@@ -112,14 +121,14 @@ static bool find_obstacle(const struct shuffle_streams *st, struct shuffle_sourc
 
 static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    if (source->is_stalled && st->now_ms < source->found_ms + END_MS) {
+    if (source->stall.is_reported && st->now_ms < source->stall.found_ms + END_MS) {
         return;
     }
-    if (source->is_stalled) {
+    if (source->stall.is_reported) {
         shuffle_notify_attached(st, source);
     }
-    source->is_stalled = false;
-    source->still_ms = 0;
+    source->stall.is_reported = false;
+    source->stall.since_ms = 0;
 }
 
 static void update_source(
@@ -129,8 +138,8 @@ static void update_source(
     char text[SHUFFLE_WAIT_BYTES];
 
     if (!shuffle_source_is_established(source)) {
-        if (source->waits_for[0] != '\0') {
-            shuffle_waits_add(found, stage, "%s", source->waits_for);
+        if (source->opening.waits_for[0] != '\0') {
+            shuffle_waits_add(found, stage, "%s", source->opening.waits_for);
         }
         return;
     }
@@ -138,16 +147,16 @@ static void update_source(
         end_wait(st, source);
         return;
     }
-    source->found_ms = st->now_ms;
+    source->stall.found_ms = st->now_ms;
     if (!source->commits || shuffle_waits_find(found, stage) == NULL) {
         shuffle_waits_add(found, stage, "%s", text);
     }
-    if (source->still_ms == 0) {
-        source->still_ms = st->now_ms;
+    if (source->stall.since_ms == 0) {
+        source->stall.since_ms = st->now_ms;
     }
-    if (st->now_ms >= source->still_ms + SHUFFLE_STALLED_REPORT_MS) {
+    if (st->now_ms >= source->stall.since_ms + SHUFFLE_STALLED_REPORT_MS) {
         shuffle_open_send_notify(st, source, text);
-        source->is_stalled = true;
+        source->stall.is_reported = true;
     }
 }
 
@@ -186,7 +195,7 @@ static void update_sink(
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, text);
         shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
-    } else if (is_still(st, sink->progress_ms) && is_sink_awaited(st, sink)) {
+    } else if (is_still(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
         name_sink(sink->stage, st->options.id, text);
         shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
     }

@@ -5,11 +5,24 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/waits.h"
 #include "shuffle/stream/barriers.h"
-#include "shuffle/stream/open_send.h"
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
 #include "shuffle/stream/open_accept.h"
+#include "shuffle/stream/open_send.h"
+#include "shuffle/stream/outstream.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -158,7 +171,7 @@ static bool to_sink(
     }
     in = shuffle_instream_find(st, link, frame.stream);
     if (in != NULL) {
-        shuffle_program_make_due(st, &in->sink->program);
+        shuffle_programs_wake_sink(st, in->sink);
     } else if (tag == SHUFFLE_TAG_OPEN) {
         shuffle_programs_make_due(st);
     }
@@ -197,7 +210,7 @@ static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag, st
     }
     out = shuffle_outstream_find(st, link, frame.stream);
     if (out != NULL) {
-        shuffle_program_make_due(st, &out->source->program);
+        shuffle_programs_wake_source(st, out->source);
     }
     switch (tag) {
     case SHUFFLE_TAG_OPENED:
@@ -240,7 +253,7 @@ static void deliver_own(struct shuffle_streams *st, const struct shuffle_streams
         if (in == NULL) {
             block_free(action->block);
         } else {
-            shuffle_program_make_due(st, &in->sink->program);
+            shuffle_programs_wake_sink(st, in->sink);
             shuffle_instream_block(st, in, action->block);
         }
         return;
@@ -437,7 +450,7 @@ void shuffle_streams_check(const struct shuffle_streams *st)
     }
     for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
         shuffle_sink_check(sink);
-        assert(sink->cut != SHUFFLE_SINK_CUT_PENDING || !sink->is_end_sent);
+        assert(sink->cut.state != SHUFFLE_SINK_CUT_PENDING || sink->state != SHUFFLE_SINK_END_SENT);
         for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
             streams++;
             reserved += in->budget == st->options.budget ? in->reserved_bytes : 0;

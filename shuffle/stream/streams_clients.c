@@ -1,12 +1,19 @@
 /* Local clients: which may attach, and where their frames go. */
-#include "shuffle/stream/streams.h"
-
 #include <assert.h>
 #include <stdio.h>
 
+#include "shuffle/stream/commit.h"
+#include "shuffle/stream/laminar.h"
 #include "shuffle/stream/named.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
+#include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
@@ -133,9 +140,8 @@ void shuffle_streams_since(struct shuffle_streams *st, uint32_t client, uint64_t
                                                           : program->sink;
     bool is_first = sink != NULL && (sink->workers == NULL || sink->workers->count == 1);
 
-    if (is_first && !sink->counts_names) {
-        sink->counts_names = true;
-        sink->names_since = since;
+    if (is_first) {
+        shuffle_sink_count_names_since(sink, since);
     }
 }
 
@@ -143,9 +149,7 @@ void shuffle_streams_ended(struct shuffle_streams *st, uint32_t client, uint64_t
 {
     struct shuffle_sink *sink = shuffle_sink_find(st, client);
 
-    if (sink != NULL && sources > sink->named_ended) {
-        sink->ended += sources - sink->named_ended;
-        sink->named_ended = sources;
+    if (sink != NULL && shuffle_sink_count_named(sink, sources)) {
         shuffle_streams_unsettle(st);
     }
 }
@@ -169,7 +173,7 @@ static bool from_source(struct shuffle_streams *st, struct shuffle_source *sourc
 static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint8_t tag,
         const union shuffle_wire_frame *frame)
 {
-    uint32_t client = sink->client;
+    uint32_t client = sink->program.client;
 
     switch (tag) {
     case SHUFFLE_TAG_GRANT:

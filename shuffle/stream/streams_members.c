@@ -1,9 +1,21 @@
 /* What the node reports of members and links, and its effect on the streams. */
-#include "shuffle/stream/streams.h"
-
 #include <assert.h>
 
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
+#include "shuffle/stream/open_accept.h"
 #include "shuffle/stream/open_send.h"
+#include "shuffle/stream/outstream.h"
+#include "shuffle/stream/programs.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
+#include "shuffle/stream/streams.h"
 
 void shuffle_streams_apply_facts(struct shuffle_streams *st)
 {
@@ -68,7 +80,7 @@ static void streams_up(struct shuffle_streams *st, uint64_t peer)
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->sink.node == peer) {
-                shuffle_source_link_up(st, s->streams[i]);
+                shuffle_open_send_link_up(st, s->streams[i]);
             }
         }
     }
@@ -129,7 +141,7 @@ void shuffle_streams_claimed(
     while ((in = shuffle_instream_next(st, in)) != NULL) {
         if (in->source.node == peer && in->source.generation < generation &&
                 in->state == SHUFFLE_IN_OPEN) {
-            shuffle_program_make_due(st, &in->sink->program);
+            shuffle_programs_wake_sink(st, in->sink);
             shuffle_instream_lose(st, in);
         }
     }
@@ -178,7 +190,7 @@ void shuffle_streams_connecting(
         struct shuffle_outstream *out = stream_to(s, peer);
 
         if (out != NULL) {
-            shuffle_source_connecting(st, out, to);
+            shuffle_open_send_connecting(st, out, to);
         }
     }
 }

@@ -5,6 +5,7 @@
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/streams.h"
 
 enum {
@@ -61,7 +62,7 @@ uint32_t shuffle_window_record_max(
     if (sink == NULL) {
         return 0;
     }
-    return sink->record_max < st->record_max ? sink->record_max : st->record_max;
+    return sink->output.record_max < st->record_max ? sink->output.record_max : st->record_max;
 }
 
 void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in)

@@ -5,18 +5,25 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "shuffle/state/marks.h"
+#include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/shares.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
 
 /* ---- attaching ---- */
 
-void shuffle_workers_open(struct shuffle_sink *sink)
+uint32_t shuffle_workers_open(struct shuffle_sink *sink)
 {
     sink->workers = shuffle_allocated(calloc(1, sizeof(*sink->workers)));
-    sink->client = SHUFFLE_CLIENT_SHARED + (uint32_t)(sink->number % SHUFFLE_CLIENT_SHARED);
+    return SHUFFLE_CLIENT_SHARED + (uint32_t)(sink->number % SHUFFLE_CLIENT_SHARED);
 }
 
 static struct shuffle_worker *new_worker(
@@ -59,20 +66,18 @@ static void free_worker(struct shuffle_streams *st, struct shuffle_worker *worke
 
 void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint32_t client = sink->client;
+    uint32_t client = sink->program.client;
     struct shuffle_worker *worker;
 
-    shuffle_program_remove(st, &sink->program);
-    shuffle_workers_open(sink);
-    sink->program.client = sink->client;
-    shuffle_program_add(st, &sink->program);
+    shuffle_programs_remove_sink(st, sink);
+    shuffle_programs_add_sink(st, sink, shuffle_workers_open(sink));
     worker = new_worker(st, sink, client, 1);
-    worker->delivered_records = sink->delivered_records;
-    worker->delivered_bytes = sink->delivered_bytes;
-    worker->acked_records = sink->acked_records;
-    worker->credit_limit = sink->credit_limit;
-    worker->record_max = sink->record_max;
-    worker->echoes = sink->echoes;
+    worker->delivered_records = sink->output.delivered_records;
+    worker->delivered_bytes = sink->output.delivered_bytes;
+    worker->acked_records = sink->output.acked_records;
+    worker->credit_limit = sink->output.credit_limit;
+    worker->record_max = sink->output.record_max;
+    worker->echoes = sink->cut.echoes;
     shuffle_shares_begin(st, sink);
 }
 
@@ -121,7 +126,7 @@ const char *shuffle_workers_objection(const struct shuffle_streams *st,
                 node, stage, sink->commits ? "exactly-once" : "at-most-once");
     } else if (!can_share(sink, attach)) {
         (void)snprintf(text, text_bytes, "node %llu already has a sink of %s", node, stage);
-    } else if (!sink->commits && sink->state == SHUFFLE_SINK_ENDING) {
+    } else if (!sink->commits && shuffle_sink_is_ending(sink)) {
         (void)snprintf(text, text_bytes,
                 "node %llu already has a sink of %s, which is writing its last records", node,
                 stage);
@@ -184,14 +189,13 @@ static void greet(
         return; /* it gets the reports of the new sink */
     }
     shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
-    if (sink->had_source) {
+    if (sink->status.had_source) {
         shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "the first source has come");
     }
-    if (sink->is_end_sent) {
+    if (sink->state == SHUFFLE_SINK_END_SENT) {
         shuffle_notify(st, client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.flags = SHUFFLE_FLAG_DRAIN});
     }
-    sink->next_status_ms = 0;
 }
 
 static void keep_keys(struct shuffle_sink *sink)
@@ -216,7 +220,7 @@ void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, 
         keep_keys(sink);
     }
     greet(st, sink, worker);
-    shuffle_program_make_due(st, &sink->program);
+    shuffle_programs_wake_sink(st, sink);
 }
 
 size_t shuffle_workers_missing(const struct shuffle_sink *sink)
@@ -374,7 +378,7 @@ static bool is_mark_returned(const struct shuffle_sink *sink)
     const struct shuffle_workers *all = sink->workers;
 
     for (size_t i = 0; i < all->active_count; i++) {
-        if (all->active[i]->echoes.count >= sink->echoes.count) {
+        if (all->active[i]->echoes.count >= sink->cut.echoes.count) {
             return false;
         }
     }
@@ -385,7 +389,7 @@ static bool is_mark_returned(const struct shuffle_sink *sink)
 static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     while (is_mark_returned(sink)) {
-        const struct shuffle_wire_mark first = sink->echoes.marks[0];
+        const struct shuffle_wire_mark first = sink->cut.echoes.marks[0];
 
         (void)shuffle_sink_echoed(st, sink, &first);
     }
@@ -405,7 +409,7 @@ static bool echoed(struct shuffle_streams *st, struct shuffle_worker *worker,
 /* The last worker ends the sink. */
 static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    const struct shuffle_wire_done done = {.taken = sink->delivered_records};
+    const struct shuffle_wire_done done = {.taken = sink->output.delivered_records};
 
     if (sink->workers->done_count == 0 || !shuffle_sink_done(st, sink, &done)) {
         shuffle_sink_abandon(st, sink);
@@ -418,7 +422,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
     struct shuffle_sink *sink = worker->sink;
     size_t shares = sink->workers->active_count - (worker->is_active ? 1 : 0);
     bool has_unacked = worker->acked_records < worker->delivered_records;
-    bool is_fixed = expected_of(sink) > 1 && !sink->is_end_sent;
+    bool is_fixed = expected_of(sink) > 1 && sink->state != SHUFFLE_SINK_END_SENT;
 
     free_worker(st, worker);
     if (!sink->commits && (has_unacked || is_fixed)) {
@@ -440,7 +444,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
 static bool done(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_done *frame)
 {
-    if (!worker->sink->is_end_sent || frame->taken != worker->delivered_records) {
+    if (worker->sink->state != SHUFFLE_SINK_END_SENT || frame->taken != worker->delivered_records) {
         return false;
     }
     shuffle_notify_close(st, worker->program.client);
@@ -455,7 +459,7 @@ bool shuffle_worker_receive(struct shuffle_streams *st, struct shuffle_worker *w
 {
     uint32_t client = worker->program.client;
 
-    shuffle_program_make_due(st, &worker->sink->program);
+    shuffle_programs_wake_sink(st, worker->sink);
     switch (tag) {
     case SHUFFLE_TAG_GRANT:
         return granted(st, worker, &frame->grant);
@@ -504,5 +508,5 @@ void shuffle_workers_check(const struct shuffle_sink *sink)
         active += w->is_active ? 1 : 0;
     }
     assert(active == all->active_count && active > 0);
-    assert(all->acked_records <= sink->delivered_records);
+    assert(all->acked_records <= sink->output.delivered_records);
 }

@@ -73,8 +73,9 @@ struct shuffle_workers {
     size_t spans_count;
 };
 
-/* Makes the sink, which is not attached yet, one that workers share. */
-void shuffle_workers_open(struct shuffle_sink *sink);
+/* Prepares a new sink to be shared by workers. Returns the client number that addresses all of
+ * them. */
+uint32_t shuffle_workers_open(struct shuffle_sink *sink);
 
 /* The same for an attached one: its client becomes the first worker. */
 void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink);

@@ -72,9 +72,9 @@ char *report_ended(const struct node *n, struct bytes stage)
     struct json_object *object = json_object_new_object();
 
     json_add_digits(object, "ended",
-            sink == NULL         ? 0
-            : sink->counts_names ? sink->ended - sink->named_ended
-                                 : sink->ended);
+            sink == NULL               ? 0
+            : sink->ended.counts_names ? sink->ended.count - sink->ended.named_count
+                                       : sink->ended.count);
     return json_finish(object);
 }
 

@@ -89,10 +89,10 @@ void node_name_removed(struct node *n, const struct shuffle_name *name, enum com
 void node_count_ended(struct node *n)
 {
     for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
-        if (sink->counts_names) {
-            shuffle_streams_ended(&n->streams, sink->client,
+        if (sink->ended.counts_names) {
+            shuffle_streams_ended(&n->streams, sink->program.client,
                     commit_names_ended(
-                            &n->commit, bytes_text(sink->stage->name), sink->names_since));
+                            &n->commit, bytes_text(sink->stage->name), sink->ended.names_since));
         }
     }
 }

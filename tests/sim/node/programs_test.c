@@ -447,7 +447,7 @@ TEST(early_program_is_attached_when_active)
     assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
     assert_true(world_program(w, sink)->is_read);
     assert_int_equal(/* its first GRANT has waited, too */
-            world_node(w, 2)->streams.stages->sink->credit_limit, 64 * 1024);
+            world_node(w, 2)->streams.stages->sink->output.credit_limit, 64 * 1024);
     world_run(w, 3 * INTERVAL_MS);
     assert_string_equal(world_get(w, 1, 2, "weft:sinks"), "{\"words\":\"1\"}");
     story_end(w);

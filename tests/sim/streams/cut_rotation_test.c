@@ -393,7 +393,7 @@ CLUSTER_TEST(an_open_with_the_highest_epoch_does_not_block_a_rotation, 2)
     cluster_prepare(a, ALL_NODES);
     assert_true(cluster_run_cut(a, 500));
     cluster_decide(a, ALL_NODES, committed);
-    assert_int_equal(cluster_streams(2)->sinks->epoch, a->epoch);
+    assert_int_equal(cluster_streams(2)->sinks->placement.epoch, a->epoch);
 }
 
 CLUSTER_TEST(a_placement_with_a_former_sink_does_not_end_the_new_one, 2)

@@ -85,10 +85,10 @@ CLUSTER_TEST(marks_overtake_records_and_count_the_spill, 2)
     script_inject_records(s.source);
     script_inject_records(s.source);
     full = cluster_streams(1)->sources;
-    assert_true(full->spill->size > full->spill_used);
+    assert_true(full->spill.block->size > full->spill.routed_bytes);
     info.stage = NULL;
     assert_true(shuffle_streams_next_stage(cluster_streams(1), &info));
-    assert_int_equal(info.waiting_bytes, full->spill->size - full->spill_used +
+    assert_int_equal(info.waiting_bytes, full->spill.block->size - full->spill.routed_bytes +
                                                  shuffle_outstream_waiting_bytes(full->streams[0]) +
                                                  shuffle_outstream_waiting_bytes(full->streams[1]) +
                                                  cluster_streams(1)->sinks->streams->waiting_bytes);

@@ -735,7 +735,7 @@ FIXTURE_TEST(a_peer_with_unlimited_grants_gets_two_windows)
     sent = f->st.sources->streams[0]->sent_records;
     f->blocks_sent = 0;
     assert_true(send_grant(f, sent, UINT64_MAX));
-    (void)given_until_unread(f, f->st.sources->read_records);
+    (void)given_until_unread(f, f->st.sources->input.records);
     assert_in_range(f->blocks_sent, most - 2, most + 1);
 }
 

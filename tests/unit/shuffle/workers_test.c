@@ -495,9 +495,9 @@ FIXTURE_TEST(slow_worker_holds_back_acknowledgements)
     sink = shuffle_stage_find(&f->st, bytes_text("words"))->sink;
     acknowledge(f, 1);
     acknowledge(f, 3);
-    assert_int_equal(sink->acked_records, 0);
+    assert_int_equal(sink->output.acked_records, 0);
     acknowledge(f, 2);
-    assert_int_equal(sink->acked_records, f->sent);
+    assert_int_equal(sink->output.acked_records, f->sent);
 }
 
 FIXTURE_TEST(more_records_than_the_spans_hold_are_acknowledged)
@@ -515,14 +515,14 @@ FIXTURE_TEST(more_records_than_the_spans_hold_are_acknowledged)
     }
     assert_int_equal(check_owners(f, 0), 3);
     assert_int_equal(sink->workers->spans_count, SHUFFLE_WORKER_SPANS);
-    for (before = sink->acked_records; f->owners[before] != 3;) {
+    for (before = sink->output.acked_records; f->owners[before] != 3;) {
         before++;
     }
     acknowledge(f, 1);
     acknowledge(f, 2);
-    assert_true(sink->acked_records <= before);
+    assert_true(sink->output.acked_records <= before);
     acknowledge(f, 3);
-    assert_int_equal(sink->acked_records, f->sent);
+    assert_int_equal(sink->output.acked_records, f->sent);
 }
 
 /* A worker without credit might own any of the next records. */
@@ -661,7 +661,7 @@ static void step_epoch(struct fixture *f, struct prng *chance)
     const struct shuffle_stage *stage = shuffle_stage_find(&f->st, bytes_text("words"));
 
     if (!has_cut(f)) {
-        if (stage->sink != NULL && stage->sink->packed == NULL) {
+        if (stage->sink != NULL && stage->sink->placement.packed == NULL) {
             place(f);
         }
         begin_cut(f);

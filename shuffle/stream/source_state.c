@@ -1,0 +1,27 @@
+#include "shuffle/stream/source_state.h"
+
+#include <assert.h>
+
+#include "shuffle/stream/programs.h"
+#include "shuffle/stream/streams.h"
+
+struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client)
+{
+    const struct shuffle_program *program = shuffle_program_find(st, client);
+
+    return program == NULL ? NULL : program->source;
+}
+
+struct shuffle_source *shuffle_source_from(struct shuffle_source *first, bool commits)
+{
+    while (first != NULL && first->commits != commits) {
+        first = first->next;
+    }
+    return first;
+}
+
+void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_state state)
+{
+    assert(!shuffle_source_is_established(source) || state == SHUFFLE_SOURCE_DRAINING);
+    source->state = state;
+}
