@@ -83,7 +83,7 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char
 void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
         const struct shuffle_outstream *culprit, const char *why)
 {
-    if (source->commits || !shuffle_source_is_established(source)) {
+    if (!shuffle_source_is_established(source)) {
         return;
     }
     st->barriers.has_failed_source = st->barriers.cut.phase == SHUFFLE_PHASE_WRITTEN;
@@ -144,8 +144,8 @@ static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_c
 {
     const struct shuffle_instream *in = NULL;
 
-    for (const struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL;
-            s = shuffle_source_from(s->next, false)) {
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 
@@ -189,8 +189,9 @@ static void drop_unlisted(struct shuffle_streams *st)
             shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
         }
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL; s = next) {
-        next = shuffle_source_from(s->next, false);
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = next) {
+        next = shuffle_source_from(s->next, &shuffle_at_most_once);
         (void)shuffle_route_cut(s);
         check_acked(st, s);
     }
@@ -206,8 +207,8 @@ static void find_blocked(struct shuffle_streams *st)
     for (size_t i = 0; i < b->peers_count; i++) {
         b->peers[i].is_blocked = false;
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL;
-            s = shuffle_source_from(s->next, false)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             struct shuffle_barriers_peer *peer =
                     shuffle_barriers_peer(st, s->streams[i]->sink.node);
@@ -459,14 +460,14 @@ static void notify_clients(
 {
     struct shuffle_laminar *l = &st->laminar;
 
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL;
-            s = shuffle_source_from(s->next, false)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
         if (shuffle_source_is_established(s)) {
             (void)shuffle_cut_notify_source(st, s, outcome, is_for_all);
         }
     }
-    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, false); s != NULL;
-            s = shuffle_sink_from(s->next, false)) {
+    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_at_most_once); s != NULL;
+            s = shuffle_sink_from(s->next, &shuffle_at_most_once)) {
         shuffle_cut_notify_sink(st, s, outcome, is_for_all);
     }
     for (size_t i = 0; i < l->sources_count; i++) {
@@ -533,6 +534,17 @@ static void check_stream(const struct shuffle_streams *st, const struct shuffle_
     assert(checkpoint != 0 || in->park_at == UINT64_MAX);
 }
 
+/* Only a cut can hold a source or mark its streams. */
+static void check_source(const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    bool is_cut = st->barriers.cut.phase != SHUFFLE_PHASE_NONE;
+
+    assert(!source->spill.is_held || is_cut);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        assert(!source->streams[i]->has_cut_mark || is_cut);
+    }
+}
+
 void shuffle_barriers_check(const struct shuffle_streams *st)
 {
     const struct shuffle_barriers *b = &st->barriers;
@@ -553,8 +565,12 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
     while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
         check_stream(st, in);
     }
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, false); sink != NULL;
-            sink = shuffle_sink_from(sink->next, false)) {
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+        check_source(st, s);
+    }
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_at_most_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_at_most_once)) {
         assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
                 b->cut.phase == SHUFFLE_PHASE_FAILED);
     }

@@ -204,8 +204,8 @@ void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut
         add_marks(&a);
     }
     add_due(&a);
-    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, false); s != NULL;
-            s = shuffle_sink_from(s->next, false)) {
+    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_at_most_once); s != NULL;
+            s = shuffle_sink_from(s->next, &shuffle_at_most_once)) {
         add_sink(&a, s);
     }
 }

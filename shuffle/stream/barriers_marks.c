@@ -198,7 +198,7 @@ void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_i
 {
     /* The node aligned without this stream: all its records are behind the
      * cut. */
-    if (!in->sink->commits && in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
+    if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
         const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers.cut, 0);
 
         shuffle_cut_park(in, &mark);
@@ -213,8 +213,8 @@ void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_i
     const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, in->source.node);
     const struct shuffle_wire_mark mark = shuffle_cut_mark(cut, 0);
 
-    if (cut->phase == SHUFFLE_PHASE_ALIGNING && !in->sink->commits && in->mark.checkpoint == 0 &&
-            peer != NULL && peer->has_barrier) {
+    if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.checkpoint == 0 && peer != NULL &&
+            peer->has_barrier) {
         shuffle_cut_park(in, &mark);
     }
 }

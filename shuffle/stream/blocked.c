@@ -120,8 +120,8 @@ static const struct shuffle_instream *find_unmarked(
 
 void shuffle_blocked_add_late(struct shuffle_streams *st)
 {
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
-            sink = shuffle_sink_from(sink->next, true)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
         const struct shuffle_instream *in = find_unmarked(st, sink);
 
         if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
@@ -145,12 +145,12 @@ void shuffle_blocked_find(struct shuffle_streams *st)
     shuffle_waits_clear(&st->commit.blocked);
     st->commit.checked_ms = st->now_ms;
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->commits && shuffle_source_is_established(s)) {
+        if (s->mode == &shuffle_exactly_once && shuffle_source_is_established(s)) {
             check_source(st, s);
         }
     }
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
-            sink = shuffle_sink_from(sink->next, true)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
         check_sink(st, sink);
     }
 }

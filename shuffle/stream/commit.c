@@ -78,7 +78,7 @@ static bool is_present(
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
 
     if (id->node == st->options.id) {
-        return stage != NULL && stage->sink != NULL && stage->sink->commits &&
+        return stage != NULL && stage->sink != NULL && stage->sink->mode == st->exactly_once &&
                id->generation == st->options.generation && id->number == stage->sink->number;
     }
     for (size_t i = 0; entry != NULL && entry->facts.live &&
@@ -169,8 +169,8 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
 /* Adds the marks of our sources. Streams that open later have sent nothing before the cut. */
 static void count_sources(struct shuffle_streams *st)
 {
-    for (const struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
-            s = shuffle_source_from(s->next, true)) {
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_exactly_once)) {
         const struct shuffle_source_id id = {st->options.id, st->options.generation, s->number};
 
         for (size_t i = 0; i < s->streams_count; i++) {
@@ -206,8 +206,8 @@ void shuffle_streams_commit_members(
  * cannot block it: the leader can leave out only as many stages as can have a placement. */
 static void leave_out_unplaced(struct shuffle_streams *st)
 {
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
-            sink = shuffle_sink_from(sink->next, true)) {
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
         struct bytes stage = bytes_text(sink->stage->name);
 
         if (sink->placement.packed == NULL && find_place(&st->commit, stage) == NULL) {
@@ -298,11 +298,6 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
     }
 }
 
-bool shuffle_commit_is_clean(const struct shuffle_sink *sink)
-{
-    return sink->commit.committed_records == sink->output.delivered_records;
-}
-
 /* ---- lost sources ---- */
 
 /* The sink has counted the stream's last records, so the cut may still include them. */
@@ -350,7 +345,7 @@ static void go_back(struct shuffle_streams *st)
     st->commit.has_lost_source = false;
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
-        if (sink->commits && must_go_back(sink)) {
+        if (sink->mode == &shuffle_exactly_once && must_go_back(sink)) {
             shuffle_sink_go_back(st, sink);
         }
     }
@@ -360,7 +355,7 @@ static void go_back(struct shuffle_streams *st)
 
 bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (!out->source->commits || !shuffle_source_is_established(out->source)) {
+    if (!shuffle_source_is_established(out->source)) {
         return false;
     }
     if (shuffle_source_is_lingering(out->source)) {
@@ -458,7 +453,7 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
-               shuffle_commit_is_clean(sink)) {
+               shuffle_sink_is_clean(sink)) {
         shuffle_sink_retire(sink);
     } else if (sink->placement.packed != NULL) {
         shuffle_sink_leave_out(
@@ -477,11 +472,12 @@ static void place(struct shuffle_streams *st, const struct shuffle_cut_placement
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
-        if (s->stage == stage && s->commits && !shuffle_source_is_lingering(s)) {
+        if (s->stage == stage && s->mode == &shuffle_exactly_once &&
+                !shuffle_source_is_lingering(s)) {
             move_source(st, s, &p->sinks);
         }
     }
-    if (stage->sink != NULL && stage->sink->commits) {
+    if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once) {
         move_sink(st, stage->sink, &p->sinks);
     }
     st->has_facts = true;
@@ -535,9 +531,7 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         }
         in->committed_records = in->mark.next;
         if (in->mark.is_final && in->state == SHUFFLE_IN_OPEN) {
-            in->has_end = true;
-            in->end_next = in->mark.next;
-            shuffle_instream_settle(in);
+            shuffle_instream_set_end(in, in->mark.next);
         }
     }
     shuffle_cut_notify_sink(st, sink, outcome, false);
@@ -551,14 +545,15 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
     struct shuffle_source *next;
 
     assert(outcome->checkpoint == cut->checkpoint);
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL; s = next) {
-        next = shuffle_source_from(s->next, true);
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = next) {
+        next = shuffle_source_from(s->next, &shuffle_exactly_once);
         if (shuffle_cut_includes(cut, s->stage)) {
             end_source(st, s, &wire);
         }
     }
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
-            sink = shuffle_sink_from(sink->next, true)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
         if (shuffle_cut_includes(cut, sink->stage)) {
             end_sink(st, sink, &wire);
         }
@@ -606,9 +601,9 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
     struct shuffle_sink *next;
 
     shuffle_streams_begin(st, now_ms);
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
-            s = next_source) {
-        next_source = shuffle_source_from(s->next, true);
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = next_source) {
+        next_source = shuffle_source_from(s->next, &shuffle_exactly_once);
         if (shuffle_source_is_established(s) && !shuffle_source_is_lingering(s) &&
                 !is_spared(bytes_text(s->stage->name), spared, spared_count)) {
             shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
@@ -616,7 +611,7 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
     }
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
-        if (sink->commits && sink->placement.packed != NULL &&
+        if (sink->mode == &shuffle_exactly_once && sink->placement.packed != NULL &&
                 !is_spared(bytes_text(sink->stage->name), spared, spared_count)) {
             shuffle_sink_leave_out(
                     st, sink, "was detached, because an epoch was committed without it");
@@ -637,14 +632,15 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
     (void)snprintf(text, sizeof(text), "%s; start a sink and send again", why);
     for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
         next = s->next_of_stage;
-        if (s->commits && s->state == SHUFFLE_SOURCE_OPENING) {
+        if (s->mode == &shuffle_exactly_once && s->state == SHUFFLE_SOURCE_OPENING) {
             shuffle_open_send_withdraw(st, s, "the stage has no sinks");
-        } else if (s->commits && shuffle_source_is_established(s) &&
+        } else if (s->mode == &shuffle_exactly_once && shuffle_source_is_established(s) &&
                    !shuffle_source_is_lingering(s)) {
             shuffle_source_fail(st, s, text);
         }
     }
-    if (stage->sink != NULL && stage->sink->commits && stage->sink->placement.packed != NULL) {
+    if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once &&
+            stage->sink->placement.packed != NULL) {
         (void)snprintf(text, sizeof(text), "was detached, because %s", why);
         shuffle_sink_leave_out(st, stage->sink, text);
     }
@@ -726,7 +722,7 @@ static enum need need_of_source(
 {
     enum need need = NONE;
 
-    if (!source->commits || shuffle_source_is_lingering(source) ||
+    if (source->mode == &shuffle_at_most_once || shuffle_source_is_lingering(source) ||
             source->spill.replay.head != NULL || find_lost(source) != NULL ||
             is_blocked(st, source->stage)) {
         return NONE;
@@ -754,7 +750,7 @@ static enum need need_of_source(
 /* The node of an open stream's source asks itself. */
 static enum need need_of_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (shuffle_sink_has_open_stream(sink) || shuffle_commit_is_clean(sink) ||
+    if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_clean(sink) ||
             is_blocked(st, sink->stage)) {
         return NONE;
     }
@@ -784,7 +780,7 @@ static enum need find_need(struct shuffle_streams *st)
     for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         if (p->source != NULL) {
             need = most(need, unless_left_out(st, p->source->stage, need_of_source(st, p->source)));
-        } else if (p->sink->commits) {
+        } else if (p->sink->mode == &shuffle_exactly_once) {
             need = most(need, unless_left_out(st, p->sink->stage, need_of_sink(st, p->sink)));
         }
     }
@@ -894,13 +890,13 @@ void shuffle_commit_check(const struct shuffle_streams *st)
 {
     bool is_cut = st->commit.cut.phase != SHUFFLE_PHASE_NONE;
 
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
-            sink = shuffle_sink_from(sink->next, true)) {
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
         assert(sink->commit.committed_records <= sink->output.delivered_records);
         assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || is_cut);
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
-            s = shuffle_source_from(s->next, true)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_exactly_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 

@@ -162,8 +162,5 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
 /* The sink ends. What it has not echoed is not on disk, and never will be. */
 void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* True if the sink has delivered nothing that is not committed. */
-bool shuffle_commit_is_clean(const struct shuffle_sink *sink);
-
 /* End of a turn: answers a cut that is written, and asks for epochs. */
 void shuffle_commit_flush(struct shuffle_streams *st);

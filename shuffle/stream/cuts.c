@@ -26,11 +26,6 @@ void shuffle_cut_close(struct shuffle_cut *cut)
     shuffle_waits_clear(&cut->without);
 }
 
-const struct shuffle_cut *shuffle_cut_of(const struct shuffle_streams *st, bool commits)
-{
-    return commits ? &st->commit.cut : &st->barriers.cut;
-}
-
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint)
 {
     return cut->phase != SHUFFLE_PHASE_NONE && cut->checkpoint == checkpoint;
@@ -94,12 +89,12 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 
     assert(cut->phase != SHUFFLE_PHASE_NONE);
     shuffle_cut_unmark(st, cut, cut->checkpoint);
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits); sink != NULL;
-            sink = shuffle_sink_from(sink->next, cut->commits)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode); sink != NULL;
+            sink = shuffle_sink_from(sink->next, cut->mode)) {
         sink->cut.state = SHUFFLE_SINK_CUT_NONE;
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
-            s = shuffle_source_from(s->next, cut->commits)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_from(s->next, cut->mode)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             s->streams[i]->has_cut_mark = false;
             s->streams[i]->is_cut_mark_sent = false;
@@ -112,24 +107,14 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 
 /* ---- at the sources ---- */
 
-/* A stream that ends needs no mark if all its records are acked, or committed. Any other
- * gets one: the sink node may have dropped the stream, and its answer reports that. */
 static bool needs_mark(const struct shuffle_outstream *out)
 {
-    bool has_end = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
-
-    if (!out->was_open || out->state == SHUFFLE_OUT_DONE) {
-        return false;
-    }
-    if (out->source->commits) {
-        return shuffle_commit_needs_mark(out);
-    }
-    return !has_end || out->acked_records != out->cut_next;
+    return out->was_open && out->state != SHUFFLE_OUT_DONE && out->source->mode->needs_mark(out);
 }
 
 static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (out->source->commits || shuffle_barriers_lists(st, out->sink.node)) {
+    if (out->source->mode->marks_node(st, out->sink.node)) {
         out->has_cut_mark = true;
         shuffle_outstream_mark_cut(st, out);
     }
@@ -137,11 +122,11 @@ static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *ou
 
 static void hold(struct shuffle_streams *st, struct shuffle_source *source, size_t offset)
 {
-    const struct shuffle_cut *cut = shuffle_cut_of(st, source->commits);
+    const struct shuffle_cut *cut = source->mode->cut(st);
 
     if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves(cut, source->stage)) {
         shuffle_route_hold(source, offset);
-        if (!source->commits) {
+        if (!source->mode->is_placed_by_epochs) {
             shuffle_pending_outcomes_add(&source->cut.held_by, cut->checkpoint);
         }
         shuffle_route_resume(st, source);
@@ -161,9 +146,11 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
         }
     }
     if (shuffle_source_is_established(source)) {
-        hold(st, source, source->commits ? source->spill.routed_bytes : shuffle_route_end(source));
+        hold(st, source,
+                source->mode->cut_includes_spill ? shuffle_route_end(source)
+                                                 : source->spill.routed_bytes);
         shuffle_notify_mark(st, source->program.client,
-                shuffle_cut_mark(shuffle_cut_of(st, source->commits), source->cut.records),
+                shuffle_cut_mark(source->mode->cut(st), source->cut.records),
                 &source->cut.outcomes);
     }
 }
@@ -171,8 +158,8 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
 void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
     assert(shuffle_cut_is_running(cut));
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
-            s = shuffle_source_from(s->next, cut->commits)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_from(s->next, cut->mode)) {
         if (!shuffle_source_is_lingering(s) && shuffle_cut_includes(cut, s->stage)) {
             mark_source(st, s);
         }
@@ -181,8 +168,8 @@ void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_c
 
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
-            s = shuffle_source_from(s->next, cut->commits)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_from(s->next, cut->mode)) {
         shuffle_route_release(s);
     }
     shuffle_streams_unsettle(st);
@@ -190,7 +177,7 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
 
 void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    const struct shuffle_cut *cut = shuffle_cut_of(st, out->source->commits);
+    const struct shuffle_cut *cut = out->source->mode->cut(st);
 
     if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, out->source->stage)) {
         assert(out->routed_records == 0 && out->cut_next == 0);
@@ -198,14 +185,18 @@ void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstr
     }
 }
 
-void shuffle_cut_source_established(struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    const struct shuffle_cut *cut = shuffle_cut_of(st, source->commits);
+    const struct shuffle_cut *cut = source->mode->cut(st);
 
-    if (!source->commits && shuffle_cut_is_undecided(cut)) {
+    if (shuffle_cut_is_undecided(cut)) {
         shuffle_notify_mark(
                 st, source->program.client, shuffle_cut_mark(cut, 0), &source->cut.outcomes);
     }
+}
+
+void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_source *source)
+{
     hold(st, source, 0);
 }
 
@@ -216,7 +207,7 @@ struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *s
 {
     struct shuffle_instream *in = shuffle_instream_next(st, after);
 
-    while (in != NULL && in->sink->commits != cut->commits) {
+    while (in != NULL && in->sink->mode != cut->mode) {
         in = shuffle_instream_next(st, in);
     }
     return in;
@@ -258,7 +249,7 @@ bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_
 /* The client has its MARK, or will get none: what the cut has parked flows on. */
 static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    const struct shuffle_cut *cut = shuffle_cut_of(st, sink->commits);
+    const struct shuffle_cut *cut = sink->mode->cut(st);
 
     sink->cut.state = SHUFFLE_SINK_CUT_MARKED;
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
@@ -277,11 +268,11 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
 {
     assert(shuffle_cut_is_running(cut));
     cut->phase = SHUFFLE_PHASE_WRITING;
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits); sink != NULL;
-            sink = shuffle_sink_from(sink->next, cut->commits)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode); sink != NULL;
+            sink = shuffle_sink_from(sink->next, cut->mode)) {
         if (sink->state != SHUFFLE_SINK_END_SENT && shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
-        } else if (!sink->commits) {
+        } else if (!sink->mode->ends_with_commit) {
             unpark(st, sink);
         }
     }
@@ -297,7 +288,7 @@ static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_ins
 
 static bool are_delivered(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    const struct shuffle_cut *cut = shuffle_cut_of(st, sink->commits);
+    const struct shuffle_cut *cut = sink->mode->cut(st);
     const struct shuffle_instream *in = sink->streams;
 
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
@@ -312,11 +303,11 @@ static bool are_delivered(const struct shuffle_streams *st, const struct shuffle
 bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_wire_mark mark =
-            shuffle_cut_mark(shuffle_cut_of(st, sink->commits), sink->output.delivered_records);
+            shuffle_cut_mark(sink->mode->cut(st), sink->output.delivered_records);
 
     if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
             shuffle_pending_echoes_is_full(&sink->cut.echoes) || !are_delivered(st, sink) ||
-            (sink->commits && !shuffle_commit_count_sink(st, sink))) {
+            !sink->mode->count_sink(st, sink)) {
         return false;
     }
     shuffle_cut_send_mark(st, sink, &mark);
@@ -327,7 +318,7 @@ bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_cut_echoed(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_cut_is_current(shuffle_cut_of(st, sink->commits), mark->checkpoint)) {
+    if (!shuffle_cut_is_current(sink->mode->cut(st), mark->checkpoint)) {
         return false;
     }
     sink->cut.state = SHUFFLE_SINK_CUT_NONE;
@@ -337,10 +328,10 @@ bool shuffle_cut_echoed(
 
 bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits);
+    const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode);
 
     while (sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
-        sink = shuffle_sink_from(sink->next, cut->commits);
+        sink = shuffle_sink_from(sink->next, cut->mode);
     }
     return sink == NULL;
 }

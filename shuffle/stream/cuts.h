@@ -24,14 +24,7 @@
 
 #include "shuffle/state/cut.h"
 #include "shuffle/state/waits.h"
-#include "shuffle/wire/wire.h"
-
-struct shuffle_instream;
-struct shuffle_outstream;
-struct shuffle_sink;
-struct shuffle_source;
-struct shuffle_stage;
-struct shuffle_streams;
+#include "shuffle/stream/modes.h"
 
 enum shuffle_cut_phase {
     SHUFFLE_PHASE_NONE,
@@ -49,7 +42,7 @@ struct shuffle_cut_finished {
 };
 
 struct shuffle_cut {
-    bool commits; /* its stages do */
+    const struct shuffle_mode *mode; /* of the stages that it cuts */
     enum shuffle_cut_phase phase;
     uint64_t checkpoint; /* the number in its marks; 0 = none */
     uint64_t announced; /* the one for LaminarDB members */
@@ -61,9 +54,6 @@ struct shuffle_cut {
 };
 
 void shuffle_cut_close(struct shuffle_cut *cut);
-
-/* The cut that such stages belong to. */
-const struct shuffle_cut *shuffle_cut_of(const struct shuffle_streams *st, bool commits);
 
 /* The cut has begun, and has that number. */
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint);
@@ -98,7 +88,12 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
 
 /* A stream opened for the first time, or a source was established. */
 void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out);
-void shuffle_cut_source_established(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Sends the client of a source that was just established the MARK of the undecided cut, if any. */
+void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Holds a source that was just established, if the cut moves its stage. */
+void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* --- at the sinks --- */
 

@@ -111,7 +111,8 @@ struct shuffle_instream *shuffle_instream_new(
         return NULL;
     }
     in = calloc(1, sizeof(*in));
-    if (in == NULL || !shuffle_window_open(st, in, sink->commits || sink->streams == NULL)) {
+    if (in == NULL ||
+            !shuffle_window_open(st, in, sink->mode->retains_records || sink->streams == NULL)) {
         free(in);
         return NULL;
     }
@@ -160,7 +161,7 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
         return false;
     }
     if (in->received_records == 0) {
-        shuffle_barriers_first_records(st, in);
+        in->sink->mode->first_records(st, in);
     }
     shuffle_window_copy(st, in, data->records, &t);
     /* Records in front of a malformed one count. */
@@ -223,7 +224,7 @@ void shuffle_instream_report(
     const struct shuffle_wire_grant grant = {.stream = in->number,
             .taken = in->acked_records,
             .limit = in->credit_limit,
-            .is_paused = in->sink != NULL && shuffle_pace_pauses(in->sink),
+            .is_paused = in->sink != NULL && shuffle_sink_pauses_sources(in->sink),
             .record_max = shuffle_window_record_max(st, in->sink)};
 
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
@@ -284,7 +285,7 @@ void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream 
 
 /* A source without a name sends its header as a record too. Committing workers do not get that
  * one, which shuffle/stream/shares.c knows by its hash. */
-static void set_header(struct shuffle_instream *in, struct bytes header)
+void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
 {
     if (in->header != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
         return;
@@ -293,38 +294,17 @@ static void set_header(struct shuffle_instream *in, struct bytes header)
     in->header_bytes = header.size;
     in->header_hash = hash_xxh3(header);
     memcpy(in->header, header.data, header.size);
-    if (in->sink->commits && in->sink->workers != NULL && !shuffle_source_has_name(&in->source)) {
+    if (in->sink->mode->sends_header_apart && in->sink->workers != NULL &&
+            !shuffle_source_has_name(&in->source)) {
         shuffle_window_keep_keys(in);
     }
 }
 
-bool shuffle_instream_mark(struct shuffle_streams *st, struct shuffle_instream *in,
-        const struct shuffle_wire_mark *mark)
+void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records)
 {
-    if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0 && mark->epoch == 0) {
-        set_header(in, mark->header);
-        return true;
-    }
-    if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0) {
-        if (in->sink->commits) {
-            shuffle_commit_marked(st, in, mark);
-        }
-        return in->sink->commits;
-    }
-    if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
-        shuffle_barriers_marked(st, in, mark);
-        return true;
-    }
-    if (mark->next < in->received_records || (in->has_end && mark->next != in->end_next)) {
-        return false;
-    }
-    if (!shuffle_barriers_stream_ends(st, in, mark->next)) {
-        return true;
-    }
     in->has_end = true;
-    in->end_next = mark->next;
+    in->end_next = records;
     shuffle_instream_settle(in);
-    return true;
 }
 
 void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
@@ -343,16 +323,11 @@ void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *
     if (in->state == SHUFFLE_IN_OPEN && !shuffle_source_has_name(&in->source)) {
         shuffle_sink_count_ended(in->sink, 1);
     }
-    if (in->sink->commits) {
-        shuffle_commit_source_lost(st, in);
-    } else if (in->state != SHUFFLE_IN_LOST) {
-        shuffle_barriers_stream_lost(st, in);
-    }
+    in->sink->mode->source_lost(st, in);
     unbind(st, in);
     in->state = SHUFFLE_IN_LOST;
     shuffle_sink_serve(in);
-    /* A committing sink keeps what it has: the source must not send it to another one. */
-    in->fail_code = in->sink->commits ? SHUFFLE_FAIL_SOURCE_LOST : SHUFFLE_FAIL_NODE_LOST;
+    in->fail_code = in->sink->mode->lost_source_code;
     in->expires_ms = UINT64_MAX;
     in->is_grant_due = false;
 }

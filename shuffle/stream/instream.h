@@ -121,9 +121,12 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
 /* Enters DRAINED if all records before the end have arrived. */
 void shuffle_instream_settle(struct shuffle_instream *in);
 
-/* MARK, of the end or of a cut. False: not a possible one. */
-bool shuffle_instream_mark(struct shuffle_streams *st, struct shuffle_instream *in,
-        const struct shuffle_wire_mark *mark);
+/* Stores the CSV header of the stream's records, unless it has one or the header is too long. */
+void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header);
+
+/* Notes that the stream ends after `records` records. */
+void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records);
+
 void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_fail *fail);
 

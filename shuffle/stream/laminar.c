@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "shuffle/state/actions.h"
+#include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
 #include "shuffle/stream/barriers.h"
 #include "shuffle/stream/cuts.h"
@@ -16,6 +17,8 @@
 
 enum {
     MEMORY_RETRY_MS = 100,
+    /* The part of a source's failure that fits into the reason of a failed cut. */
+    FAILURE_TEXT_MAX = SHUFFLE_CUT_TEXT_BYTES - sizeof("a source of laminar has failed: "),
 };
 
 static void free_source(struct shuffle_laminar_source *source)
@@ -147,7 +150,11 @@ static void remove_source(struct shuffle_laminar *l, struct shuffle_laminar_sour
 static void fail_source(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         enum shuffle_fail_code code, const char *text)
 {
-    shuffle_barriers_fail(st, 0, "a source of laminar has failed: %s", text);
+    char reason[SHUFFLE_CUT_TEXT_BYTES];
+
+    (void)snprintf(
+            reason, sizeof(reason), "a source of laminar has failed: %.*s", FAILURE_TEXT_MAX, text);
+    st->at_most_once->laminar_source_lost(st, reason);
     shuffle_notify_fail(st, source->client, source->sent_records, code, text);
     shuffle_notify_close(st, source->client);
     remove_source(&st->laminar, source);
@@ -503,7 +510,7 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
     struct shuffle_laminar_source *source = shuffle_laminar_find(l, client);
 
     if (source != NULL) {
-        shuffle_barriers_fail(st, 0, "a source of laminar on this node has left");
+        st->at_most_once->laminar_source_lost(st, "a source of laminar on this node has left");
         remove_source(l, source);
     }
 }

@@ -9,6 +9,7 @@
 #include "shuffle/stream/commit.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
+#include "shuffle/stream/mode.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
@@ -170,21 +171,11 @@ static struct shuffle_sink *named_sink(
     return shuffle_sink_is_in(st, sink, &open->sinks) ? stage->sink : NULL;
 }
 
-/* True if one end is behind, or if the undecided cut moves the stage: it has no mark of a new
- * stream, whose records would stay at the sink that loses their keys. */
-static bool is_outdated(const struct shuffle_streams *st, const struct shuffle_sink *sink,
-        const struct shuffle_wire_open *open)
-{
-    const struct shuffle_cut *cut = &st->commit.cut;
-
-    return sink->placement.id != open->placement_id ||
-           (shuffle_cut_is_undecided(cut) && shuffle_cut_moves(cut, sink->stage));
-}
-
 static void accept_stream(
         struct shuffle_streams *st, uint32_t link, const struct shuffle_wire_open *open)
 {
     struct shuffle_sink *sink = named_sink(st, open);
+    enum shuffle_opened_code code;
     struct shuffle_instream *in;
 
     if (sink == NULL) {
@@ -195,12 +186,10 @@ static void accept_stream(
         refuse_open(st, link, open->stream, SHUFFLE_OPENED_FORMAT, NULL);
         return;
     }
-    if (sink->commits && is_outdated(st, sink, open)) {
-        refuse_open(st, link, open->stream, SHUFFLE_OPENED_FULL, NULL);
-        return;
-    }
-    if (!sink->commits && !shuffle_sink_accepts(st, sink, open)) {
-        refuse_open(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT, sink);
+    code = sink->mode->admit(st, sink, open);
+    if (code != SHUFFLE_OPENED_OK) {
+        refuse_open(
+                st, link, open->stream, code, code == SHUFFLE_OPENED_OTHER_PLACEMENT ? sink : NULL);
         return;
     }
     in = shuffle_instream_new(st, open, sink);
@@ -209,7 +198,7 @@ static void accept_stream(
         return;
     }
     shuffle_sink_stream_added(st, in);
-    shuffle_barriers_stream_begins(st, in);
+    sink->mode->stream_added(st, in);
     shuffle_instream_bind(st, in, link, open->stream);
     answer_ok(st, link, in);
 }
@@ -223,7 +212,7 @@ static void resume_stream(struct shuffle_streams *st, uint32_t link,
         shuffle_instream_report_end(st, in, link);
         return;
     }
-    if (in->sink->commits || in->placement_id == open->placement_id ||
+    if (in->sink->mode->is_placed_by_epochs || in->placement_id == open->placement_id ||
             in->sink->placement.id == open->placement_id) {
         in->placement_id = open->placement_id; /* a rotation may change it */
         in->expires_ms = UINT64_MAX;
@@ -247,29 +236,15 @@ static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint
     }
 }
 
-/* True if the undecided checkpoint installs the named placement, or the peer
- * takes no part in it. */
-static bool must_wait(
-        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
-{
-    const struct shuffle_cut *cut = &st->barriers.cut;
-    bool is_installed = open->sinks.epoch != 0 && open->sinks.epoch == cut->epoch;
-
-    return shuffle_cut_is_undecided(cut) && (is_installed || !shuffle_barriers_lists(st, peer));
-}
-
-static bool is_committing(const struct shuffle_stage *stage)
-{
-    return stage != NULL && stage->sink != NULL && stage->sink->commits;
-}
-
 static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_open *open, struct bytes payload)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, open->stage);
+    const struct shuffle_mode *mode =
+            stage != NULL && stage->sink != NULL ? stage->sink->mode : st->at_most_once;
     struct shuffle_instream *in = find_resumed(st, open);
 
-    if (!is_committing(stage) && must_wait(st, peer, open)) {
+    if (mode->defers_open(st, peer, open)) {
         defer(st, link, peer, open->stream, payload);
         return;
     }
@@ -285,9 +260,7 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
             answer_ok(st, link, in);
         }
         shuffle_instream_report_end(st, in, link);
-    } else if (stage != NULL && !is_committing(stage) &&
-               st->barriers.cut.phase == SHUFFLE_PHASE_WRITTEN &&
-               shuffle_cut_moves(&st->barriers.cut, stage)) {
+    } else if (stage != NULL && mode->defers_new_stream(st, stage)) {
         defer(st, link, peer, open->stream, payload);
     } else {
         accept_stream(st, link, open);

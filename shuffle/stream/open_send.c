@@ -122,7 +122,7 @@ static void put_own_sink(const struct shuffle_streams *st, struct bytes name, st
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
 
-    if (stage != NULL && stage->sink != NULL && !stage->sink->commits &&
+    if (stage != NULL && stage->sink != NULL && !stage->sink->mode->is_placed_by_epochs &&
             stage->sink->state == SHUFFLE_SINK_RUNNING) {
         struct shuffle_sink_id id = shuffle_sink_id(st, stage->sink);
 
@@ -199,7 +199,7 @@ static void find_own_latest(const struct shuffle_stage *stage,
         const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
 {
     for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
-        if (!s->commits && shuffle_source_is_established(s)) {
+        if (!s->mode->is_placed_by_epochs && shuffle_source_is_established(s)) {
             struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
 
             take_if_newer(present, &own, sinks);
@@ -510,10 +510,10 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
         return;
     }
     placed = shuffle_commit_placement(st, stage);
-    source->commits = placed != NULL;
+    source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
     live = placed != NULL ? *placed : shuffle_open_send_sinks(st, stage, &none);
     if (shuffle_wire_sinks_count(&live) < source->want) {
-        if (!source->commits || !notify_mixed_sinks(st, source)) {
+        if (placed == NULL || !notify_mixed_sinks(st, source)) {
             notify_missing_sinks(st, source, &live);
         }
         return;
@@ -537,6 +537,12 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     } else {
         choose(st, source, &live);
     }
+}
+
+void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->mode = st->at_most_once;
+    shuffle_open_send_try(st, source);
 }
 
 void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source *source,
@@ -573,7 +579,7 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
     shuffle_open_send_publish(st, source->stage);
     st->has_facts = true;
     shuffle_notify_attached(st, source);
-    shuffle_cut_source_established(st, source);
+    source->mode->source_established(st, source);
     shuffle_route_resume(st, source);
 }
 
@@ -600,7 +606,7 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
     unsigned long long node = out->sink.node;
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    if (opened->code == SHUFFLE_OPENED_NO_SINK && shuffle_commit_lose(st, out)) {
+    if (opened->code == SHUFFLE_OPENED_NO_SINK && out->source->mode->sink_lost(st, out)) {
         return;
     }
     shuffle_outstream_unlink(st, out); /* no FAIL: that node has no stream */
@@ -613,7 +619,7 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
         }
         if (opened->code != SHUFFLE_OPENED_FORMAT) {
             shuffle_open_send_withdraw(st, source, "node %llu %s%s", node, why[opened->code],
-                    source->commits && opened->code == SHUFFLE_OPENED_FULL
+                    source->mode->is_placed_by_epochs && opened->code == SHUFFLE_OPENED_FULL
                             ? ", or is waiting for a commit to finish"
                             : "");
             if (opened->code == SHUFFLE_OPENED_FULL) {
@@ -653,7 +659,7 @@ bool shuffle_open_send_answered(struct shuffle_streams *st, struct shuffle_outst
     out->retry_ms = 0;
     out->credit_limit = opened->limit;
     shuffle_outstream_send_header(st, out);
-    shuffle_cut_stream_opened(st, out);
+    out->source->mode->stream_opened(st, out);
     if (out->source->opening.unanswered > 0) {
         return true;
     }

@@ -21,6 +21,9 @@ struct shuffle_source;
 struct shuffle_stage;
 struct shuffle_streams;
 
+/* Begins the handshake of a new source. It is at-most-once until it finds exactly-once sinks. */
+void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *source);
+
 /* Sends OPEN if the source waits and there are enough sinks. */
 void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source);
 

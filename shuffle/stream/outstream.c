@@ -7,6 +7,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
+#include "shuffle/stream/compat.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
@@ -274,12 +275,11 @@ struct shuffle_outstream *shuffle_outstream_find(
     return out;
 }
 
-/* Plain sinks of earlier releases reject records with a hash. A node that has a link to the
- * sink's node knows its release. */
+/* Fixes the format of the stream when its first OPEN is sent. */
 static void choose_format(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED && !out->source->commits &&
-            shuffle_members_is_earlier(&st->members, out->sink.node)) {
+    if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED &&
+            shuffle_compat_lacks_hashes(st, out->source->mode, out->sink.node)) {
         out->format = SHUFFLE_FORMAT_WHOLE;
     }
     out->is_format_sent = true;
@@ -359,7 +359,7 @@ bool shuffle_outstream_acked(
     if (out->acked_records == out->sent_records) {
         out->known_bytes = out->sent_bytes;
     }
-    if (!out->source->commits) {
+    if (!out->source->mode->retains_records) {
         drop_kept(st, out, out->acked_records);
     }
     return true;
@@ -448,7 +448,7 @@ static void send_records(
         block_prepend(block, writer_bytes(&w));
         block_frame(block, SHUFFLE_TAG_DATA);
     }
-    if (out->link != SHUFFLE_LINK_SELF || out->source->commits) {
+    if (out->link != SHUFFLE_LINK_SELF || out->source->mode->retains_records) {
         keep_sent(st, out, block, first);
     }
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
@@ -606,13 +606,12 @@ void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outst
     }
 }
 
-/* Earlier releases would take this mark for that of a cut. */
 void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
     if (source->input.header != NULL && out->state == SHUFFLE_OUT_OPEN &&
-            !shuffle_members_is_earlier(&st->members, out->sink.node)) {
+            shuffle_compat_accepts_header(st, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
                         .flags = SHUFFLE_FLAG_COMMIT,
@@ -622,18 +621,10 @@ void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_ou
 
 void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    const struct shuffle_source *source = out->source;
-    struct shuffle_wire_mark mark =
-            shuffle_cut_mark(shuffle_cut_of(st, source->commits), out->cut_next);
-
-    mark.stream = out->number;
-    if (source->commits) {
-        mark.flags = SHUFFLE_FLAG_COMMIT |
-                     (source->cut.is_final && source->input.state != SHUFFLE_INPUT_ABANDONED
-                                     ? SHUFFLE_FLAG_DRAIN
-                                     : 0);
-    }
     if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark && !out->is_cut_mark_sent) {
+        struct shuffle_wire_mark mark = out->source->mode->stream_mark(st, out);
+
+        mark.stream = out->number;
         out->is_cut_mark_sent = true;
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK, &mark);
     }

@@ -20,12 +20,12 @@ enum {
 static void enter(
         struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace_state pace)
 {
-    bool was_pausing = shuffle_pace_pauses(sink);
+    bool was_pausing = shuffle_sink_pauses_sources(sink);
 
     sink->pace.state = pace;
     sink->pace.since_ms = st->now_ms;
     st->is_unsettled = true;
-    if (shuffle_pace_pauses(sink) == was_pausing) {
+    if (shuffle_sink_pauses_sources(sink) == was_pausing) {
         return;
     }
     sink->pace.paused_ms = st->now_ms;
@@ -63,18 +63,12 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
         return false;
     case SHUFFLE_SINK_FILLING:
         return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit.cut.checkpoint) &&
-               (!shuffle_commit_is_clean(sink) || !is_empty(sink));
+               (!shuffle_sink_is_clean(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
         break;
     }
     return true;
-}
-
-bool shuffle_pace_pauses(const struct shuffle_sink *sink)
-{
-    return sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING ||
-           sink->pace.state == SHUFFLE_SINK_READY;
 }
 
 void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -102,7 +96,7 @@ void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
         return;
     }
     sink->pace.wrote_ms = st->now_ms - sink->pace.emptying_ms;
-    if (sink->pace.wrote_ms < QUICK_MS || shuffle_commit_is_clean(sink)) {
+    if (sink->pace.wrote_ms < QUICK_MS || shuffle_sink_is_clean(sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else if (st->now_ms < sink->pace.turn_ms) {
         sink->pace.pause_cut = 0;
@@ -160,7 +154,7 @@ void shuffle_pace_flush(struct shuffle_streams *st)
         struct shuffle_sink *sink = p->sink;
 
         next = p->next_due;
-        if (sink == NULL || !sink->commits) {
+        if (sink == NULL || sink->mode == &shuffle_at_most_once) {
             continue;
         }
         st->commit.has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;

@@ -25,9 +25,6 @@ void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink);
 /* True if a cut would have to wait for the sink. */
 bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* True if the sink's sources should pause. */
-bool shuffle_pace_pauses(const struct shuffle_sink *sink);
-
 /* The client gets the MARK of a cut. */
 void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink);
 

@@ -116,7 +116,7 @@ static bool lacks_memory(const struct shuffle_streams *st, const struct shuffle_
 /* True if the source has to be looked at until the next epoch has its records. */
 static bool needs_epoch(const struct shuffle_source *source)
 {
-    if (!source->commits || shuffle_source_is_lingering(source)) {
+    if (!source->mode->ends_with_commit || shuffle_source_is_lingering(source)) {
         return false;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -155,8 +155,9 @@ static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuff
             has_busy_stream(sink)) {
         return false;
     }
-    return !sink->commits || (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
-                                     shuffle_commit_is_clean(sink));
+    return !sink->mode->retains_records ||
+           (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
+                   shuffle_sink_is_clean(sink));
 }
 
 static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_program *program)

@@ -62,12 +62,12 @@ void shuffle_rotate_stage(
     if (stage == NULL || shuffle_wire_sinks_count(&placement->sinks) == 0) {
         return;
     }
-    if (stage->sink != NULL && !stage->sink->commits) {
+    if (stage->sink != NULL && stage->sink->mode == &shuffle_at_most_once) {
         shuffle_sink_adopt(st, stage->sink, &placement->sinks, is_in_time);
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
-        if (s->stage == stage && !s->commits) {
+        if (s->stage == stage && s->mode == &shuffle_at_most_once) {
             move_source(st, s, &placement->sinks, is_in_time);
         }
     }
@@ -181,7 +181,7 @@ size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
     /* A draining source sends no more records, so its placement does not
      * matter. */
     for (const struct shuffle_source *source = st->sources; source != NULL; source = source->next) {
-        if (source->state == SHUFFLE_SOURCE_RUNNING && !source->commits) {
+        if (source->state == SHUFFLE_SOURCE_RUNNING && source->mode == &shuffle_at_most_once) {
             struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
 
             check_placement(&s, bytes_text(source->stage->name), &sinks);

@@ -187,7 +187,7 @@ uint64_t shuffle_route_cut(struct shuffle_source *source)
     for (size_t i = 0; i < source->streams_count; i++) {
         source->streams[i]->cut_next = source->streams[i]->routed_records;
     }
-    if (source->state == SHUFFLE_SOURCE_RUNNING && !source->commits) {
+    if (source->state == SHUFFLE_SOURCE_RUNNING && source->mode->cut_includes_spill) {
         count_spill(source);
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -239,7 +239,7 @@ static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
 static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->state != SHUFFLE_SOURCE_RUNNING || !shuffle_source_has_read_all(source) ||
-            source->commits || shuffle_route_is_spilled(source) || is_held(source)) {
+            source->mode->ends_with_commit || shuffle_route_is_spilled(source) || is_held(source)) {
         return;
     }
     shuffle_source_enter(source, SHUFFLE_SOURCE_DRAINING);
@@ -373,7 +373,7 @@ static void route_replay(struct shuffle_streams *st, struct shuffle_source *sour
         block_free(block_list_pop(&source->spill.replay));
     }
     if (source->spill.replay.head == NULL) {
-        st->commit.checked_ms = 0; /* the stage is blocked no longer */
+        source->mode->replay_finished(st);
     }
     source->stage->records_in = before.records_in;
     source->stage->bytes_in = before.bytes_in;

@@ -107,7 +107,7 @@ static void notify_record_max(struct shuffle_streams *st, const struct shuffle_s
             grant.record_max = source->streams[i]->record_max;
         }
     }
-    if (grant.record_max > 0 || source->commits) {
+    if (grant.record_max > 0 || source->mode->always_grants) {
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
     }
 }

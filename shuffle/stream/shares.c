@@ -99,7 +99,8 @@ bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink)
 {
     return sink->output.acked_records == sink->output.delivered_records &&
            sink->cut.echoes.count == 0 &&
-           (!sink->commits || (shuffle_commit_is_clean(sink) && sink->cut.outcomes.count == 0));
+           (!sink->mode->moves_keys_between_epochs ||
+                   (shuffle_sink_is_clean(sink) && sink->cut.outcomes.count == 0));
 }
 
 static void send_header(struct shuffle_streams *st, const struct shuffle_workers *all,
@@ -207,7 +208,8 @@ void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink
 
 bool shuffle_shares_hold(const struct shuffle_sink *sink)
 {
-    return (!sink->commits || sink->cut.outcomes.count > 0) && is_move_due(sink);
+    return (!sink->mode->moves_keys_between_epochs || sink->cut.outcomes.count > 0) &&
+           is_move_due(sink);
 }
 
 /* ---- records ---- */
@@ -261,13 +263,13 @@ static void add_hashed(struct shuffle_streams *st, const struct shuffle_instream
     uint64_t hash = reader_u64le(&key);
     bool is_header =
             hash < st->options.vnodes &&
-            (!in->sink->commits ||
+            (!in->sink->mode->sends_header_apart ||
                     (in->header != NULL &&
                             bytes_equal(record->body, bytes_of(in->header, in->header_bytes))));
 
     if (!is_header) {
         add_record(st, owner_of(all, hash), record->body, share_bytes);
-    } else if (!in->sink->commits) {
+    } else if (!in->sink->mode->sends_header_apart) {
         for (size_t i = 0; i < all->active_count; i++) {
             add_record(st, all->active[i], record->body, share_bytes);
         }

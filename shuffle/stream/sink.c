@@ -134,7 +134,7 @@ void shuffle_sink_attach(
     sink->number = ++st->sinks_count;
     sink->want = attach->want;
     sink->format = attach->format;
-    sink->commits = commits;
+    sink->mode = commits ? st->exactly_once : st->at_most_once;
     shuffle_sink_count_ended(sink, ended_before(st, stage, attach));
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
@@ -152,7 +152,7 @@ void shuffle_sink_attach(
 static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sink *sink,
         char text[static SHUFFLE_MESSAGE_BYTES])
 {
-    if (sink->commits) {
+    if (sink->mode->is_placed_by_epochs) {
         return sink->status.had_source && !shuffle_stalled_is_long(st, sink->stage)
                        ? NULL
                        : shuffle_commit_why_waiting(st, sink->stage, text);
@@ -249,19 +249,9 @@ bool shuffle_sink_done(
     return true;
 }
 
-/* The cut fails: what the client has not echoed may be lost. */
-static void leave_cut(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    if (sink->commits) {
-        shuffle_commit_sink_left(st, sink);
-    } else {
-        shuffle_barriers_sink_left(st, sink);
-    }
-}
-
 void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    leave_cut(st, sink);
+    sink->mode->sink_left(st, sink);
     end_streams(st, sink, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
     detach_sink(st, sink);
 }
@@ -271,7 +261,7 @@ static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
 {
     shuffle_notify_fail(st, sink->program.client, sink->output.acked_records, code, text);
     shuffle_notify_close(st, sink->program.client);
-    leave_cut(st, sink);
+    sink->mode->sink_left(st, sink);
     end_streams(st, sink, SHUFFLE_IN_FAILED, code);
     detach_sink(st, sink);
 }
@@ -317,8 +307,7 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
 {
     bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
                    sink->output.acked_records == sink->output.delivered_records &&
-                   sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
-                   (!sink->commits || shuffle_commit_is_clean(sink));
+                   sink->cut.state == SHUFFLE_SINK_CUT_NONE && shuffle_sink_is_clean(sink);
 
     if (is_over || is_idle) {
         fail_for_leaving(st, sink);
@@ -376,18 +365,6 @@ void shuffle_sink_fail_streams(
     }
 }
 
-/* The client has all records of the stream, and no more will come. Those of a committing sink
- * must also be shown: the end of the run proves that, or a mark. */
-static void end_stream(
-        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
-{
-    if (!sink->commits || in->is_shown) {
-        shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
-    } else if (!shuffle_sink_is_run_over(sink)) {
-        (void)shuffle_own_mark_send(st, sink);
-    }
-}
-
 /* Sends due GRANTs, and ends streams that are lost, or acked. */
 static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
@@ -397,12 +374,12 @@ static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
         next = in->next_due;
         shuffle_instream_flush(st, in);
         if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
-            if (!sink->commits || shuffle_commit_is_source_settled(in)) {
+            if (sink->mode->is_loss_settled(in)) {
                 notify_lost(st, sink, in, "");
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
         } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next) {
-            end_stream(st, sink, in);
+            sink->mode->stream_drained(st, in);
         } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
             shuffle_sink_remove_due(sink, in);
         }
@@ -439,7 +416,7 @@ bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&
-            (!sink->commits || shuffle_commit_is_clean(sink))) {
+            shuffle_sink_is_clean(sink)) {
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_ENDING;
     }

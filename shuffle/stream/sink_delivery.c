@@ -167,7 +167,7 @@ void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
         while (!shuffle_shares_hold(sink) &&
                 (is_laminar ? deliver_laminar(st, sink) : deliver_round(st, sink))) {
         }
-    } while (shuffle_cut_mark_sink(st, sink));
+    } while (sink->cut.state == SHUFFLE_SINK_CUT_PENDING && sink->mode->mark_sink(st, sink));
 }
 
 /* ---- acks ---- */
@@ -201,16 +201,7 @@ bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
 bool shuffle_sink_echoed(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_cut_match_echo(sink, mark)) {
-        return false;
-    }
-    if (shuffle_cut_echoed(st, sink, mark)) {
-        shuffle_pace_echoed(st, sink);
-    }
-    if (shuffle_own_mark_echoed(st, sink, mark)) {
-        shuffle_pace_written(st, sink);
-    }
-    return shuffle_sink_acked(st, sink, mark->next);
+    return sink->mode->sink_echoed(st, sink, mark) && shuffle_sink_acked(st, sink, mark->next);
 }
 
 void shuffle_sink_set_limits(struct shuffle_sink *sink, uint64_t credit_limit, uint32_t record_max)

@@ -1,5 +1,6 @@
 #include "shuffle/stream/sink_state.h"
 
+#include "shuffle/stream/mode.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/streams.h"
 
@@ -10,9 +11,9 @@ struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_
     return program == NULL ? NULL : program->sink;
 }
 
-struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, bool commits)
+struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, const struct shuffle_mode *mode)
 {
-    while (first != NULL && first->commits != commits) {
+    while (first != NULL && first->mode != mode) {
         first = first->next;
     }
     return first;

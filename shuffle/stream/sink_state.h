@@ -12,6 +12,7 @@
 
 #include "shuffle/state/marks.h"
 #include "shuffle/stream/instream.h"
+#include "shuffle/stream/mode.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/stage.h"
 
@@ -123,7 +124,7 @@ struct shuffle_sink {
     /* Written by sink.c. */
     struct shuffle_sink *next;
     struct shuffle_stage *stage;
-    bool commits;
+    const struct shuffle_mode *mode;
     enum shuffle_sink_state state;
     uint64_t number;
     uint32_t want; /* how many sources the run has; 0 if it never ends (--follow) */
@@ -171,11 +172,25 @@ static inline bool shuffle_sink_is_ending(const struct shuffle_sink *sink)
     return sink->state == SHUFFLE_SINK_ENDING || sink->state == SHUFFLE_SINK_END_SENT;
 }
 
+/* True if no delivered record is waiting for a commit. An at-most-once sink is always clean. */
+static inline bool shuffle_sink_is_clean(const struct shuffle_sink *sink)
+{
+    return !sink->mode->retains_records ||
+           sink->commit.committed_records == sink->output.delivered_records;
+}
+
+/* True if the sink is slow, and its sources should send nothing new for now. */
+static inline bool shuffle_sink_pauses_sources(const struct shuffle_sink *sink)
+{
+    return sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING ||
+           sink->pace.state == SHUFFLE_SINK_READY;
+}
+
 /* Returns the sink with that client number, or NULL. */
 struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client);
 
 /* Returns the first sink with that delivery mode in the list that starts at `first`, or NULL. */
-struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, bool commits);
+struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, const struct shuffle_mode *mode);
 
 /* Adds to the number of sources that have ended. */
 void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources);

@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "shuffle/state/members.h"
+#include "shuffle/stream/compat.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/streams.h"
@@ -29,8 +30,8 @@ void shuffle_sink_add(
 {
     in->sink = sink;
     in->keyed_at = UINT64_MAX;
-    in->may_lack_keys = !sink->commits && in->format == SHUFFLE_FORMAT_WHOLE &&
-                        shuffle_members_is_earlier(&st->members, in->source.node);
+    in->may_lack_keys = in->format == SHUFFLE_FORMAT_WHOLE &&
+                        shuffle_compat_lacks_hashes(st, sink->mode, in->source.node);
     if (in->may_lack_keys) {
         sink->keyless_count++;
         st->has_facts = true;

@@ -49,7 +49,7 @@ void shuffle_source_attach(
     source->stage->sources_count++;
     st->has_facts = true;
     shuffle_notify_read(st, client, false);
-    shuffle_open_send_try(st, source);
+    shuffle_open_send_start(st, source);
 }
 
 void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source)
@@ -93,7 +93,7 @@ static void detach_source(struct shuffle_streams *st, struct shuffle_source *sou
 /* What the sink has acked, or committed. */
 static uint64_t confirmed_records(const struct shuffle_outstream *out)
 {
-    return out->source->commits ? out->committed_records : out->acked_records;
+    return out->source->mode->retains_records ? out->committed_records : out->acked_records;
 }
 
 /* After a rotation a node may have several streams: the summary has one row a
@@ -146,7 +146,7 @@ static void end_failed(struct shuffle_streams *st, struct shuffle_source *source
                                               ? SHUFFLE_FAIL_DRAINING
                                               : SHUFFLE_FAIL_SOURCE_LOST;
 
-    shuffle_barriers_source_failed(st, source, culprit, text);
+    source->mode->source_failed(st, source, culprit, text);
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i] != culprit) {
             shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
@@ -211,7 +211,7 @@ static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream 
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
-    if (shuffle_commit_lose(st, out)) {
+    if (out->source->mode->sink_lost(st, out)) {
         return;
     }
     (void)snprintf(reason, sizeof(reason), "the sink of %s on node %llu exited",
@@ -227,7 +227,7 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
 
     if (code == SHUFFLE_FAIL_SOURCE_LOST) {
         code = SHUFFLE_FAIL_NODE_LOST;
-    } else if (shuffle_commit_lose(st, out)) {
+    } else if (out->source->mode->sink_lost(st, out)) {
         return;
     }
     (void)snprintf(reason, sizeof(reason), "node %llu, which has a sink of %s, %s",
@@ -240,7 +240,7 @@ static void give_up(struct shuffle_streams *st, struct shuffle_source *source, c
 {
     if (!shuffle_source_has_read_all(source)) {
         shuffle_route_abandon(source, why);
-        st->commit.repeat_ms = 0;
+        source->mode->input_abandoned(st);
         shuffle_streams_unsettle(st);
     }
 }
@@ -259,7 +259,8 @@ static bool can_go_on_alone(const struct shuffle_streams *st, const struct shuff
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         count += s->program.client == 0 ? 1 : 0;
     }
-    return source->commits && shuffle_source_is_established(source) && count < ALONE_MAX;
+    return source->mode->ends_with_commit && shuffle_source_is_established(source) &&
+           count < ALONE_MAX;
 }
 
 void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *source)
@@ -273,7 +274,7 @@ void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *s
         give_up(st, source, why);
         return;
     }
-    shuffle_barriers_source_failed(st, source, NULL, why);
+    source->mode->source_failed(st, source, NULL, why);
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_fail(st, source->streams[i], code, why);
     }
@@ -284,7 +285,7 @@ void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *so
 {
     static const char why[] = "its program reported a failure";
 
-    if (source->commits && shuffle_source_is_established(source)) {
+    if (source->mode->ends_with_commit && shuffle_source_is_established(source)) {
         give_up(st, source, why);
         return;
     }
@@ -362,9 +363,7 @@ static bool has_ended(const struct shuffle_source *source)
     return source->state == SHUFFLE_SOURCE_DRAINING;
 }
 
-/* Ends the stream; true if it was the last one, and the source has ended
- * too. */
-static bool finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
+bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct shuffle_source *source = out->source;
 
@@ -423,7 +422,7 @@ static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *o
         return false;
     }
     if (is_complete(out)) {
-        return is_stream_lost(st, out) && finish_stream(st, out);
+        return is_stream_lost(st, out) && shuffle_source_finish_stream(st, out);
     }
     if (has_timed_out(st, out)) {
         if (is_established) {
@@ -435,7 +434,7 @@ static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *o
         }
         return true;
     }
-    if (!is_established && !out->source->commits &&
+    if (!is_established && !out->source->mode->is_placed_by_epochs &&
             shuffle_members_is_dead(&st->members, out->sink.node, out->sink.generation)) {
         shuffle_open_send_withdraw(
                 st, out->source, "node %llu is dead", (unsigned long long)out->sink.node);
@@ -492,7 +491,7 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened)
 {
     if (opened->code != SHUFFLE_OPENED_OK && is_complete(out)) {
-        (void)finish_stream(st, out);
+        (void)shuffle_source_finish_stream(st, out);
         return;
     }
     if (opened->code == SHUFFLE_OPENED_NO_SINK) {
@@ -549,27 +548,6 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     return true;
 }
 
-bool shuffle_source_done(struct shuffle_streams *st, struct shuffle_outstream *out,
-        const struct shuffle_wire_done *done)
-{
-    if (out->source->commits) {
-        /* the sink's node may have the outcome before this one */
-        out->is_done = true;
-        if (out->state == SHUFFLE_OUT_OPEN &&
-                (shuffle_source_is_lingering(out->source) || !shuffle_commit_needs_mark(out))) {
-            (void)finish_stream(st, out);
-        }
-        return true;
-    }
-    if (out->state != SHUFFLE_OUT_OPEN || !out->is_end_sent || done->taken != out->routed_records ||
-            out->sent_records != out->routed_records) {
-        return false;
-    }
-    out->acked_records = done->taken;
-    (void)finish_stream(st, out);
-    return true;
-}
-
 bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_fail *fail)
 {
@@ -583,7 +561,7 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
         return true;
     }
     if (is_complete(out)) {
-        (void)finish_stream(st, out);
+        (void)shuffle_source_finish_stream(st, out);
         return true;
     }
     switch ((enum shuffle_fail_code)fail->code) {
@@ -613,16 +591,14 @@ void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle
     assert(source->spill.block == NULL ||
             (source->spill.block->size > source->spill.routed_bytes &&
                     shuffle_route_end(source) <= source->spill.block->size));
-    assert(!source->spill.is_held || source->commits ||
-            st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
+
     assert(source->streams_count >= source->placement.sinks_count);
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 
         assert(out->source == source);
         assert(out->is_leaving == (i >= source->placement.sinks_count));
-        assert(!out->has_cut_mark || source->commits ||
-                st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
+
         assert(!source->spill.is_held || !out->has_cut_mark ||
                 out->routed_records <= out->cut_next);
         assert(shuffle_outstream_find(st, out->link, out->number) == out);

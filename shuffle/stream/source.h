@@ -40,10 +40,11 @@ bool shuffle_source_opened(struct shuffle_streams *st, struct shuffle_outstream 
         const struct shuffle_wire_opened *opened);
 bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_grant *grant);
-bool shuffle_source_done(struct shuffle_streams *st, struct shuffle_outstream *out,
-        const struct shuffle_wire_done *done);
 bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_fail *fail);
+
+/* Ends the stream. Returns true if it was the last one, in which case the source is freed. */
+bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Fails the source. The message is `reason`, a colon, and how many of the
  * records that were read are not acked. */

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 
+#include "shuffle/stream/mode.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/streams.h"
 
@@ -12,9 +13,10 @@ struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uin
     return program == NULL ? NULL : program->source;
 }
 
-struct shuffle_source *shuffle_source_from(struct shuffle_source *first, bool commits)
+struct shuffle_source *shuffle_source_from(
+        struct shuffle_source *first, const struct shuffle_mode *mode)
 {
-    while (first != NULL && first->commits != commits) {
+    while (first != NULL && first->mode != mode) {
         first = first->next;
     }
     return first;

@@ -20,6 +20,7 @@
 #include "shuffle/state/positions.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/stream/outstream.h"
+#include "shuffle/stream/mode.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/stage.h"
 
@@ -122,7 +123,7 @@ struct shuffle_source {
     struct shuffle_program program; /* its `client` is 0 once the program has exited */
 
     /* Written by open_send.c. */
-    bool commits;
+    const struct shuffle_mode *mode;
     struct shuffle_placement placement; /* has no sinks while the source is WAITING */
     /* One stream for each sink of `placement`, in the same order. They are followed by the streams
      * of earlier placements, which are draining or are kept for the final summary. */
@@ -171,7 +172,8 @@ static inline bool shuffle_source_is_lingering(const struct shuffle_source *sour
 struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
 
 /* Returns the first source with that delivery mode in the list that starts at `first`, or NULL. */
-struct shuffle_source *shuffle_source_from(struct shuffle_source *first, bool commits);
+struct shuffle_source *shuffle_source_from(
+        struct shuffle_source *first, const struct shuffle_mode *mode);
 
 /* Changes the state. An established source never returns to WAITING or OPENING. */
 void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_state state);

@@ -124,7 +124,7 @@ size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
     size_t count = 0;
 
     for (const struct shuffle_sink *s = st->sinks; s != NULL && count < sinks_max; s = s->next) {
-        if (s->state == SHUFFLE_SINK_RUNNING && s->commits == commits &&
+        if (s->state == SHUFFLE_SINK_RUNNING && (s->mode == st->exactly_once) == commits &&
                 s->stage != &st->laminar.stage) {
             sinks[count++] = (struct shuffle_member_sink){
                     .stage = bytes_text(s->stage->name), .number = s->number, .commits = commits};
@@ -141,7 +141,7 @@ struct shuffle_sink_id shuffle_streams_sink(
     const struct shuffle_sink *sink = known == NULL ? NULL : known->sink;
 
     *in_force = (struct shuffle_wire_sinks){0};
-    if (sink == NULL || sink->commits) {
+    if (sink == NULL || sink->mode->is_placed_by_epochs) {
         return (struct shuffle_sink_id){.node = st->options.id};
     }
     *in_force = shuffle_sink_in_force(sink);

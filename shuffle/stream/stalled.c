@@ -102,7 +102,7 @@ static bool find_obstacle(const struct shuffle_streams *st, struct shuffle_sourc
 {
     const struct shuffle_outstream *out = find_still(st, source);
 
-    if (source->commits) {
+    if (source->mode == &shuffle_exactly_once) {
         return shuffle_commit_why_waiting(st, source->stage, text) != NULL ||
                find_lost_sink(source, text);
     }
@@ -148,7 +148,7 @@ static void update_source(
         return;
     }
     source->stall.found_ms = st->now_ms;
-    if (!source->commits || shuffle_waits_find(found, stage) == NULL) {
+    if (source->mode == &shuffle_at_most_once || shuffle_waits_find(found, stage) == NULL) {
         shuffle_waits_add(found, stage, "%s", text);
     }
     if (source->stall.since_ms == 0) {
@@ -190,7 +190,7 @@ static void update_sink(
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    if (sink->commits) {
+    if (sink->mode == &shuffle_exactly_once) {
         shuffle_sink_update(st, sink);
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, text);

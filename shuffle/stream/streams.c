@@ -77,7 +77,10 @@ void shuffle_streams_init(
             .record_budget = {.max_bytes = record_max(options)},
             .record_max = record_max(options),
             .stages = &st->laminar.stage,
-            .commit = {.cut = {.commits = true}, .is_possible = options->can_commit},
+            .at_most_once = &shuffle_at_most_once,
+            .exactly_once = &shuffle_exactly_once,
+            .barriers = {.cut = {.mode = &shuffle_at_most_once}},
+            .commit = {.cut = {.mode = &shuffle_exactly_once}, .is_possible = options->can_commit},
             .laminar = {.stage = {.name = "laminar"}}};
     shuffle_stage_add(st, &st->laminar.stage);
     prng_init(&st->prng, options->seed);
@@ -158,6 +161,35 @@ bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
 
 /* ---- frames ---- */
 
+/* A MARK carries a CSV header, the cut of an epoch, the cut of a checkpoint, or the end of the
+ * stream. Returns false if it violates the protocol. */
+static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark)
+{
+    if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0 && mark->epoch == 0) {
+        shuffle_instream_set_header(in, mark->header);
+        return true;
+    }
+    if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0) {
+        if (in->sink->mode == &shuffle_exactly_once) {
+            shuffle_commit_marked(st, in, mark);
+        }
+        return in->sink->mode == &shuffle_exactly_once;
+    }
+    if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+        shuffle_barriers_marked(st, in, mark);
+        return true;
+    }
+    if (mark->next < in->received_records || (in->has_end && mark->next != in->end_next)) {
+        return false;
+    }
+    if (!shuffle_barriers_stream_ends(st, in, mark->next)) {
+        return true;
+    }
+    shuffle_instream_set_end(in, mark->next);
+    return true;
+}
+
 /* Frames to our sinks. Frames of a stream that has ended are late, and
  * ignored. */
 static bool to_sink(
@@ -186,7 +218,7 @@ static bool to_sink(
         if (in == NULL) {
             shuffle_barriers_stray_mark(st, peer, &frame.mark);
         }
-        return in == NULL || shuffle_instream_mark(st, in, &frame.mark);
+        return in == NULL || receive_mark(st, in, &frame.mark);
     case SHUFFLE_TAG_FAIL:
         if (in != NULL) {
             shuffle_instream_fail(st, in, &frame.fail);
@@ -218,7 +250,7 @@ static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag, st
     case SHUFFLE_TAG_GRANT:
         return out == NULL || shuffle_source_granted(st, out, &frame.grant);
     case SHUFFLE_TAG_DONE:
-        return out == NULL || shuffle_source_done(st, out, &frame.done);
+        return out == NULL || out->source->mode->done_received(st, out, &frame.done);
     case SHUFFLE_TAG_FAIL:
         return out == NULL || shuffle_source_failed(st, out, &frame.fail);
     default:

@@ -288,6 +288,8 @@ void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is
 
 struct shuffle_streams {
     struct shuffle_streams_options options;
+    const struct shuffle_mode *at_most_once;
+    const struct shuffle_mode *exactly_once;
     struct prng prng;
     uint64_t now_ms; /* of the latest verb */
     uint64_t deadline_ms; /* never later than the true one */

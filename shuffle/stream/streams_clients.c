@@ -21,8 +21,8 @@ static size_t count_committing(const struct shuffle_streams *st)
 {
     size_t count = 0;
 
-    for (const struct shuffle_sink *s = shuffle_sink_from(st->sinks, true); s != NULL;
-            s = shuffle_sink_from(s->next, true)) {
+    for (const struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            s != NULL; s = shuffle_sink_from(s->next, &shuffle_exactly_once)) {
         count++;
     }
     return count;

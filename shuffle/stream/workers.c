@@ -8,6 +8,7 @@
 #include "shuffle/state/marks.h"
 #include "shuffle/state/members.h"
 #include "shuffle/stream/barriers.h"
+#include "shuffle/stream/compat.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
@@ -104,14 +105,6 @@ static size_t count_max(const struct shuffle_sink *sink)
     return expected_of(sink) > 1 ? expected_of(sink) : SHUFFLE_WORKERS_MAX;
 }
 
-static bool can_share(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
-{
-    if (sink->commits) {
-        return sink->workers != NULL && attach->role == SHUFFLE_ROLE_WORKER;
-    }
-    return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
-}
-
 const char *shuffle_workers_objection(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
         size_t text_bytes)
@@ -119,14 +112,14 @@ const char *shuffle_workers_objection(const struct shuffle_streams *st,
     unsigned long long node = st->options.id;
     const char *stage = sink->stage->name;
 
-    if (sink->commits != shuffle_role_commits(attach->role)) {
+    if ((sink->mode == st->exactly_once) != shuffle_role_commits(attach->role)) {
         (void)snprintf(text, text_bytes,
                 "node %llu already has a sink of %s, which is %s; the sinks of a stage must all "
                 "use the same delivery mode",
-                node, stage, sink->commits ? "exactly-once" : "at-most-once");
-    } else if (!can_share(sink, attach)) {
+                node, stage, sink->mode->name);
+    } else if (!shuffle_compat_can_share(sink, attach)) {
         (void)snprintf(text, text_bytes, "node %llu already has a sink of %s", node, stage);
-    } else if (!sink->commits && shuffle_sink_is_ending(sink)) {
+    } else if (!sink->mode->admits_late_workers && shuffle_sink_is_ending(sink)) {
         (void)snprintf(text, text_bytes,
                 "node %llu already has a sink of %s, which is writing its last records", node,
                 stage);
@@ -181,7 +174,7 @@ static void greet(
 {
     uint32_t client = worker->program.client;
 
-    if (sink->commits) {
+    if (sink->mode->numbers_workers) {
         shuffle_notify(
                 st, client, SHUFFLE_TAG_WORKER, &(struct shuffle_wire_worker){worker->number});
     }
@@ -301,7 +294,7 @@ static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
     case SHUFFLE_TAG_HEADER:
     case SHUFFLE_TAG_OUTCOME:
         /* a plain worker may lose its share behind the mark */
-        return sink->commits;
+        return sink->mode->moves_keys_between_epochs;
     case SHUFFLE_TAG_MARK:
         return (mark->flags & SHUFFLE_FLAG_DRAIN) == 0;
     case SHUFFLE_TAG_FAIL:
@@ -425,7 +418,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
     bool is_fixed = expected_of(sink) > 1 && sink->state != SHUFFLE_SINK_END_SENT;
 
     free_worker(st, worker);
-    if (!sink->commits && (has_unacked || is_fixed)) {
+    if (!sink->mode->retains_records && (has_unacked || is_fixed)) {
         shuffle_sink_fail_streams(st, sink, is_fixed);
     }
     if (is_fixed) {
@@ -480,15 +473,12 @@ void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *work
 {
     struct shuffle_sink *sink = worker->sink;
 
-    if (sink->commits && worker->is_active && sink->workers->count > 1 &&
-            !shuffle_shares_are_at_rest(sink)) {
+    if (!sink->mode->worker_lost(st, worker)) {
         free_worker(st, worker);
         shuffle_sink_leave_out(st, sink, "was detached, because one of its workers exited");
         return;
     }
-    if (!sink->commits && worker->echoes.count > 0) {
-        shuffle_barriers_fail(st, 0, "a sink of %s on this node has exited", sink->stage->name);
-    }
+
     remove_worker(st, worker);
 }
 

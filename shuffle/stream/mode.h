@@ -1,0 +1,153 @@
+/* Delivery modes: everything in which an at-most-once stage differs from an exactly-once stage.
+ *
+ * Each source and sink points to one of two constant tables, which at_most_once.c and
+ * exactly_once.c define. The code that moves records reads the table's properties, and reports
+ * events through its operations, so it needs to know nothing about checkpoints or epochs.
+ *
+ * No operation is called for each record or for each DATA frame. */
+#pragma once
+
+#include "shuffle/wire/wire.h"
+
+struct shuffle_cut;
+struct shuffle_instream;
+struct shuffle_outstream;
+struct shuffle_sink;
+struct shuffle_source;
+struct shuffle_stage;
+struct shuffle_streams;
+struct shuffle_worker;
+
+struct shuffle_mode {
+    /* --- properties --- */
+
+    /* The name of the mode in messages. */
+    const char *name;
+
+    /* A source keeps its records until they are committed, and resends those of a lost sink.
+     * Otherwise it drops them when they are acknowledged, and they are lost with their sink. */
+    bool retains_records;
+
+    /* The stage's placement is decided by epochs. Otherwise its sources choose the placement, and
+     * checkpoints replace it. */
+    bool is_placed_by_epochs;
+
+    /* A source ends when its last record is committed, which may be after its program has exited.
+     * Otherwise it ends with MARK DRAIN on each stream. */
+    bool ends_with_commit;
+
+    /* Records in a source's spill are before a cut. Otherwise they are after it, because they may
+     * be waiting for the memory that only the cut's outcome can free. */
+    bool cut_includes_spill;
+
+    /* A source's client is sent GRANT on attaching even if the sinks accept no large records. */
+    bool always_grants;
+
+    /* Workers receive a CSV header only in a HEADER frame, and never as a record. */
+    bool sends_header_apart;
+
+    /* Workers attach with a role of their own, and are told their number. */
+    bool numbers_workers;
+
+    /* A worker may still join while the sink's run is ending. */
+    bool admits_late_workers;
+
+    /* Keys move between workers only when all delivered records are committed. Otherwise they move
+     * as soon as all delivered records are acknowledged. */
+    bool moves_keys_between_epochs;
+
+    /* Earlier releases cannot send or receive the hashes of keys in this mode. See compat.h. */
+    bool had_no_hashes;
+
+    /* The code in the FAIL that a sink's node sends to a source that it has given up. */
+    enum shuffle_fail_code lost_source_code;
+
+    /* --- the cut --- */
+
+    /* Returns the node's cut through the stages of this mode. */
+    const struct shuffle_cut *(*cut)(const struct shuffle_streams *st);
+
+    /* True if the running cut marks streams to that node. */
+    bool (*marks_node)(const struct shuffle_streams *st, uint64_t node);
+
+    /* True if a stream that has been opened and is not done needs the cut's MARK. */
+    bool (*needs_mark)(const struct shuffle_outstream *out);
+
+    /* Returns the MARK of the running cut for the stream. */
+    struct shuffle_wire_mark (*stream_mark)(
+            const struct shuffle_streams *st, const struct shuffle_outstream *out);
+
+    /* Sends the sink its MARK if all records before the cut are delivered. Returns true if it did,
+     * in which case the records after the cut may be delivered. */
+    bool (*mark_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+    /* Called just before the sink is sent its MARK. Returns false to withhold the MARK. */
+    bool (*count_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+    /* The sink's client has echoed a MARK. Returns false if it was not sent that MARK. */
+    bool (*sink_echoed)(struct shuffle_streams *st, struct shuffle_sink *sink,
+            const struct shuffle_wire_mark *mark);
+
+    /* --- events at a source --- */
+
+    /* A sink has accepted the stream for the first time. */
+    void (*stream_opened)(struct shuffle_streams *st, struct shuffle_outstream *out);
+
+    /* All sinks have accepted the source. */
+    void (*source_established)(struct shuffle_streams *st, struct shuffle_source *source);
+
+    /* The sink's node has sent DONE. Returns false if that violates the protocol. */
+    bool (*done_received)(struct shuffle_streams *st, struct shuffle_outstream *out,
+            const struct shuffle_wire_done *done);
+
+    /* The stream's sink is gone. Returns true if the source survives that. */
+    bool (*sink_lost)(struct shuffle_streams *st, struct shuffle_outstream *out);
+
+    /* The source is about to fail. `culprit` is the stream that caused that, or NULL. */
+    void (*source_failed)(struct shuffle_streams *st, const struct shuffle_source *source,
+            const struct shuffle_outstream *culprit, const char *why);
+
+    /* A source's program has abandoned its input. NULL unless `ends_with_commit` is set. */
+    void (*input_abandoned)(struct shuffle_streams *st);
+
+    /* A source has resent all records of its lost sinks. NULL unless `retains_records` is set. */
+    void (*replay_finished)(struct shuffle_streams *st);
+
+    /* A source of the stage `laminar` has failed or exited; `text` says which. NULL for
+     * exactly-once, which that stage does not support. */
+    void (*laminar_source_lost)(struct shuffle_streams *st, const char *text);
+
+    /* --- events at a sink --- */
+
+    /* True if the answer to any OPEN from that peer must wait for the outcome of the cut. */
+    bool (*defers_open)(
+            const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open);
+
+    /* True if a new stream of the stage must wait for the outcome of the cut. */
+    bool (*defers_new_stream)(const struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+    /* Decides whether the sink accepts the placement that a new stream names. */
+    enum shuffle_opened_code (*admit)(const struct shuffle_streams *st, struct shuffle_sink *sink,
+            const struct shuffle_wire_open *open);
+
+    /* A stream was added to the sink. */
+    void (*stream_added)(struct shuffle_streams *st, struct shuffle_instream *in);
+
+    /* The first records of a stream are about to be stored. */
+    void (*first_records)(struct shuffle_streams *st, struct shuffle_instream *in);
+
+    /* The client has acknowledged the last record of a drained stream. */
+    void (*stream_drained)(struct shuffle_streams *st, struct shuffle_instream *in);
+
+    /* The stream's source is lost. Called before the stream's state changes. */
+    void (*source_lost)(struct shuffle_streams *st, struct shuffle_instream *in);
+
+    /* True if a lost stream may end, because no outcome can change what the sink keeps of it. */
+    bool (*is_loss_settled)(const struct shuffle_instream *in);
+
+    /* A worker has exited. Returns false if the sink cannot continue without it. */
+    bool (*worker_lost)(struct shuffle_streams *st, const struct shuffle_worker *worker);
+
+    /* The sink is leaving before the end of its run. */
+    void (*sink_left)(struct shuffle_streams *st, const struct shuffle_sink *sink);
+};
