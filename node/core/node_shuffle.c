@@ -340,14 +340,14 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
         if (action->on) {
             commit_written(&n->commit, n->now_ms, action->barrier.checkpoint, action->difference,
-                    &n->streams.commit.names);
+                    &n->streams.commit->names);
         } else {
             commit_not_written(
-                    &n->commit, n->now_ms, action->barrier.checkpoint, &n->streams.commit.blocked);
+                    &n->commit, n->now_ms, action->barrier.checkpoint, &n->streams.commit->blocked);
         }
         break;
     case SHUFFLE_STREAMS_COMMIT_BLOCKED:
-        commit_blocked(&n->commit, n->now_ms, &n->streams.commit.blocked);
+        commit_blocked(&n->commit, n->now_ms, &n->streams.commit->blocked);
         break;
     case SHUFFLE_STREAMS_NAME_WANTED:
         want_name(n, action);

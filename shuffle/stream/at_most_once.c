@@ -1,24 +1,23 @@
 /* The at-most-once delivery mode. A record is confirmed when its sink acknowledges it. A source
  * fails with its sink, and any failure also fails the running checkpoint (barriers.h). */
 #include "shuffle/stream/barriers.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/mode.h"
-#include "shuffle/stream/modes.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 
 /* ---- the cut ---- */
 
 static const struct shuffle_cut *cut(const struct shuffle_streams *st)
 {
-    return &st->barriers.cut;
+    return &st->barriers->cut;
 }
 
 /* A stream that is ending needs no mark if all its records are acknowledged. Any other stream gets

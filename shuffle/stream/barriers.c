@@ -11,9 +11,12 @@
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/waits.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/laminar_cut.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/open_accept.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/programs.h"
@@ -23,7 +26,6 @@
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
-#include "shuffle/stream/streams.h"
 
 enum {
     BARRIER_RETRY_MS = 200,
@@ -40,7 +42,7 @@ void shuffle_barriers_close(struct shuffle_barriers *b)
 
 struct shuffle_barriers_peer *shuffle_barriers_peer(const struct shuffle_streams *st, uint64_t node)
 {
-    const struct shuffle_barriers *b = &st->barriers;
+    const struct shuffle_barriers *b = st->barriers;
     size_t at = sort_position(&node, b->peers, b->peers_count, sizeof(*b->peers), sort_compare_id);
 
     return at < b->peers_count && b->peers[at].id == node ? &b->peers[at] : NULL;
@@ -57,7 +59,8 @@ static void emit(
         struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t peer, const char *text)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
-            .barrier = {.checkpoint = st->barriers.cut.checkpoint, .epoch = st->barriers.cut.epoch},
+            .barrier = {.checkpoint = st->barriers->cut.checkpoint,
+                    .epoch = st->barriers->cut.epoch},
             .event = event,
             .peer = peer};
 
@@ -69,13 +72,13 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char
     char text[SHUFFLE_CUT_TEXT_BYTES];
     va_list args;
 
-    if (!shuffle_cut_is_running(&st->barriers.cut)) {
+    if (!shuffle_cut_is_running(&st->barriers->cut)) {
         return;
     }
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    st->barriers.cut.phase = SHUFFLE_PHASE_FAILED;
+    st->barriers->cut.phase = SHUFFLE_PHASE_FAILED;
     shuffle_streams_unsettle(st);
     emit(st, SHUFFLE_CUT_FAILED, peer, text);
 }
@@ -86,7 +89,7 @@ void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shu
     if (!shuffle_source_is_established(source)) {
         return;
     }
-    st->barriers.has_failed_source = st->barriers.cut.phase == SHUFFLE_PHASE_WRITTEN;
+    st->barriers->has_failed_source = st->barriers->cut.phase == SHUFFLE_PHASE_WRITTEN;
     shuffle_barriers_fail(st, culprit == NULL ? 0 : culprit->sink.node,
             "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
 }
@@ -95,21 +98,21 @@ void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shu
 
 static void end_cut(struct shuffle_streams *st, bool is_committed)
 {
-    shuffle_cut_end(st, &st->barriers.cut, is_committed);
-    shuffle_laminar_unpark(&st->laminar);
+    shuffle_cut_end(st, &st->barriers->cut, is_committed);
+    shuffle_laminar_unpark(st->laminar);
     shuffle_laminar_release(st, true, false);
-    st->barriers.peers_count = 0;
+    st->barriers->peers_count = 0;
 }
 
 static void release_cut(struct shuffle_streams *st)
 {
-    shuffle_cut_release_sources(st, &st->barriers.cut);
+    shuffle_cut_release_sources(st, &st->barriers->cut);
     shuffle_open_accept_resume(st);
 }
 
 void shuffle_barriers_clear_failed(struct shuffle_streams *st)
 {
-    if (st->barriers.cut.phase == SHUFFLE_PHASE_FAILED) {
+    if (st->barriers->cut.phase == SHUFFLE_PHASE_FAILED) {
         end_cut(st, false);
         release_cut(st);
     }
@@ -155,7 +158,7 @@ static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_c
             }
         }
     }
-    while ((in = shuffle_cut_next_stream(st, &st->barriers.cut, in)) != NULL) {
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
         if (in->state == SHUFFLE_IN_OPEN && in->link != 0 &&
                 is_unlisted(st, order, in->source.node, in->source.generation)) {
             return in->source.node;
@@ -184,7 +187,7 @@ static void drop_unlisted(struct shuffle_streams *st)
     struct shuffle_instream *in = NULL;
     struct shuffle_source *next;
 
-    while ((in = shuffle_cut_next_stream(st, &st->barriers.cut, in)) != NULL) {
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
         if (in->state == SHUFFLE_IN_OPEN && !shuffle_barriers_lists(st, in->source.node)) {
             shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
         }
@@ -202,7 +205,7 @@ static void drop_unlisted(struct shuffle_streams *st)
 /* Finds the nodes to which a stream owes its MARK. */
 static void find_blocked(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
 
     for (size_t i = 0; i < b->peers_count; i++) {
         b->peers[i].is_blocked = false;
@@ -223,7 +226,7 @@ static void find_blocked(struct shuffle_streams *st)
 /* Sends our Barrier to the peer, with the number by which its dialect knows the cut. */
 static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
             .peer = peer->id,
             .barrier = {.checkpoint = peer->speaks_weft ? cut->checkpoint : cut->announced,
@@ -235,7 +238,7 @@ static void send_barrier(struct shuffle_streams *st, const struct shuffle_barrie
 /* Sends our Barriers, each behind the MARKs to the same node. */
 static void send_barriers(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
 
     if (!b->has_due || b->has_failed_source) {
         return;
@@ -286,7 +289,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
 /* Applies the Barriers and the failure that arrived before Prepare. */
 static void apply_early(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
 
     for (size_t i = 0; i < b->early_count; i++) {
         const struct shuffle_barriers_early *early = &b->early[i];
@@ -308,7 +311,7 @@ static void apply_early(struct shuffle_streams *st)
 void shuffle_streams_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order)
 {
-    struct shuffle_cut *cut = &st->barriers.cut;
+    struct shuffle_cut *cut = &st->barriers->cut;
     bool is_late = shuffle_cut_find_finished(cut, order->checkpoint) != NULL;
     uint64_t unlisted;
 
@@ -321,7 +324,7 @@ void shuffle_streams_cut(
         end_cut(st, false);
         shuffle_cut_release_sources(st, cut);
     }
-    copy_order(&st->barriers, order);
+    copy_order(st->barriers, order);
     unlisted = order->is_exact ? find_unlisted(st, order) : 0;
     if (unlisted == 0) {
         drop_unlisted(st);
@@ -354,7 +357,7 @@ void shuffle_streams_cut(
 void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_barriers_peer *listed;
 
     shuffle_streams_begin(st, now_ms);
@@ -375,7 +378,7 @@ void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32
 void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         uint64_t checkpoint, int code, const char *text)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
 
     shuffle_streams_begin(st, now_ms);
@@ -384,8 +387,8 @@ void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, u
         return;
     }
     shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
-    if (shuffle_cut_is_undecided(&st->barriers.cut)) { /* it was WRITTEN, and cannot fail */
-        st->barriers.retry_ms = now_ms + BARRIER_RETRY_MS;
+    if (shuffle_cut_is_undecided(&st->barriers->cut)) { /* it was WRITTEN, and cannot fail */
+        st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
         shuffle_barriers_link_down(st, peer);
     }
 }
@@ -395,7 +398,7 @@ void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, u
  * Barrier may follow. */
 void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
     struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
 
     if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
@@ -409,7 +412,7 @@ void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
 
 static bool is_aligned(const struct shuffle_streams *st)
 {
-    const struct shuffle_barriers *b = &st->barriers;
+    const struct shuffle_barriers *b = st->barriers;
     const struct shuffle_instream *in = NULL;
 
     for (size_t i = 0; i < b->peers_count; i++) {
@@ -427,7 +430,7 @@ static bool is_aligned(const struct shuffle_streams *st)
 
 void shuffle_barriers_align(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
 
     if (!shuffle_cut_is_undecided(&b->cut)) {
         return;
@@ -443,9 +446,9 @@ void shuffle_barriers_align(struct shuffle_streams *st)
 
 void shuffle_barriers_finish(struct shuffle_streams *st)
 {
-    struct shuffle_cut *cut = &st->barriers.cut;
+    struct shuffle_cut *cut = &st->barriers->cut;
 
-    if (cut->phase == SHUFFLE_PHASE_WRITING && !st->barriers.has_due &&
+    if (cut->phase == SHUFFLE_PHASE_WRITING && !st->barriers->has_due &&
             shuffle_cut_is_written(st, cut)) {
         cut->phase = SHUFFLE_PHASE_WRITTEN;
         emit(st, SHUFFLE_CUT_WRITTEN, 0, "");
@@ -458,7 +461,7 @@ void shuffle_barriers_finish(struct shuffle_streams *st)
 static void notify_clients(
         struct shuffle_streams *st, const struct shuffle_wire_outcome *outcome, bool is_for_all)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
 
     for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
             s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
@@ -479,7 +482,7 @@ static void notify_clients(
 /* An outcome that comes before its Prepare, or again. */
 static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
     const struct shuffle_cut_finished *before =
             shuffle_cut_find_finished(&b->cut, outcome->checkpoint);
     const struct shuffle_cut_finished finished = {.checkpoint = outcome->checkpoint,
@@ -495,7 +498,7 @@ static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_ou
 void shuffle_streams_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_wire_outcome wire = {
             outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
@@ -523,7 +526,7 @@ void shuffle_streams_outcome(
 
 static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
-    const struct shuffle_barriers *b = &st->barriers;
+    const struct shuffle_barriers *b = st->barriers;
     uint64_t checkpoint = in->mark.checkpoint;
     bool is_known = checkpoint == 0 || checkpoint == b->cut.checkpoint;
 
@@ -537,7 +540,7 @@ static void check_stream(const struct shuffle_streams *st, const struct shuffle_
 /* Only a cut can hold a source or mark its streams. */
 static void check_source(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
-    bool is_cut = st->barriers.cut.phase != SHUFFLE_PHASE_NONE;
+    bool is_cut = st->barriers->cut.phase != SHUFFLE_PHASE_NONE;
 
     assert(!source->spill.is_held || is_cut);
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -547,7 +550,7 @@ static void check_source(const struct shuffle_streams *st, const struct shuffle_
 
 void shuffle_barriers_check(const struct shuffle_streams *st)
 {
-    const struct shuffle_barriers *b = &st->barriers;
+    const struct shuffle_barriers *b = st->barriers;
     const struct shuffle_instream *in = NULL;
 
     for (size_t i = 0; i < b->early_count; i++) {

@@ -99,3 +99,29 @@ void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_i
 void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in);
 void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
 void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* --- for the node --- */
+
+/* Prepare: begins the cut, and cancels the one before it. CUT actions report
+ * progress. */
+void shuffle_streams_cut(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order);
+
+/* Barrier (02) from a peer, on a link that the peer made. */
+void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
+
+/* The pool's result for a Barrier of ours: 0, or why it was not sent. */
+void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        uint64_t checkpoint, int code, const char *text);
+
+/* The outcome: parked records flow on, clients get OUTCOME. May be called twice
+ * for one cut: with `unknown`, and later with the real one. An outcome of an
+ * unknown cut goes to all clients. */
+void shuffle_streams_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
+
+/* What the announced cut waits for, and the bytes parked behind all cuts. */
+void shuffle_streams_cut_blockers(
+        struct shuffle_streams *st, struct shuffle_cut_blockers *blockers);
+uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st);

@@ -7,12 +7,14 @@
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
 #include "shuffle/stream/barriers.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/laminar_cut.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
 
@@ -49,7 +51,7 @@ static void add_blocker(struct list *a, const char *format, ...)
 /* Adds each node once. */
 static void add_node(struct list *a, uint64_t node)
 {
-    uint64_t *nodes = a->st->barriers.blockers;
+    uint64_t *nodes = a->st->barriers->blockers;
     size_t i = 0;
 
     while (i < a->blockers->nodes_count && nodes[i] != node) {
@@ -62,7 +64,7 @@ static void add_node(struct list *a, uint64_t node)
 
 static void add_barriers(struct list *a)
 {
-    const struct shuffle_barriers *b = &a->st->barriers;
+    const struct shuffle_barriers *b = a->st->barriers;
     const struct shuffle_laminar_link *link = NULL;
 
     for (size_t i = 0; i < b->peers_count; i++) {
@@ -80,7 +82,7 @@ static void add_barriers(struct list *a)
 /* Our own Barriers, each of which waits for a stream to that node. */
 static void add_due(struct list *a)
 {
-    const struct shuffle_barriers *b = &a->st->barriers;
+    const struct shuffle_barriers *b = a->st->barriers;
 
     for (size_t i = 0; i < b->peers_count; i++) {
         if (b->peers[i].is_due) {
@@ -92,7 +94,7 @@ static void add_due(struct list *a)
 
 static void add_marks(struct list *a)
 {
-    const struct shuffle_cut *cut = &a->st->barriers.cut;
+    const struct shuffle_cut *cut = &a->st->barriers->cut;
     const struct shuffle_instream *in = NULL;
 
     while ((in = shuffle_cut_next_stream(a->st, cut, in)) != NULL) {
@@ -115,7 +117,7 @@ static void count_stream(
 {
     uint64_t next = in->received_records;
 
-    if (in->mark.checkpoint == st->barriers.cut.checkpoint) {
+    if (in->mark.checkpoint == st->barriers->cut.checkpoint) {
         next = in->mark.next;
     } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
         next = in->end_next;
@@ -165,7 +167,7 @@ static void add_rest(struct list *a, const char *stage, const struct rest *rest)
 
 static void add_sink(struct list *a, const struct shuffle_sink *sink)
 {
-    const struct shuffle_cut *cut = &a->st->barriers.cut;
+    const struct shuffle_cut *cut = &a->st->barriers->cut;
     struct rest rest = {0};
 
     if (cut->phase == SHUFFLE_PHASE_WRITING && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
@@ -181,7 +183,7 @@ static void add_sink(struct list *a, const struct shuffle_sink *sink)
             count_stream(a->st, in, &rest);
         }
         if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-            rest.bytes += a->st->laminar.waiting_bytes - shuffle_laminar_parked(a->st);
+            rest.bytes += a->st->laminar->waiting_bytes - shuffle_laminar_parked(a->st);
         }
     }
     add_rest(a, sink->stage->name, &rest);
@@ -189,16 +191,16 @@ static void add_sink(struct list *a, const struct shuffle_sink *sink)
 
 void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     struct list a = {.st = st, .blockers = blockers};
 
     *blockers = (struct shuffle_cut_blockers){0};
     if (!shuffle_cut_is_running(cut)) {
         return;
     }
-    st->barriers.blockers = shuffle_allocated(realloc(st->barriers.blockers,
-            (st->barriers.peers_count + st->instreams_count + 1) * sizeof(uint64_t)));
-    blockers->nodes = st->barriers.blockers;
+    st->barriers->blockers = shuffle_allocated(realloc(st->barriers->blockers,
+            (st->barriers->peers_count + st->instreams_count + 1) * sizeof(uint64_t)));
+    blockers->nodes = st->barriers->blockers;
     if (cut->phase == SHUFFLE_PHASE_ALIGNING) {
         add_barriers(&a);
         add_marks(&a);
@@ -215,7 +217,7 @@ uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st)
     const struct shuffle_instream *in = NULL;
     uint64_t bytes = shuffle_laminar_parked(st);
 
-    while ((in = shuffle_cut_next_stream(st, &st->barriers.cut, in)) != NULL) {
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
         if (in->park_at != UINT64_MAX) {
             bytes += in->waiting_bytes -
                      shuffle_window_bytes_before(in, in->park_at - in->delivered_records);

@@ -6,12 +6,13 @@
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
 #include "shuffle/stream/barriers.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/laminar_cut.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
 /* ---- early cuts ---- */
@@ -30,7 +31,7 @@ void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoi
 
 static void discard(struct shuffle_streams *st, uint64_t checkpoint)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
 
     shuffle_barriers_remove_early(b, checkpoint);
     shuffle_cut_unmark(st, &b->cut, checkpoint);
@@ -40,15 +41,15 @@ static void discard(struct shuffle_streams *st, uint64_t checkpoint)
 
 static uint64_t expires_ms(const struct shuffle_streams *st)
 {
-    return st->barriers.early_count == 0
+    return st->barriers->early_count == 0
                    ? UINT64_MAX
-                   : st->barriers.early[0].since_ms + st->options.align_timeout_ms;
+                   : st->barriers->early[0].since_ms + st->options.align_timeout_ms;
 }
 
 void shuffle_barriers_expire(struct shuffle_streams *st)
 {
     while (st->now_ms >= expires_ms(st)) {
-        discard(st, st->barriers.early[0].checkpoint);
+        discard(st, st->barriers->early[0].checkpoint);
     }
     shuffle_streams_arm(st, expires_ms(st));
 }
@@ -56,7 +57,7 @@ void shuffle_barriers_expire(struct shuffle_streams *st)
 struct shuffle_barriers_early *shuffle_barriers_early(
         struct shuffle_streams *st, uint64_t checkpoint, uint64_t node)
 {
-    struct shuffle_barriers *b = &st->barriers;
+    struct shuffle_barriers *b = st->barriers;
     size_t at = 0;
 
     while (at < b->early_count && b->early[at].node != node) {
@@ -79,7 +80,7 @@ struct shuffle_barriers_early *shuffle_barriers_early(
 static void fail_checkpoint(
         struct shuffle_streams *st, uint64_t checkpoint, uint64_t peer, const char *text)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_barriers_early *early;
 
     if (shuffle_cut_is_current(cut, checkpoint)) {
@@ -136,7 +137,7 @@ static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
 void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     bool is_current = shuffle_cut_is_current(cut, mark->checkpoint);
 
     if (mark->checkpoint == 0 || shuffle_cut_find_finished(cut, mark->checkpoint) != NULL ||
@@ -171,7 +172,7 @@ static bool is_done(
 void shuffle_barriers_stray_mark(
         struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
     if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->next == 0 ||
@@ -199,7 +200,7 @@ void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_i
     /* The node aligned without this stream: all its records are behind the
      * cut. */
     if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
-        const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers.cut, 0);
+        const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers->cut, 0);
 
         shuffle_cut_park(in, &mark);
     }
@@ -209,7 +210,7 @@ void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_i
  * It has no mark if that node has acked the checkpoint and then given up waiting. */
 void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, in->source.node);
     const struct shuffle_wire_mark mark = shuffle_cut_mark(cut, 0);
 
@@ -236,7 +237,7 @@ void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle
 {
     shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-        shuffle_laminar_unpark(&st->laminar);
+        shuffle_laminar_unpark(st->laminar);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         shuffle_barriers_stream_lost(st, in);

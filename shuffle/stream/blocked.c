@@ -7,14 +7,15 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/pace.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 
 enum {
     CHECK_MS = 100, /* between two searches while a stage is blocked */
@@ -30,15 +31,15 @@ void shuffle_blocked_add(
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    shuffle_waits_add(&st->commit.blocked, bytes_text(stage->name), "%s", text);
+    shuffle_waits_add(&st->commit->blocked, bytes_text(stage->name), "%s", text);
 }
 
 /* ---- connections ---- */
 
 static bool takes_part(const struct shuffle_streams *st, uint64_t node)
 {
-    for (size_t i = 0; i < st->commit.members_count; i++) {
-        if (st->commit.members[i] == node) {
+    for (size_t i = 0; i < st->commit->members_count; i++) {
+        if (st->commit->members[i] == node) {
             return true;
         }
     }
@@ -112,7 +113,7 @@ static const struct shuffle_instream *find_unmarked(
 {
     const struct shuffle_instream *in = sink->streams;
 
-    while (in != NULL && shuffle_cut_is_aligned(&st->commit.cut, in)) {
+    while (in != NULL && shuffle_cut_is_aligned(&st->commit->cut, in)) {
         in = in->next;
     }
     return in;
@@ -142,8 +143,8 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
 
 void shuffle_blocked_find(struct shuffle_streams *st)
 {
-    shuffle_waits_clear(&st->commit.blocked);
-    st->commit.checked_ms = st->now_ms;
+    shuffle_waits_clear(&st->commit->blocked);
+    st->commit->checked_ms = st->now_ms;
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if (s->mode == &shuffle_exactly_once && shuffle_source_is_established(s)) {
             check_source(st, s);
@@ -157,10 +158,10 @@ void shuffle_blocked_find(struct shuffle_streams *st)
 
 bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
 {
-    const struct shuffle_waits *blocked = &st->commit.blocked;
+    const struct shuffle_waits *blocked = &st->commit->blocked;
 
     for (size_t i = 0; i < blocked->count; i++) {
-        if (shuffle_waits_find(&st->commit.cut.without, blocked->items[i].stage) == NULL) {
+        if (shuffle_waits_find(&st->commit->cut.without, blocked->items[i].stage) == NULL) {
             return true;
         }
     }
@@ -169,7 +170,7 @@ bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
 
 static void report_blocked(struct shuffle_streams *st)
 {
-    st->commit.reported_ms = st->now_ms;
+    st->commit->reported_ms = st->now_ms;
     shuffle_actions_push(&st->actions,
             &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_BLOCKED},
             bytes_of(NULL, 0));
@@ -178,7 +179,7 @@ static void report_blocked(struct shuffle_streams *st)
 /* Also while a cut takes long: a stream may have lost its connection since. */
 void shuffle_blocked_flush(struct shuffle_streams *st)
 {
-    struct shuffle_commit *commit = &st->commit;
+    struct shuffle_commit *commit = st->commit;
     struct shuffle_waits before;
 
     if (commit->blocked.count == 0 && !commit->has_slow_sink &&

@@ -11,7 +11,7 @@
  * second while it is not empty. */
 #pragma once
 
-#include "shuffle/stream/streams.h"
+#include "shuffle/stream/context.h"
 
 /* Until the next search. Ignored if the stage is blocked already. */
 void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,

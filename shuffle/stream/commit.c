@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/hash.h"
 #include "shuffle/state/actions.h"
@@ -13,12 +12,15 @@
 #include "shuffle/state/placement.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/stream/blocked.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/named.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/pace.h"
+#include "shuffle/stream/places.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
@@ -27,7 +29,6 @@
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 
 enum {
@@ -38,86 +39,13 @@ enum {
 
 void shuffle_commit_close(struct shuffle_commit *commit)
 {
-    while (commit->places != NULL) {
-        struct shuffle_commit_place *place = commit->places;
 
-        commit->places = place->next;
-        free(place);
-    }
     shuffle_cut_close(&commit->cut);
     shuffle_waits_clear(&commit->left_out);
     shuffle_waits_clear(&commit->blocked);
-    shuffle_waits_clear(&commit->waiting);
+
     shuffle_names_clear(&commit->names);
     free(commit->members);
-}
-
-static void set_place(struct shuffle_commit *commit, const struct shuffle_cut_placement *p)
-{
-    struct shuffle_commit_place **at = &commit->places;
-    size_t size = p->sinks.packed.size;
-    struct shuffle_commit_place *place = shuffle_allocated(calloc(1, sizeof(*place) + size));
-
-    while (*at != NULL && !bytes_equal_text(p->stage, (*at)->stage)) {
-        at = &(*at)->next;
-    }
-    memcpy(place->stage, p->stage.data, p->stage.size);
-    memcpy(place + 1, p->sinks.packed.data, size);
-    place->sinks = (struct shuffle_wire_sinks){p->sinks.epoch, bytes_of(place + 1, size)};
-    if (*at != NULL) {
-        place->next = (*at)->next;
-        free(*at);
-    }
-    *at = place;
-}
-
-static bool is_present(
-        const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id)
-{
-    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id->node);
-    const struct shuffle_stage *stage = shuffle_stage_find(st, name);
-
-    if (id->node == st->options.id) {
-        return stage != NULL && stage->sink != NULL && stage->sink->mode == st->exactly_once &&
-               id->generation == st->options.generation && id->number == stage->sink->number;
-    }
-    for (size_t i = 0; entry != NULL && entry->facts.live &&
-                       id->generation == entry->facts.generation && i < entry->facts.sinks_count;
-            i++) {
-        const struct shuffle_member_sink *sink = &entry->facts.sinks[i];
-
-        if (sink->commits && sink->number == id->number && bytes_equal(sink->stage, name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static const struct shuffle_commit_place *find_place(
-        const struct shuffle_commit *commit, struct bytes stage)
-{
-    const struct shuffle_commit_place *place = commit->places;
-
-    while (place != NULL && !bytes_equal_text(stage, place->stage)) {
-        place = place->next;
-    }
-    return place;
-}
-
-/* A stage without any of its sinks may have plain sinks now. */
-const struct shuffle_wire_sinks *shuffle_commit_placement(
-        const struct shuffle_streams *st, struct bytes stage)
-{
-    const struct shuffle_commit_place *place = find_place(&st->commit, stage);
-
-    for (size_t i = 0; place != NULL && i < shuffle_wire_sinks_count(&place->sinks); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(&place->sinks, i);
-
-        if (is_present(st, stage, &id)) {
-            return &place->sinks;
-        }
-    }
-    return NULL;
 }
 
 /* ---- counts ---- */
@@ -139,13 +67,13 @@ static uint64_t weight(
 static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
-            .barrier = {.checkpoint = st->commit.cut.checkpoint},
-            .difference = st->commit.difference,
+            .barrier = {.checkpoint = st->commit->cut.checkpoint},
+            .difference = st->commit->difference,
             .on = is_written};
 
-    if (shuffle_cut_is_running(&st->commit.cut)) {
-        st->commit.cut.phase = is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
-        st->commit.reported_ms = is_written ? st->commit.reported_ms : st->now_ms;
+    if (shuffle_cut_is_running(&st->commit->cut)) {
+        st->commit->cut.phase = is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
+        st->commit->reported_ms = is_written ? st->commit->reported_ms : st->now_ms;
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
     }
 }
@@ -158,7 +86,7 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
 /* When sinks have had their time. */
 static uint64_t late_ms(const struct shuffle_streams *st)
 {
-    return st->commit.begun_ms + st->commit.wait_ms;
+    return st->commit->begun_ms + st->commit->wait_ms;
 }
 
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
@@ -177,8 +105,24 @@ static void count_sources(struct shuffle_streams *st)
             const struct shuffle_outstream *out = s->streams[i];
 
             if (out->has_cut_mark) {
-                st->commit.difference += weight(&id, &out->sink, out->cut_next);
+                st->commit->difference += weight(&id, &out->sink, out->cut_next);
             }
+        }
+    }
+}
+
+/* Lists the local sources that hold a name, each with its record count at the cut. */
+static void list_names(struct shuffle_streams *st)
+{
+    const struct shuffle_cut *cut = &st->commit->cut;
+
+    shuffle_names_clear(&st->commit->names);
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
+            bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
+            const struct shuffle_name name = shuffle_named_at_cut(st, s, is_cut, cut->epoch);
+
+            shuffle_names_set(&st->commit->names, &name);
         }
     }
 }
@@ -197,8 +141,8 @@ void shuffle_streams_commit_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count)
 {
     shuffle_streams_begin(st, now_ms);
-    if (st->commit.cut.phase == SHUFFLE_PHASE_NONE) {
-        set_members(&st->commit, members, count);
+    if (st->commit->cut.phase == SHUFFLE_PHASE_NONE) {
+        set_members(st->commit, members, count);
     }
 }
 
@@ -210,15 +154,15 @@ static void leave_out_unplaced(struct shuffle_streams *st)
             sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
         struct bytes stage = bytes_text(sink->stage->name);
 
-        if (sink->placement.packed == NULL && find_place(&st->commit, stage) == NULL) {
-            shuffle_waits_add(&st->commit.cut.without, stage, "%s", "");
+        if (sink->placement.packed == NULL && shuffle_places_find(st, stage) == NULL) {
+            shuffle_waits_add(&st->commit->cut.without, stage, "%s", "");
         }
     }
 }
 
 static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_order *order)
 {
-    struct shuffle_commit *commit = &st->commit;
+    struct shuffle_commit *commit = st->commit;
 
     commit->cut.phase = SHUFFLE_PHASE_WRITING;
     commit->cut.checkpoint = order->checkpoint;
@@ -237,7 +181,7 @@ void shuffle_streams_commit(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order)
 {
     assert(order->checkpoint != 0);
-    assert(st->commit.cut.phase == SHUFFLE_PHASE_NONE);
+    assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
     shuffle_streams_begin(st, now_ms);
     if (order->wait_ms == 0) {
         shuffle_named_fail(st); /* the leader, or a member, has version 0.2 */
@@ -249,10 +193,10 @@ void shuffle_streams_commit(
         answer_cut(st, false);
         return;
     }
-    shuffle_cut_mark_sources(st, &st->commit.cut);
+    shuffle_cut_mark_sources(st, &st->commit->cut);
     count_sources(st);
-    shuffle_named_count(st);
-    shuffle_cut_begin_writing(st, &st->commit.cut);
+    list_names(st);
+    shuffle_cut_begin_writing(st, &st->commit->cut);
     shuffle_streams_arm(st, late_ms(st));
     shuffle_streams_unsettle(st);
 }
@@ -262,7 +206,7 @@ void shuffle_streams_commit(
 void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
-    if (shuffle_cut_find_finished(&st->commit.cut, mark->checkpoint) != NULL ||
+    if (shuffle_cut_find_finished(&st->commit->cut, mark->checkpoint) != NULL ||
             mark->epoch <= in->sink->placement.epoch || in->mark.checkpoint == mark->checkpoint ||
             mark->next < in->received_records) {
         return; /* late, repeated, or behind what it should stop: the cut fails */
@@ -274,13 +218,13 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
 {
     const struct shuffle_sink_id id = shuffle_sink_id(st, sink);
 
-    if (!shuffle_cut_is_running(&st->commit.cut)) {
+    if (!shuffle_cut_is_running(&st->commit->cut)) {
         return false;
     }
     sink->commit.cut_records = sink->output.delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->mark.checkpoint == st->commit.cut.checkpoint) {
-            st->commit.difference -= weight(&in->source, &id, in->mark.next);
+        if (in->mark.checkpoint == st->commit->cut.checkpoint) {
+            st->commit->difference -= weight(&in->source, &id, in->mark.next);
         }
     }
     shuffle_pace_marked(st, sink);
@@ -289,7 +233,7 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
 
 void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit.cut)) {
+    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit->cut)) {
         shuffle_blocked_add(st, sink->stage,
                 "waiting for a new sink: the sink on node %" PRIu64
                 " has exited or detached; its own messages, or weft info there, show why",
@@ -303,8 +247,8 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
 /* The sink has counted the stream's last records, so the cut may still include them. */
 static bool is_counted(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
-    return shuffle_cut_is_undecided(&st->commit.cut) &&
-           in->mark.checkpoint == st->commit.cut.checkpoint &&
+    return shuffle_cut_is_undecided(&st->commit->cut) &&
+           in->mark.checkpoint == st->commit->cut.checkpoint &&
            in->sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
            in->delivered_records >= in->mark.next;
 }
@@ -315,7 +259,7 @@ void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instr
         shuffle_cut_remove_mark(in);
     }
     shuffle_window_drop(in);
-    st->commit.has_lost_source = true;
+    st->commit->has_lost_source = true;
     shuffle_streams_unsettle(st);
 }
 
@@ -339,10 +283,10 @@ static void go_back(struct shuffle_streams *st)
 {
     struct shuffle_sink *next;
 
-    if (!st->commit.has_lost_source) {
+    if (!st->commit->has_lost_source) {
         return;
     }
-    st->commit.has_lost_source = false;
+    st->commit->has_lost_source = false;
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
         if (sink->mode == &shuffle_exactly_once && must_go_back(sink)) {
@@ -367,7 +311,7 @@ bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *o
         shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
         shuffle_outstream_unlink(st, out);
         out->state = SHUFFLE_OUT_LOST;
-        st->commit.report_lost_ms = 0;
+        st->commit->report_lost_ms = 0;
         shuffle_streams_unsettle(st);
     }
     return true;
@@ -376,7 +320,7 @@ bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *o
 void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink)
 {
-    if (sink->node == st->options.id && is_present(st, stage, sink)) {
+    if (sink->node == st->options.id && shuffle_places_has_sink(st, stage, sink)) {
         shuffle_streams_begin(st, now_ms);
         shuffle_sink_leave_out(st, shuffle_stage_find(st, stage)->sink,
                 "was detached, because another node could not reach it");
@@ -436,7 +380,7 @@ static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink
 {
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint != 0 && in->mark.epoch <= sink->placement.epoch &&
-                !shuffle_cut_is_current(&st->commit.cut, in->mark.checkpoint)) {
+                !shuffle_cut_is_current(&st->commit->cut, in->mark.checkpoint)) {
             shuffle_cut_remove_mark(in);
         }
     }
@@ -466,7 +410,7 @@ static void place(struct shuffle_streams *st, const struct shuffle_cut_placement
     struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
     struct shuffle_source *next;
 
-    set_place(&st->commit, p);
+    shuffle_places_set(st, p);
     if (stage == NULL) {
         return;
     }
@@ -541,7 +485,7 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
 {
     const struct shuffle_wire_outcome wire = {
             outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text("")};
-    struct shuffle_cut *cut = &st->commit.cut;
+    struct shuffle_cut *cut = &st->commit->cut;
     struct shuffle_source *next;
 
     assert(outcome->checkpoint == cut->checkpoint);
@@ -560,28 +504,28 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
     }
     shuffle_cut_end(st, cut, outcome->code == SHUFFLE_OUTCOME_COMMITTED);
     /* what waited for the outcome is settled now */
-    st->commit.has_lost_source = true;
+    st->commit->has_lost_source = true;
 }
 
 void shuffle_streams_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
     shuffle_streams_begin(st, now_ms);
-    st->commit.repeat_ms = 0;
+    st->commit->repeat_ms = 0;
     if (outcome->places_count > 0) {
-        shuffle_waits_clear(&st->commit.left_out);
+        shuffle_waits_clear(&st->commit->left_out);
     }
     if (outcome->checkpoint != 0) {
         end_cut(st, outcome);
         if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
             /* all nodes need the next one later */
-            st->commit.wanted_ms = now_ms;
+            st->commit->wanted_ms = now_ms;
         }
     }
     for (size_t i = 0; i < outcome->places_count; i++) {
         place(st, &outcome->places[i]);
     }
-    shuffle_cut_release_sources(st, &st->commit.cut);
+    shuffle_cut_release_sources(st, &st->commit->cut);
 }
 
 static bool is_spared(struct bytes stage, const struct shuffle_wait *spared, size_t spared_count)
@@ -649,11 +593,11 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
 void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *stages, size_t count, const char *why)
 {
-    struct shuffle_commit_place **at = &st->commit.places;
+    struct shuffle_place **at = &st->places;
 
     shuffle_streams_begin(st, now_ms);
     while (*at != NULL) {
-        struct shuffle_commit_place *place = *at;
+        struct shuffle_place *place = *at;
 
         if (is_spared(bytes_text(place->stage), stages, count)) {
             at = &place->next;
@@ -669,28 +613,11 @@ void shuffle_streams_commit_waiting(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting)
 {
     st->now_ms = now_ms;
-    if (!shuffle_waits_equal(&st->commit.waiting, waiting)) {
-        shuffle_waits_set(&st->commit.waiting, waiting->items, waiting->count);
+    if (!shuffle_waits_equal(&st->without_epochs, waiting)) {
+        shuffle_waits_set(&st->without_epochs, waiting->items, waiting->count);
         st->has_facts = true;
         shuffle_streams_unsettle(st);
     }
-}
-
-const char *shuffle_commit_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES])
-{
-    const struct shuffle_wait *reason =
-            shuffle_waits_find(&st->commit.waiting, bytes_text(stage->name));
-    int room;
-
-    if (reason == NULL) {
-        return NULL;
-    }
-    room = (int)(SHUFFLE_WAIT_BYTES - sizeof(" (stage )") - strlen(stage->name));
-    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "%.*s (stage %s)",
-            (int)reason->text.size < room ? (int)reason->text.size : room,
-            (const char *)reason->text.data, stage->name);
-    return text;
 }
 
 /* ---- asking for epochs ---- */
@@ -704,7 +631,7 @@ enum need {
 /* An epoch would not include the stage. */
 static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    return shuffle_waits_find(&st->commit.blocked, bytes_text(stage->name)) != NULL;
+    return shuffle_waits_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
 }
 
 static const struct shuffle_outstream *find_lost(const struct shuffle_source *source)
@@ -767,7 +694,7 @@ static enum need most(enum need a, enum need b)
 static enum need unless_left_out(
         const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
 {
-    return need == NOW && shuffle_waits_find(&st->commit.left_out, bytes_text(stage->name)) != NULL
+    return need == NOW && shuffle_waits_find(&st->commit->left_out, bytes_text(stage->name)) != NULL
                    ? SOON
                    : need;
 }
@@ -818,12 +745,12 @@ static void report_lost(struct shuffle_streams *st)
     if (!has_lost_sink(st)) {
         return;
     }
-    if (st->now_ms < st->commit.report_lost_ms) {
-        shuffle_streams_arm(st, st->commit.report_lost_ms);
+    if (st->now_ms < st->commit->report_lost_ms) {
+        shuffle_streams_arm(st, st->commit->report_lost_ms);
         return;
     }
-    st->commit.report_lost_ms = st->now_ms + SHUFFLE_COMMIT_MS;
-    shuffle_streams_arm(st, st->commit.report_lost_ms);
+    st->commit->report_lost_ms = st->now_ms + SHUFFLE_COMMIT_MS;
+    shuffle_streams_arm(st, st->commit->report_lost_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
@@ -835,7 +762,7 @@ static void report_lost(struct shuffle_streams *st)
 
 static void ask_for_epoch(struct shuffle_streams *st)
 {
-    struct shuffle_commit *commit = &st->commit;
+    struct shuffle_commit *commit = st->commit;
     enum need need = find_need(st);
     uint64_t due_ms = commit->wanted_ms + (need == NOW ? commit->repeat_ms : SHUFFLE_COMMIT_MS);
 
@@ -864,7 +791,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
     if (is_late) {
         shuffle_blocked_add_late(st);
     }
-    if ((is_late || st->commit.is_split) && shuffle_blocked_fails_cut(st)) {
+    if ((is_late || st->commit->is_split) && shuffle_blocked_fails_cut(st)) {
         answer_cut(st, false);
     } else {
         shuffle_streams_arm(st, late_ms(st));
@@ -876,10 +803,10 @@ void shuffle_commit_flush(struct shuffle_streams *st)
     go_back(st);
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
-    if (!shuffle_cut_is_running(&st->commit.cut)) {
+    if (!shuffle_cut_is_running(&st->commit->cut)) {
         report_lost(st);
         ask_for_epoch(st);
-    } else if (shuffle_cut_is_written(st, &st->commit.cut)) {
+    } else if (shuffle_cut_is_written(st, &st->commit->cut)) {
         answer_cut(st, true);
     } else {
         wait_for_sinks(st);
@@ -888,7 +815,7 @@ void shuffle_commit_flush(struct shuffle_streams *st)
 
 void shuffle_commit_check(const struct shuffle_streams *st)
 {
-    bool is_cut = st->commit.cut.phase != SHUFFLE_PHASE_NONE;
+    bool is_cut = st->commit->cut.phase != SHUFFLE_PHASE_NONE;
 
     for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
             sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {

@@ -41,15 +41,7 @@ enum {
     SHUFFLE_COMMIT_SINKS_MAX = 256, /* of one node: an epoch lists all stages */
 };
 
-/* Placement in force of a committing stage. */
-struct shuffle_commit_place {
-    struct shuffle_commit_place *next;
-    char stage[SHUFFLE_STAGE_MAX + 1];
-    struct shuffle_wire_sinks sinks; /* owned */
-};
-
 struct shuffle_commit {
-    bool is_possible; /* this node takes part in commits */
     struct shuffle_cut cut;
     uint64_t begun_ms;
     uint64_t wait_ms; /* for sinks to write their part */
@@ -57,7 +49,6 @@ struct shuffle_commit {
     bool is_split; /* the leader leaves out blocked stages */
     uint64_t *members; /* of the latest cut */
     size_t members_count;
-    struct shuffle_commit_place *places;
     uint64_t wanted_ms; /* when an epoch was asked for last */
     uint64_t repeat_ms; /* between urgent requests; 0 = none was sent */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
@@ -67,7 +58,6 @@ struct shuffle_commit {
     bool has_slow_sink;
     uint64_t checked_ms; /* when these were found last */
     uint64_t reported_ms;
-    struct shuffle_waits waiting; /* stages that get no epochs, for programs */
     /* of sources, with their records before the cut */
     struct shuffle_names names;
     bool has_lost_source; /* a sink may have records of it that it must drop */
@@ -125,17 +115,9 @@ void shuffle_streams_commit_waiting(
 
 /* --- for the other files of this folder --- */
 
-/* The placement of a stage that has committing sinks now, or NULL. */
-const struct shuffle_wire_sinks *shuffle_commit_placement(
-        const struct shuffle_streams *st, struct bytes stage);
-
 /* The longest time that a sink has for its part of a cut: a little less than
  * `align_timeout`. */
 uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st);
-
-/* Writes why the stage gets no epochs now, and returns `text`; NULL if it gets them. */
-const char *shuffle_commit_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES]);
 
 /* False: the stream is ending, and all its records are committed. */
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out);

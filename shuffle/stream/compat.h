@@ -1,7 +1,7 @@
 /* What the streams do only for the sake of nodes and clients of earlier releases. */
 #pragma once
 
-#include "shuffle/stream/streams.h"
+#include "shuffle/stream/context.h"
 
 /* True if the node runs release 0.1 or 0.2 and the mode had no hashed records then. Such a node
  * rejects hashed records at its sinks, and removes the hashes at its sources. The release of a node

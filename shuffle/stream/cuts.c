@@ -5,17 +5,16 @@
 #include "shuffle/state/cut.h"
 #include "shuffle/state/marks.h"
 #include "shuffle/state/waits.h"
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/laminar_cut.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
 /* ---- state ---- */
@@ -253,7 +252,7 @@ static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
 
     sink->cut.state = SHUFFLE_SINK_CUT_MARKED;
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-        shuffle_laminar_unpark(&st->laminar);
+        shuffle_laminar_unpark(st->laminar);
     }
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint == cut->checkpoint) {
@@ -292,7 +291,7 @@ static bool are_delivered(const struct shuffle_streams *st, const struct shuffle
     const struct shuffle_instream *in = sink->streams;
 
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-        return st->laminar.waiting.head == NULL;
+        return st->laminar->waiting.head == NULL;
     }
     while (in != NULL && is_delivered(cut, in)) {
         in = in->next;

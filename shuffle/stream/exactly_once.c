@@ -1,10 +1,10 @@
 /* The exactly-once delivery mode. A record is confirmed when its epoch is committed (commit.h). A
  * source survives the loss of a sink, and a sink rolls back after the loss of a source. */
 #include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/mode.h"
-#include "shuffle/stream/modes.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/own_mark.h"
 #include "shuffle/stream/pace.h"
@@ -14,14 +14,13 @@
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 
 /* ---- the cut ---- */
 
 static const struct shuffle_cut *cut(const struct shuffle_streams *st)
 {
-    return &st->commit.cut;
+    return &st->commit->cut;
 }
 
 /* A stage with a stream to a node that takes no part is blocked, and is not cut at all. */
@@ -87,13 +86,13 @@ static void source_failed(struct shuffle_streams *st, const struct shuffle_sourc
 /* Requests the epoch that commits the source's last records without delay. */
 static void input_abandoned(struct shuffle_streams *st)
 {
-    st->commit.repeat_ms = 0;
+    st->commit->repeat_ms = 0;
 }
 
 /* The stage may no longer be blocked, so the list of blocked stages is rebuilt at once. */
 static void replay_finished(struct shuffle_streams *st)
 {
-    st->commit.checked_ms = 0;
+    st->commit->checked_ms = 0;
 }
 
 /* ---- sinks ---- */

@@ -6,15 +6,10 @@
 
 #include "base/hash.h"
 #include "shuffle/state/members.h"
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/cuts.h"
-#include "shuffle/stream/pace.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/send.h"
-#include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/sink_streams.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 
 /* ---- links and buckets ---- */

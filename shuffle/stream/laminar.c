@@ -8,11 +8,10 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
-#include "shuffle/stream/streams.h"
+#include "shuffle/stream/sink_state.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -29,7 +28,7 @@ static void free_source(struct shuffle_laminar_source *source)
 
 void shuffle_laminar_close(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *laminar = &st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
 
     for (size_t i = 0; i < laminar->links_count; i++) {
         block_list_free(&laminar->links[i].behind);
@@ -56,7 +55,7 @@ struct shuffle_laminar_source *shuffle_laminar_find(
 
 void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
 
     if (l->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
         shuffle_notify_refused(
@@ -70,6 +69,54 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
 }
 
 /* ---- receiving: from LaminarDB peers to the sink ---- */
+
+struct shuffle_laminar_link *shuffle_laminar_find_link(
+        const struct shuffle_laminar *l, uint32_t link)
+{
+    for (size_t i = 0; i < l->links_count; i++) {
+        if (l->links[i].link == link) {
+            return &l->links[i];
+        }
+    }
+    return NULL;
+}
+
+struct shuffle_laminar_link *shuffle_laminar_link_of(
+        struct shuffle_laminar *l, uint32_t link, uint64_t peer)
+{
+    struct shuffle_laminar_link *known = shuffle_laminar_find_link(l, link);
+
+    if (known != NULL) {
+        return known;
+    }
+    l->links = shuffle_allocated(realloc(l->links, (l->links_count + 1) * sizeof(*l->links)));
+    l->links[l->links_count] = (struct shuffle_laminar_link){.link = link, .peer = peer};
+    return &l->links[l->links_count++];
+}
+
+struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *l)
+{
+    const struct shuffle_sink *sink = l->stage.sink;
+
+    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &l->behind : &l->waiting;
+}
+
+/* Queues a record from the link, before or after the cut. */
+static void queue_record(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)
+{
+    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar_link *from = shuffle_laminar_link_of(l, link, peer);
+
+    from->has_data = true;
+    l->waiting_bytes += record->size;
+    if (from->has_barrier) {
+        l->held_bytes += record->size;
+        block_list_push(&from->behind, record);
+    } else {
+        block_list_push(shuffle_laminar_open_queue(l), record);
+    }
+}
 
 static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *l, bool paused)
 {
@@ -102,7 +149,7 @@ static struct block *body_block(struct shuffle_streams *st, struct bytes body, s
 bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
     struct block *block = body_block(st, data->body, own);
     uint8_t head[SHUFFLE_LAMINAR_HEAD_BYTES];
     struct writer w = writer_of(head, sizeof(head));
@@ -119,7 +166,7 @@ bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32
     shuffle_record_put_laminar_head(&w, peer, data->vnode, data->body.size);
     block_prepend(block, writer_bytes(&w));
     block->records = 1;
-    shuffle_laminar_queue(st, link, peer, block);
+    queue_record(st, link, peer, block);
     if (l->waiting_bytes - l->held_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
         set_paused(st, l, true);
     }
@@ -157,7 +204,7 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_laminar_sourc
     st->at_most_once->laminar_source_lost(st, reason);
     shuffle_notify_fail(st, source->client, source->sent_records, code, text);
     shuffle_notify_close(st, source->client);
-    remove_source(&st->laminar, source);
+    remove_source(st->laminar, source);
 }
 
 /* Takes the first record from the list, and separates its head from its
@@ -243,7 +290,7 @@ static bool go_on(struct shuffle_streams *st, struct shuffle_laminar_source *sou
     }
     if (source->is_drained) {
         shuffle_notify_done(st, client, source->sent_records);
-        remove_source(&st->laminar, source);
+        remove_source(st->laminar, source);
         return true;
     }
     if (!source->is_read) {
@@ -256,7 +303,7 @@ static bool go_on(struct shuffle_streams *st, struct shuffle_laminar_source *sou
 /* The pool has taken the offered record, and its block. */
 static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
 
     if (source->peer != source->asked_peer) {
         source->peer = source->asked_peer;
@@ -289,7 +336,7 @@ static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source 
         const struct shuffle_laminar_loss *loss, const char *text)
 {
     uint64_t most = source->peer_records;
-    uint64_t least = certainly_own(&st->laminar, source, loss->unsent_frames);
+    uint64_t least = certainly_own(st->laminar, source, loss->unsent_frames);
     uint64_t acked = loss->unacked_frames < most ? most - loss->unacked_frames : 0;
     char counts[3][SHUFFLE_COUNT_BYTES];
     char known[SHUFFLE_MESSAGE_BYTES] = "";
@@ -306,14 +353,12 @@ static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source 
     fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, sentence);
 }
 
-void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
-    const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
     size_t i = 0;
 
-    st->now_ms = now_ms;
     while (i < l->sources_count) {
         if (l->sources[i].peer == peer && l->sources[i].peer_records > 0) {
             fail_lost(st, &l->sources[i], loss, text);
@@ -321,15 +366,12 @@ void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, u
             i++;
         }
     }
-    if (listed != NULL && !listed->speaks_weft) {
-        shuffle_barriers_link_down(st, peer);
-    }
 }
 
 void shuffle_streams_laminar_sent(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text)
 {
-    struct shuffle_laminar_source *source = shuffle_laminar_find(&st->laminar, client);
+    struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);
 
     st->now_ms = now_ms;
     if (source == NULL) {
@@ -492,7 +534,7 @@ bool shuffle_laminar_client(struct shuffle_streams *st, struct shuffle_laminar_s
 
 bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
 {
-    struct shuffle_laminar_source *source = shuffle_laminar_find(&st->laminar, client);
+    struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);
     struct error err;
 
     st->now_ms = now_ms;
@@ -506,7 +548,7 @@ bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms
 
 void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
     struct shuffle_laminar_source *source = shuffle_laminar_find(l, client);
 
     if (source != NULL) {
@@ -517,7 +559,7 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
 
 void shuffle_laminar_flush(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
     size_t i = 0;
 
     if (l->is_out_of_memory) {
@@ -536,7 +578,7 @@ void shuffle_laminar_flush(struct shuffle_streams *st)
 
 void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
 
     while (l->sources_count > 0) {
         fail_source(st, &l->sources[0], code, text);

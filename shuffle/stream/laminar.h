@@ -20,18 +20,7 @@
  * connection ends before, the source fails with a range: from the frames that
  * were certainly not sent to all of them, and how many the peer's system has
  * acked. A source may write to several peers. Before it changes from one to the
- * next, it waits until everything for the first is written.
- *
- * Checkpoints. A LaminarDB peer sends its Barrier between its VnodeData, and no
- * MARK. What came before the Barrier on that link is before the cut. Behind it
- * the link is not read (LINK_HOLD) until this node is aligned or the attempt
- * ends; what the same read had brought is kept with the link. The node waits
- * only for peers with an open link that has brought VnodeData. The Barrier has
- * the announced number and epoch, which a LaminarDB leader may reuse after a
- * failed attempt. A Barrier that matches no announced or committed cut
- * therefore holds its link until one is announced, or for `align_timeout`. The
- * sink gets MARK like any other. A source gets MARK with the number of records
- * that the pool has taken; they precede our own Barrier on the connection. */
+ * next, it waits until everything for the first is written. */
 #pragma once
 
 #include "base/block.h"
@@ -125,33 +114,37 @@ void shuffle_laminar_flush(struct shuffle_streams *st);
 /* Fails all sources. */
 void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text);
 
-/* --- checkpoints: shuffle/stream/laminar_cut.c --- */
+/* Fails the sources whose latest records were for a peer whose link has ended. */
+void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
+        const struct shuffle_laminar_loss *loss, const char *text);
 
-/* Queues a record of that link, in front of the cut or behind it. */
-void shuffle_laminar_queue(
-        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record);
+/* Returns the entry of an incoming link, or NULL if it has none. */
+struct shuffle_laminar_link *shuffle_laminar_find_link(
+        const struct shuffle_laminar *l, uint32_t link);
 
-void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
-        const struct shuffle_wire_barrier *barrier);
-void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link);
+/* Returns the entry of an incoming link, and creates it if necessary. */
+struct shuffle_laminar_link *shuffle_laminar_link_of(
+        struct shuffle_laminar *l, uint32_t link, uint64_t peer);
 
-/* Sends the sources the announced cut's MARK. */
-void shuffle_laminar_cut_mark(struct shuffle_streams *st);
+/* Returns the queue for records that no link holds back. While the sink is still due its MARK, that
+ * is the queue of records after the cut. */
+struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *l);
 
-/* Reads the links again that are held by the announced cut, or by others, and queues
- * what they had brought. */
-void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool others);
+/* --- for the node --- */
 
-/* The next link behind `after` (NULL: the first) whose Barrier the cut waits
- * for; NULL behind the last. */
-const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
-        const struct shuffle_streams *st, const struct shuffle_laminar_link *after);
+/* VnodeData from a LaminarDB peer, for the sink of the stage `laminar`. `own`
+ * is the block that it lies in, which is taken over; NULL: it is copied. False:
+ * there is no memory for the copy, and the connection must be closed. */
+bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own);
 
-/* The sink has its MARK, or will get none: records behind it may be delivered. */
-void shuffle_laminar_unpark(struct shuffle_laminar *l);
+/* The result of this client's LAMINAR or LAMINAR_FLUSH: 0, or a code with a
+ * text. ERR_FULL: no room, or not all written; the action is repeated in a
+ * later turn. */
+void shuffle_streams_laminar_sent(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text);
 
-/* Releases links that were held for `align_timeout`. */
-void shuffle_laminar_expire(struct shuffle_streams *st);
-
-/* Bytes behind a cut. */
-uint64_t shuffle_laminar_parked(const struct shuffle_streams *st);
+/* The client has begun a DATA frame above the maximum. True: it is a source of
+ * `laminar`, which has failed and gets the reason. False: close its socket and
+ * call `_client_gone`. */
+bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);

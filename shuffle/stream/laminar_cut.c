@@ -1,63 +1,15 @@
-#include <stdlib.h>
+#include "shuffle/stream/laminar_cut.h"
 
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
 #include "shuffle/stream/barriers.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/laminar.h"
 #include "shuffle/stream/send.h"
-#include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 
 /* ---- links ---- */
-
-static struct shuffle_laminar_link *find_link(const struct shuffle_laminar *l, uint32_t link)
-{
-    for (size_t i = 0; i < l->links_count; i++) {
-        if (l->links[i].link == link) {
-            return &l->links[i];
-        }
-    }
-    return NULL;
-}
-
-static struct shuffle_laminar_link *link_of(struct shuffle_laminar *l, uint32_t link, uint64_t peer)
-{
-    struct shuffle_laminar_link *known = find_link(l, link);
-
-    if (known != NULL) {
-        return known;
-    }
-    l->links = shuffle_allocated(realloc(l->links, (l->links_count + 1) * sizeof(*l->links)));
-    l->links[l->links_count] = (struct shuffle_laminar_link){.link = link, .peer = peer};
-    return &l->links[l->links_count++];
-}
-
-/* The queue for records that no link holds: behind the sink's MARK if that is
- * due. */
-static struct block_list *open_queue(struct shuffle_laminar *l)
-{
-    const struct shuffle_sink *sink = l->stage.sink;
-
-    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &l->behind : &l->waiting;
-}
-
-void shuffle_laminar_queue(
-        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)
-{
-    struct shuffle_laminar *l = &st->laminar;
-    struct shuffle_laminar_link *from = link_of(l, link, peer);
-
-    from->has_data = true;
-    l->waiting_bytes += record->size;
-    if (from->has_barrier) {
-        l->held_bytes += record->size;
-        block_list_push(&from->behind, record);
-    } else {
-        block_list_push(open_queue(l), record);
-    }
-}
 
 static uint64_t bytes_in(const struct block_list *list)
 {
@@ -73,7 +25,7 @@ static uint64_t bytes_in(const struct block_list *list)
 static void move_behind(struct shuffle_laminar *l, struct shuffle_laminar_link *link)
 {
     l->held_bytes -= bytes_in(&link->behind);
-    block_list_move(open_queue(l), &link->behind);
+    block_list_move(shuffle_laminar_open_queue(l), &link->behind);
 }
 
 static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
@@ -91,7 +43,7 @@ static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *li
 static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link *link)
 {
     set_held(st, link, false);
-    move_behind(&st->laminar, link);
+    move_behind(st->laminar, link);
 }
 
 static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct shuffle_cut *cut)
@@ -103,9 +55,9 @@ static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct
  * is aligned. */
 void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
-    struct shuffle_laminar *l = &st->laminar;
-    struct shuffle_laminar_link *gone = find_link(l, link);
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar_link *gone = shuffle_laminar_find_link(l, link);
 
     if (gone == NULL) {
         return;
@@ -127,7 +79,7 @@ void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 static bool is_finished(
         const struct shuffle_streams *st, const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
 
     for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
         const struct shuffle_cut_finished *f = &cut->finished[i];
@@ -143,7 +95,7 @@ static bool is_finished(
 void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_cut *cut = &st->barriers->cut;
     bool is_current = cut->phase != SHUFFLE_PHASE_NONE && barrier->checkpoint == cut->announced &&
                       barrier->epoch == cut->epoch;
     struct shuffle_laminar_link *from;
@@ -151,7 +103,7 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t
     if (is_finished(st, barrier) || (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* it arrived late */
     }
-    from = link_of(&st->laminar, link, peer);
+    from = shuffle_laminar_link_of(st->laminar, link, peer);
     if (from->has_barrier) {
         /* the peer has given up the earlier checkpoint */
         release_link(st, from);
@@ -165,14 +117,14 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t
 
 void shuffle_laminar_expire(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
 
     for (size_t i = 0; i < l->links_count; i++) {
         struct shuffle_laminar_link *link = &l->links[i];
         uint64_t at_ms = link->since_ms + st->options.align_timeout_ms;
 
-        if (!link->has_barrier || (st->barriers.cut.phase != SHUFFLE_PHASE_NONE &&
-                                          has_barrier_of(link, &st->barriers.cut))) {
+        if (!link->has_barrier || (st->barriers->cut.phase != SHUFFLE_PHASE_NONE &&
+                                          has_barrier_of(link, &st->barriers->cut))) {
             continue;
         }
         if (st->now_ms >= at_ms) {
@@ -187,13 +139,13 @@ void shuffle_laminar_expire(struct shuffle_streams *st)
 
 void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool others)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
     size_t kept = 0;
 
     for (size_t i = 0; i < l->links_count; i++) {
         struct shuffle_laminar_link *link = &l->links[i];
 
-        if (link->has_barrier && (has_barrier_of(link, &st->barriers.cut) ? announced : others)) {
+        if (link->has_barrier && (has_barrier_of(link, &st->barriers->cut) ? announced : others)) {
             release_link(st, link);
         }
         if (link->link != 0 || link->has_barrier) {
@@ -205,20 +157,20 @@ void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool ot
 
 void shuffle_laminar_cut_mark(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *l = &st->laminar;
+    struct shuffle_laminar *l = st->laminar;
 
     for (size_t i = 0; i < l->sources_count; i++) {
         struct shuffle_laminar_source *source = &l->sources[i];
 
         shuffle_notify_mark(st, source->client,
-                shuffle_cut_mark(&st->barriers.cut, source->sent_records), &source->outcomes);
+                shuffle_cut_mark(&st->barriers->cut, source->sent_records), &source->outcomes);
     }
 }
 
 const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
         const struct shuffle_streams *st, const struct shuffle_laminar_link *after)
 {
-    const struct shuffle_laminar *l = &st->laminar;
+    const struct shuffle_laminar *l = st->laminar;
     size_t i = after == NULL ? 0 : (size_t)(after - l->links) + 1;
 
     for (; i < l->links_count; i++) {
@@ -226,7 +178,7 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
         const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, link->peer);
 
         if (peer != NULL && !peer->speaks_weft && link->has_data &&
-                !has_barrier_of(link, &st->barriers.cut)) {
+                !has_barrier_of(link, &st->barriers->cut)) {
             return link;
         }
     }
@@ -240,5 +192,5 @@ void shuffle_laminar_unpark(struct shuffle_laminar *l)
 
 uint64_t shuffle_laminar_parked(const struct shuffle_streams *st)
 {
-    return st->laminar.held_bytes + bytes_in(&st->laminar.behind);
+    return st->laminar->held_bytes + bytes_in(&st->laminar->behind);
 }

@@ -7,8 +7,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/names.h"
 #include "shuffle/state/positions.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/send.h"
@@ -16,7 +15,6 @@
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 
 enum {
     REPEAT_MS = 500, /* between two requests for a name */
@@ -97,28 +95,22 @@ static void add_cut_position(const struct shuffle_source *source, struct shuffle
     }
 }
 
-void shuffle_named_count(struct shuffle_streams *st)
+struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
+        const struct shuffle_source *source, bool is_cut, uint64_t epoch)
 {
-    const struct shuffle_cut *cut = &st->commit.cut;
+    struct shuffle_name name = name_of(st, source);
 
-    shuffle_names_clear(&st->commit.names);
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        struct shuffle_name name = name_of(st, s);
-        bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
-
-        if (!s->name.is_granted || shuffle_source_is_lingering(s)) {
-            continue;
-        }
-        name.records = s->name.base_records + (is_cut ? s->cut.records : committed_records(s));
-        if (is_cut) {
-            add_cut_position(s, &name);
-        }
-        if (is_cut && s->cut.is_final) {
-            name.node = 0;
-            name.ended = s->input.state != SHUFFLE_INPUT_ABANDONED ? cut->epoch : 0;
-        }
-        shuffle_names_set(&st->commit.names, &name);
+    assert(source->name.is_granted);
+    name.records =
+            source->name.base_records + (is_cut ? source->cut.records : committed_records(source));
+    if (is_cut) {
+        add_cut_position(source, &name);
     }
+    if (is_cut && source->cut.is_final) {
+        name.node = 0;
+        name.ended = source->input.state != SHUFFLE_INPUT_ABANDONED ? epoch : 0;
+    }
+    return name;
 }
 
 void shuffle_named_fail(struct shuffle_streams *st)

@@ -5,16 +5,14 @@
 
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/mode.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
 
@@ -267,13 +265,34 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
     }
 }
 
+void shuffle_open_accept_note_generation(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation)
+{
+    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, peer);
+    struct shuffle_instream *in = NULL;
+
+    if (entry != NULL && entry->claimed_generation == generation) {
+        return; /* older ones are lost already */
+    }
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        if (in->source.node == peer && in->source.generation < generation &&
+                in->state == SHUFFLE_IN_OPEN) {
+            shuffle_programs_wake_sink(st, in->sink);
+            shuffle_instream_lose(st, in);
+        }
+    }
+    if (entry != NULL) {
+        st->has_facts |= shuffle_members_note_claim(entry, link, generation);
+    }
+}
+
 bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_open *open, struct bytes payload)
 {
     if (open->source.node != peer || position(st, link, open->stream) < st->deferred.count) {
         return false;
     }
-    shuffle_streams_claimed(st, link, peer, open->source.generation);
+    shuffle_open_accept_note_generation(st, link, peer, open->source.generation);
     handle(st, link, peer, open, payload);
     return true;
 }

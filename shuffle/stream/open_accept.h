@@ -15,13 +15,11 @@
 #pragma once
 
 #include "base/block.h"
-#include "shuffle/wire/wire.h"
+#include "shuffle/stream/context.h"
 
 enum {
     SHUFFLE_DEFERRED_MAX = 256,
 };
-
-struct shuffle_streams;
 
 struct shuffle_deferred_open {
     uint32_t link;
@@ -30,17 +28,17 @@ struct shuffle_deferred_open {
     struct block *payload;
 };
 
-struct shuffle_deferred_opens {
-    struct shuffle_deferred_open *items; /* in the order of arrival */
-    size_t count;
-};
-
 void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred);
 
 /* Answers or defers an OPEN, whose number no present stream of the link has.
  * False: it names another node's source, or that stream's OPEN is deferred. */
 bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_open *open, struct bytes payload);
+
+/* Notes that the peer has sent an OPEN from this generation, which proves that its sources of older
+ * generations are lost. */
+void shuffle_open_accept_note_generation(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation);
 
 /* Answers the deferred OPENs; some may be deferred again. */
 void shuffle_open_accept_resume(struct shuffle_streams *st);

@@ -9,11 +9,10 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/named.h"
 #include "shuffle/stream/outstream.h"
-#include "shuffle/stream/rotate.h"
+#include "shuffle/stream/places.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
@@ -21,7 +20,6 @@
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 
 enum {
@@ -63,7 +61,7 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
 
     if ((own != NULL && own->state == SHUFFLE_SINK_GATHERING &&
                 shuffle_workers_why_waiting(st, own, text)) ||
-            (count == 0 && shuffle_commit_why_waiting(st, source->stage, text) != NULL)) {
+            (count == 0 && shuffle_stage_why_no_epochs(st, source->stage, text) != NULL)) {
         shuffle_open_send_notify(st, source, text);
         return;
     }
@@ -509,7 +507,7 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     if (!shuffle_named_may_open(st, source)) {
         return;
     }
-    placed = shuffle_commit_placement(st, stage);
+    placed = shuffle_places_in_force(st, stage);
     source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
     live = placed != NULL ? *placed : shuffle_open_send_sinks(st, stage, &none);
     if (shuffle_wire_sinks_count(&live) < source->want) {

@@ -16,10 +16,16 @@
 
 #include "shuffle/stream/outstream.h"
 
-struct shuffle_excluded;
 struct shuffle_source;
 struct shuffle_stage;
 struct shuffle_streams;
+
+/* Nodes whose sinks are left out of new placements, whatever those nodes publish. */
+struct shuffle_excluded {
+    const uint64_t *nodes;
+    size_t count;
+    bool has_self; /* this node is left out too */
+};
 
 /* Begins the handshake of a new source. It is at-most-once until it finds exactly-once sinks. */
 void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *source);

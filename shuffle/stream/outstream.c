@@ -8,13 +8,10 @@
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/stream/compat.h"
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/send.h"
-#include "shuffle/stream/sink.h"
-#include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -38,7 +35,7 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
     *out = (struct shuffle_outstream){.source = source,
             .format = source->format,
             .state = SHUFFLE_OUT_WANTED,
-            .number = ++st->streams_count,
+            .number = ++st->last_stream_number,
             .sink = *sink};
     first = outstream_bucket(st, out->number);
     out->next_in_bucket = *first;

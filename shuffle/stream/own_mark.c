@@ -2,12 +2,11 @@
 
 #include "base/hash.h"
 #include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
-#include "shuffle/stream/send.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/sink_streams.h"
-#include "shuffle/stream/streams.h"
 
 /* Its number is that of no cut. After a crash the client asks for its outcome: when the epoch
  * is decided, that is "aborted". */
@@ -17,7 +16,7 @@ bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink
             sink->output.delivered_records, st->now_ms};
     const struct shuffle_wire_mark mark = {.next = sink->output.delivered_records,
             .checkpoint = hash_words(parts, 5),
-            .epoch = st->commit.cut.epoch + 1};
+            .epoch = st->commit->cut.epoch + 1};
 
     if (st->is_fenced || sink->own_mark != 0 || sink->cut.echoes.count > 0 ||
             sink->cut.outcomes.count > 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE) {

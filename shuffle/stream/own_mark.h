@@ -5,7 +5,7 @@
  * the next epoch. A sink has at most one, and gets it only between two cuts. */
 #pragma once
 
-#include "shuffle/stream/streams.h"
+#include "shuffle/stream/context.h"
 
 /* Sends the mark if that is possible now. Streams that have ended before it are shown when it
  * returns. */

@@ -1,13 +1,14 @@
 #include "shuffle/stream/pace.h"
 
 #include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/own_mark.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/sink_streams.h"
-#include "shuffle/stream/streams.h"
 
 enum {
     /* until the sources have paused, and the last records are here */
@@ -50,8 +51,8 @@ void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink)
     shuffle_pace_echoed(st, sink);
     if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
-        sink->pace.since_ms = st->commit.begun_ms;
-        sink->pace.emptying_ms = st->commit.begun_ms;
+        sink->pace.since_ms = st->commit->begun_ms;
+        sink->pace.emptying_ms = st->commit->begun_ms;
     }
 }
 
@@ -62,7 +63,7 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
     case SHUFFLE_SINK_READY:
         return false;
     case SHUFFLE_SINK_FILLING:
-        return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit.cut.checkpoint) &&
+        return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit->cut.checkpoint) &&
                (!shuffle_sink_is_clean(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
@@ -74,7 +75,7 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
 void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->pace.state == SHUFFLE_SINK_READY) {
-        sink->pace.pause_cut = st->commit.cut.checkpoint;
+        sink->pace.pause_cut = st->commit->cut.checkpoint;
         enter(st, sink, SHUFFLE_SINK_FILLING);
     }
 }
@@ -82,10 +83,10 @@ void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* A sink that needs long for a cut although it had nothing to write does so each time. */
 void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t took_ms = st->now_ms - st->commit.begun_ms;
+    uint64_t took_ms = st->now_ms - st->commit->begun_ms;
 
     if (sink->pace.state == SHUFFLE_SINK_FILLING &&
-            sink->pace.pause_cut == st->commit.cut.checkpoint && took_ms >= QUICK_MS) {
+            sink->pace.pause_cut == st->commit->cut.checkpoint && took_ms >= QUICK_MS) {
         sink->pace.turn_ms = st->now_ms + TURN_SHARE * took_ms;
     }
 }
@@ -149,7 +150,7 @@ void shuffle_pace_flush(struct shuffle_streams *st)
 {
     struct shuffle_program *next;
 
-    st->commit.has_slow_sink = false;
+    st->commit->has_slow_sink = false;
     for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = next) {
         struct shuffle_sink *sink = p->sink;
 
@@ -157,7 +158,7 @@ void shuffle_pace_flush(struct shuffle_streams *st)
         if (sink == NULL || sink->mode == &shuffle_at_most_once) {
             continue;
         }
-        st->commit.has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;
+        st->commit->has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;
         if (sink->pace.state == SHUFFLE_SINK_FILLING) {
             end_filling(st, sink);
         }

@@ -17,7 +17,7 @@
  * A client that does not get on for nearly `align_timeout` is left out. */
 #pragma once
 
-#include "shuffle/stream/streams.h"
+#include "shuffle/stream/context.h"
 
 /* The sink has not written its part of the running cut in time. */
 void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink);

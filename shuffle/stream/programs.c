@@ -1,14 +1,8 @@
 #include "shuffle/stream/programs.h"
 
-#include <assert.h>
-
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/instream.h"
-#include "shuffle/stream/outstream.h"
-#include "shuffle/stream/route.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source_state.h"
-#include "shuffle/stream/streams.h"
 
 /* ---- by number ---- */
 
@@ -53,7 +47,7 @@ void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program
     all->due_end = &program->next_due;
 }
 
-static void remove_due(struct shuffle_streams *st, struct shuffle_program *program)
+void shuffle_program_rest(struct shuffle_streams *st, struct shuffle_program *program)
 {
     if (program->due_at == NULL) {
         return;
@@ -71,7 +65,7 @@ void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *
 {
     struct shuffle_program **at = program_bucket(st, program->client);
 
-    remove_due(st, program);
+    shuffle_program_rest(st, program);
     while (*at != program) {
         at = &(*at)->next_in_bucket;
     }
@@ -95,105 +89,6 @@ struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st)
         }
     }
     return st->programs.due;
-}
-
-/* ---- at rest ---- */
-
-/* True if memory has to become free before the source can go on. */
-static bool lacks_memory(const struct shuffle_streams *st, const struct shuffle_source *source)
-{
-    for (const struct shuffle_outstream *out = source->unsent; out != NULL;
-            out = out->next_unsent) {
-        if (shuffle_outstream_lacks_memory(st, out)) {
-            return true;
-        }
-    }
-    return source->spill.replay.head != NULL ||
-           (shuffle_route_is_spilled(source) && !shuffle_route_is_stuck(source) &&
-                   !source->input.is_paused);
-}
-
-/* True if the source has to be looked at until the next epoch has its records. */
-static bool needs_epoch(const struct shuffle_source *source)
-{
-    if (!source->mode->ends_with_commit || shuffle_source_is_lingering(source)) {
-        return false;
-    }
-    for (size_t i = 0; i < source->streams_count; i++) {
-        const struct shuffle_outstream *out = source->streams[i];
-
-        if (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records) {
-            return true;
-        }
-    }
-    return shuffle_source_has_read_all(source) || !shuffle_source_is_established(source);
-}
-
-/* True if the next turn sends a frame of the stream. Otherwise it waits for one. */
-static bool owes_frame(const struct shuffle_instream *in)
-{
-    return in->is_grant_due || in->needed_limit != 0 ||
-           (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) ||
-           (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next);
-}
-
-static bool has_busy_stream(const struct shuffle_sink *sink)
-{
-    const struct shuffle_instream *in = sink->due;
-
-    while (in != NULL && !owes_frame(in)) {
-        in = in->next_due;
-    }
-    return in != NULL;
-}
-
-static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    bool is_ending = sink->state == SHUFFLE_SINK_ENDING;
-
-    if (st->drain_at_ms != 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE || is_ending ||
-            has_busy_stream(sink)) {
-        return false;
-    }
-    return !sink->mode->retains_records ||
-           (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
-                   shuffle_sink_is_clean(sink));
-}
-
-static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_program *program)
-{
-    return program->source != NULL
-                   ? !lacks_memory(st, program->source) && !needs_epoch(program->source)
-                   : is_sink_at_rest(st, program->sink);
-}
-
-void shuffle_programs_settle(struct shuffle_streams *st)
-{
-    struct shuffle_program *next;
-
-    for (struct shuffle_program *p = st->programs.due; p != NULL; p = next) {
-        next = p->next_due;
-        if (is_at_rest(st, p)) {
-            remove_due(st, p);
-        }
-    }
-}
-
-static void check_program(const struct shuffle_streams *st, const struct shuffle_program *program)
-{
-    assert(program->client == 0 || shuffle_program_find(st, program->client) == program);
-    assert(program->due_at != NULL || st->programs.are_all_due || st->has_facts ||
-            is_at_rest(st, program));
-}
-
-void shuffle_programs_check(const struct shuffle_streams *st)
-{
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        check_program(st, &s->program);
-    }
-    for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
-        check_program(st, &s->program);
-    }
 }
 
 void shuffle_programs_add_source(

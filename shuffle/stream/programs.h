@@ -46,17 +46,14 @@ struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, u
 
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program);
 
+/* Removes the program from the list of due programs, if it is in that list. */
+void shuffle_program_rest(struct shuffle_streams *st, struct shuffle_program *program);
+
 /* All programs are due from the next turn, or the next part of this one, on. */
 void shuffle_programs_make_due(struct shuffle_streams *st);
 
 /* The first program that is due. The others follow with `next_due`. */
 struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st);
-
-/* End of a turn: removes the programs that have nothing more to do from the list. */
-void shuffle_programs_settle(struct shuffle_streams *st);
-
-/* Asserts that no program that should be due is missing. */
-void shuffle_programs_check(const struct shuffle_streams *st);
 
 /* Registers a source under its client number, and makes it due. */
 void shuffle_programs_add_source(

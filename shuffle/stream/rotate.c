@@ -3,15 +3,15 @@
 #include "base/hash.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/cuts.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/route.h"
-#include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 
 /* ---- sources ---- */
 

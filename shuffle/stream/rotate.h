@@ -19,16 +19,10 @@
 #pragma once
 
 #include "shuffle/state/cut.h"
+#include "shuffle/stream/open_send.h"
 
 struct shuffle_source;
 struct shuffle_streams;
-
-/* Nodes that get no place in new placements, whatever they publish. */
-struct shuffle_excluded {
-    const uint64_t *nodes;
-    size_t count;
-    bool has_self; /* and our own node */
-};
 
 /* Writes the names of up to `max` stages whose placement differs from their
  * present sinks, and returns how many. The names are borrowed until the next

@@ -8,13 +8,11 @@
 #include "base/reader.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
-#include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/send.h"
-#include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -222,11 +220,23 @@ static bool find_paused(const struct shuffle_source *source)
     return false;
 }
 
+/* True if a record that is read now can be routed at once. Otherwise it must join the spill, either
+ * to stay in order with older records or because the sinks must not receive it yet. */
+static bool can_route(const struct shuffle_source *source)
+{
+    bool has_backlog = source->spill.replay.head != NULL || shuffle_route_is_spilled(source);
+
+    return shuffle_source_is_established(source) && !has_backlog && !is_held(source) &&
+           !source->input.is_paused;
+}
+
+/* Backpressure: the client's socket is read only while more input is expected, that input could be
+ * routed, and no full frame is waiting for credit or memory. */
 static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    bool on = source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_has_read_all(source) &&
-              source->spill.replay.head == NULL && !shuffle_route_is_spilled(source) &&
-              !shuffle_route_is_stuck(source) && !is_held(source) && !source->input.is_paused;
+    bool expects_input =
+            source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_has_read_all(source);
+    bool on = expects_input && can_route(source) && !shuffle_route_is_stuck(source);
 
     if (on != source->input.is_reading) {
         source->input.is_reading = on;
@@ -438,8 +448,7 @@ static bool accept(struct shuffle_streams *st, struct shuffle_source *source, st
     struct shuffle_records records = records_of(source, bytes);
     uint64_t before = source->stage->records_in;
 
-    if (shuffle_source_is_established(source) && source->spill.replay.head == NULL &&
-            !shuffle_route_is_spilled(source) && !is_held(source) && !source->input.is_paused) {
+    if (can_route(source)) {
         route(st, source, &records);
         source->input.records += source->stage->records_in - before;
     }

@@ -6,10 +6,8 @@
 
 #include "shuffle/state/actions.h"
 #include "shuffle/state/marks.h"
-#include "shuffle/stream/source.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/source_state.h"
-#include "shuffle/stream/streams.h"
-#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -64,7 +62,7 @@ void shuffle_notify(
             .type = SHUFFLE_STREAMS_CLIENT_FRAME, .client = client, .tag = (uint8_t)tag};
 
     if (client >= SHUFFLE_CLIENT_SHARED) {
-        shuffle_workers_notify(st, client, tag, frame);
+        st->fanout.notify(st, client, tag, frame);
         return;
     }
     push_frame(st, &action, frame);
@@ -201,7 +199,7 @@ void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_CLOSE, .client = client};
 
     if (client >= SHUFFLE_CLIENT_SHARED) {
-        shuffle_workers_notify_close(st, client);
+        st->fanout.close(st, client);
         return;
     }
     push_to_client(st, &action, bytes_of(NULL, 0));

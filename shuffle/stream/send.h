@@ -1,11 +1,12 @@
 /* Frames to peers and to local clients, and the words in them. */
 #pragma once
 
-#include "shuffle/stream/streams.h"
+#include "shuffle/stream/context.h"
 
 enum {
     SHUFFLE_COUNT_BYTES = 32,
     SHUFFLE_MESSAGE_BYTES = 256,
+    SHUFFLE_CLIENT_SHARED = 1 << 30, /* client numbers from here on address shared sinks */
 };
 
 /* Sends a frame to the far end of a stream. `frame` is the tag's struct in

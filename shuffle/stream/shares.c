@@ -4,12 +4,11 @@
 
 #include "base/hash.h"
 #include "shuffle/state/members.h"
-#include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"

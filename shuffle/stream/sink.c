@@ -6,21 +6,14 @@
 
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
-#include "shuffle/stream/open_send.h"
-#include "shuffle/stream/own_mark.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/shares.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/sink_streams.h"
-#include "shuffle/stream/source.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/stalled.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
@@ -122,7 +115,7 @@ void shuffle_sink_attach(
         join_sink(st, sink, client, attach);
         return;
     }
-    if (commits && !st->commit.is_possible) {
+    if (commits && !st->options.can_commit) {
         shuffle_notify_refused(st, client,
                 "exactly-once delivery needs a data directory, and this node has none; set "
                 "node.data_dir");
@@ -131,7 +124,7 @@ void shuffle_sink_attach(
     sink = shuffle_allocated(calloc(1, sizeof(*sink)));
     sink->stage = stage;
 
-    sink->number = ++st->sinks_count;
+    sink->number = ++st->last_sink_number;
     sink->want = attach->want;
     sink->format = attach->format;
     sink->mode = commits ? st->exactly_once : st->at_most_once;
@@ -153,9 +146,9 @@ static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sin
         char text[static SHUFFLE_MESSAGE_BYTES])
 {
     if (sink->mode->is_placed_by_epochs) {
-        return sink->status.had_source && !shuffle_stalled_is_long(st, sink->stage)
+        return sink->status.had_source && !shuffle_stage_is_long_stalled(st, sink->stage)
                        ? NULL
-                       : shuffle_commit_why_waiting(st, sink->stage, text);
+                       : shuffle_stage_why_no_epochs(st, sink->stage, text);
     }
     if (shuffle_workers_why_waiting(st, sink, text)) {
         return text;

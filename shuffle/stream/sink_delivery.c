@@ -1,15 +1,12 @@
 /* Delivery of records to a sink's client, and its acks. */
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
-#include "shuffle/stream/own_mark.h"
-#include "shuffle/stream/pace.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/shares.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/sink_streams.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
 
@@ -139,7 +136,7 @@ static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
  * is delivered when all before it are acked. */
 static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    struct block *block = st->laminar.waiting.head;
+    struct block *block = st->laminar->waiting.head;
     bool is_all_acked = sink->output.acked_records == sink->output.delivered_records;
     size_t bytes;
 
@@ -150,8 +147,8 @@ static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sin
     }
     bytes = block->size;
     shuffle_notify_records(st, sink->program.client, sink->output.delivered_records,
-            block_list_pop(&st->laminar.waiting));
-    st->laminar.waiting_bytes -= bytes;
+            block_list_pop(&st->laminar->waiting));
+    st->laminar->waiting_bytes -= bytes;
     count_delivered(sink, 1, bytes);
     return true;
 }

@@ -4,11 +4,11 @@
 
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 
 static const struct shuffle_instream *any_open(const struct shuffle_sink *sink)
 {

@@ -1,8 +1,8 @@
 #include "shuffle/stream/sink_state.h"
 
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/mode.h"
 #include "shuffle/stream/programs.h"
-#include "shuffle/stream/streams.h"
 
 struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client)
 {

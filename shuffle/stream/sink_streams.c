@@ -4,9 +4,9 @@
 
 #include "shuffle/state/members.h"
 #include "shuffle/stream/compat.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 
 /* Returns an unacknowledged delivery. The oldest has index 0. */
 static struct shuffle_delivery *delivery_at(struct shuffle_sink *sink, size_t index)

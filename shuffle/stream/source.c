@@ -6,9 +6,7 @@
 
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/named.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/outstream.h"
@@ -17,7 +15,6 @@
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -34,7 +31,7 @@ void shuffle_source_attach(
 
     source->stage = shuffle_stage_of(st, attach->stage);
 
-    source->number = ++st->sources_count;
+    source->number = ++st->last_source_number;
     if (attach->name.size > 0) {
         source->number |= 1U << 31; /* shuffle_source_has_name */
         shuffle_named_init(source, attach->name);

@@ -2,9 +2,9 @@
 
 #include <assert.h>
 
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/mode.h"
 #include "shuffle/stream/programs.h"
-#include "shuffle/stream/streams.h"
 
 struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client)
 {

@@ -7,10 +7,13 @@
 #pragma once
 
 #include "shuffle/state/members.h"
+#include "shuffle/state/waits.h"
 
 enum {
     SHUFFLE_STAGES_MAX = 1024,
     SHUFFLE_STAGE_BUCKETS = 256,
+    /* From detecting a stall, which takes a second, until the programs are told about it. */
+    SHUFFLE_STALLED_REPORT_MS = 9000,
 };
 
 struct shuffle_sink;
@@ -50,37 +53,11 @@ struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes 
 
 void shuffle_stage_close_all(struct shuffle_streams *st);
 
-/* The entries of `weft:sinks`, or of `weft:commits`, by ascending name; returns their
- * number. The names are borrowed until the next verb. */
-size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
-        struct shuffle_member_sink sinks[], size_t sinks_max);
+/* If the exactly-once stage gets no epochs at present, writes the reason and returns `text`.
+ * Otherwise returns NULL. */
+const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES]);
 
-struct shuffle_stage_info {
-    const struct shuffle_stage *stage;
-    struct bytes name; /* borrowed until the next verb */
-    size_t sources; /* here */
-    size_t sinks; /* here; several may share a committing one */
-    struct shuffle_wire_sinks placement; /* in force here; empty if none */
-    uint64_t records_in; /* from local sources */
-    uint64_t bytes_in;
-    uint64_t records_out; /* to the local sink */
-    uint64_t bytes_out;
-    uint64_t waiting_bytes; /* packed or in windows, not yet handed on */
-    uint64_t longest_without_credit_ms;
-    uint64_t without_credit_ms; /* in total, of all streams */
-    uint64_t lost_records; /* of failed local sources */
-    uint64_t unconfirmed_records; /* of local sources, by the sink below */
-    uint64_t waits_for; /* the sink node with the most of them; 0 = none */
-};
-
-/* Moves on to the next stage, in order of their creation, then `laminar`; from NULL to the
- * first. False beyond the last. */
-bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle_stage_info *info);
-
-/* Records that present local sources have sent to the peer. */
-struct shuffle_flow {
-    uint64_t acked_records;
-    uint64_t unacked_records;
-};
-
-struct shuffle_flow shuffle_streams_flow(const struct shuffle_streams *st, uint64_t peer);
+/* True if the stage has been stalled for so long that its running programs are told why. */
+bool shuffle_stage_is_long_stalled(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage);

@@ -3,9 +3,10 @@
 #include <stdio.h>
 
 #include "shuffle/state/waits.h"
-#include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/send.h"
@@ -13,7 +14,6 @@
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
@@ -21,13 +21,6 @@ enum {
     WAIT_MIN_MS = 1000,
     END_MS = 3000, /* for which records move before a long wait is over */
 };
-
-bool shuffle_stalled_is_long(const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    const struct shuffle_wait *wait = shuffle_waits_find(&st->waits, bytes_text(stage->name));
-
-    return wait != NULL && st->now_ms >= wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
-}
 
 static bool is_still(const struct shuffle_streams *st, uint64_t progress_ms)
 {
@@ -103,7 +96,7 @@ static bool find_obstacle(const struct shuffle_streams *st, struct shuffle_sourc
     const struct shuffle_outstream *out = find_still(st, source);
 
     if (source->mode == &shuffle_exactly_once) {
-        return shuffle_commit_why_waiting(st, source->stage, text) != NULL ||
+        return shuffle_stage_why_no_epochs(st, source->stage, text) != NULL ||
                find_lost_sink(source, text);
     }
     if (out != NULL && out->state != SHUFFLE_OUT_OPEN) {
@@ -172,7 +165,7 @@ static bool has_credit(const struct shuffle_instream *in)
 static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-        return st->laminar.waiting.head != NULL;
+        return st->laminar->waiting.head != NULL;
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         bool is_unacked = in->acked_records < in->received_records;
@@ -205,7 +198,7 @@ static void update_sink(
 
 static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *found)
 {
-    const struct shuffle_laminar *l = &st->laminar;
+    const struct shuffle_laminar *l = st->laminar;
     struct bytes stage = bytes_text(l->stage.name);
 
     if (l->is_paused && l->stage.sink == NULL) {
@@ -228,8 +221,8 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
     struct shuffle_waits found = {.items = NULL};
 
     st->now_ms = now_ms;
-    for (size_t i = 0; i < st->commit.waiting.count; i++) {
-        const struct shuffle_wait *wait = &st->commit.waiting.items[i];
+    for (size_t i = 0; i < st->without_epochs.count; i++) {
+        const struct shuffle_wait *wait = &st->without_epochs.items[i];
 
         shuffle_waits_add(
                 &found, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);

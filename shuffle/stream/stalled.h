@@ -8,17 +8,9 @@
 
 #include "shuffle/state/waits.h"
 
-enum {
-    /* After a wait is known, which takes a second: then it is reported. */
-    SHUFFLE_STALLED_REPORT_MS = 9000,
-};
-
 struct shuffle_source;
 struct shuffle_stage;
 struct shuffle_streams;
-
-/* True if the stage has waited for so long that its running programs are notified. */
-bool shuffle_stalled_is_long(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
 /* Finds all waits again, and notifies the programs. The node calls it once a second. */
 void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms);

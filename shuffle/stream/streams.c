@@ -5,24 +5,30 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/stream/barriers.h"
 #include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/laminar_cut.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/open_accept.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/outstream.h"
+#include "shuffle/stream/places.h"
 #include "shuffle/stream/programs.h"
-#include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/source_state.h"
 #include "shuffle/stream/stage.h"
+#include "shuffle/stream/turn.h"
+#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -76,13 +82,18 @@ void shuffle_streams_init(
             .commit_budget = {.max_bytes = options->budget->max_bytes},
             .record_budget = {.max_bytes = record_max(options)},
             .record_max = record_max(options),
-            .stages = &st->laminar.stage,
+
             .at_most_once = &shuffle_at_most_once,
             .exactly_once = &shuffle_exactly_once,
-            .barriers = {.cut = {.mode = &shuffle_at_most_once}},
-            .commit = {.cut = {.mode = &shuffle_exactly_once}, .is_possible = options->can_commit},
-            .laminar = {.stage = {.name = "laminar"}}};
-    shuffle_stage_add(st, &st->laminar.stage);
+            .fanout = {shuffle_workers_notify, shuffle_workers_notify_close},
+            .laminar = xcalloc(1, sizeof(*st->laminar)),
+            .barriers = xcalloc(1, sizeof(*st->barriers)),
+            .commit = xcalloc(1, sizeof(*st->commit))};
+    st->barriers->cut.mode = &shuffle_at_most_once;
+    st->commit->cut.mode = &shuffle_exactly_once;
+    st->laminar->stage = (struct shuffle_stage){.name = "laminar"};
+    st->stages = &st->laminar->stage;
+    shuffle_stage_add(st, &st->laminar->stage);
     prng_init(&st->prng, options->seed);
     shuffle_actions_init(&st->actions);
     block_pool_init(&st->windows, &st->window_budget, KEPT_BYTES);
@@ -102,61 +113,21 @@ void shuffle_streams_close(struct shuffle_streams *st)
     (void)shuffle_instream_expire(st, 0);
     shuffle_laminar_close(st);
     shuffle_open_accept_close(&st->deferred);
-    shuffle_barriers_close(&st->barriers);
-    shuffle_commit_close(&st->commit);
+    shuffle_barriers_close(st->barriers);
+    shuffle_commit_close(st->commit);
+    shuffle_places_close(st);
     shuffle_waits_clear(&st->waits);
+    shuffle_waits_clear(&st->without_epochs);
     shuffle_actions_close(&st->actions);
     shuffle_members_close(&st->members);
     shuffle_stage_close_all(st);
     block_pool_close(&st->windows);
     block_pool_close(&st->granted);
+    free(st->laminar);
+    free(st->barriers);
+    free(st->commit);
     free(st->scratch);
     free(st->inner);
-}
-
-void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms)
-{
-    st->now_ms = now_ms;
-    shuffle_programs_make_due(st);
-}
-
-void shuffle_streams_unsettle(struct shuffle_streams *st)
-{
-    st->is_unsettled = true;
-    shuffle_programs_make_due(st);
-}
-
-void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
-{
-    if (at_ms < st->deadline_ms) {
-        st->deadline_ms = at_ms;
-    }
-}
-
-void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)
-{
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LINK_USED, .link = link, .on = is_used};
-
-    if (link != 0 && link < SHUFFLE_LINK_SELF_BACK) {
-        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
-    }
-}
-
-bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
-{
-    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
-    uint64_t at_ms;
-
-    if (entry != NULL && entry->is_member && entry->facts.live) {
-        return false;
-    }
-    at_ms = entry == NULL ? 0 : entry->received_ms + 3 * st->options.connect_timeout_ms;
-    if (st->now_ms >= at_ms) {
-        return true;
-    }
-    shuffle_streams_arm(st, at_ms);
-    return false;
 }
 
 /* ---- frames ---- */
@@ -303,45 +274,6 @@ static void deliver_own(struct shuffle_streams *st, const struct shuffle_streams
 
 /* ---- turns and time ---- */
 
-static void flush_sources(struct shuffle_streams *st)
-{
-    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
-        if (p->source != NULL) {
-            shuffle_route_resume(st, p->source);
-            shuffle_outstream_flush_all(st, p->source);
-        }
-    }
-}
-
-static void flush_sinks(struct shuffle_streams *st)
-{
-    struct shuffle_program *next;
-
-    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = next) {
-        next = p->next_due;
-        if (p->sink != NULL) {
-            shuffle_sink_flush(st, p->sink);
-        }
-    }
-}
-
-void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms)
-{
-    st->now_ms = now_ms;
-    st->is_unsettled = false;
-    shuffle_barriers_clear_failed(st);
-    if (st->has_facts) {
-        shuffle_streams_apply_facts(st);
-    }
-    flush_sources(st);
-    shuffle_barriers_align(st);
-    flush_sinks(st);
-    shuffle_laminar_flush(st);
-    shuffle_barriers_finish(st);
-    shuffle_commit_flush(st);
-    shuffle_programs_settle(st);
-}
-
 static void drain_clients(struct shuffle_streams *st, bool is_over)
 {
     struct shuffle_source *next_source;
@@ -398,7 +330,7 @@ void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, 
 
 bool shuffle_streams_is_idle(const struct shuffle_streams *st)
 {
-    return st->sources == NULL && st->sinks == NULL && st->laminar.sources_count == 0;
+    return st->sources == NULL && st->sinks == NULL && st->laminar->sources_count == 0;
 }
 
 void shuffle_streams_generation(struct shuffle_streams *st, uint64_t generation)
@@ -460,7 +392,7 @@ bool shuffle_streams_next(struct shuffle_streams *st, struct shuffle_streams_act
             if (is_own(action)) {
                 deliver_own(st, action);
             } else if (action->type != SHUFFLE_STREAMS_LAMINAR ||
-                       shuffle_laminar_lend(&st->laminar, action)) {
+                       shuffle_laminar_lend(st->laminar, action)) {
                 return true;
             }
         } else if (st->is_unsettled) {
@@ -497,5 +429,5 @@ void shuffle_streams_check(const struct shuffle_streams *st)
     assert(reserved <= st->options.budget->used_bytes);
     shuffle_barriers_check(st);
     shuffle_commit_check(st);
-    shuffle_programs_check(st);
+    shuffle_turn_check(st);
 }

@@ -70,43 +70,16 @@
 #include "shuffle/stream/open_accept.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/programs.h"
+#include "shuffle/stream/report.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/stage.h"
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/wire.h"
 
-enum {
-    SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
-    SHUFFLE_DRAIN_MS = 6000, /* from SIGTERM to FAIL 4 */
-    SHUFFLE_STATUS_MS = 10000, /* between two STATE 1 of one client */
-    SHUFFLE_CONNECTING_MS = 1000, /* until STATE 1 names a pending connection */
-    SHUFFLE_BUCKETS = 1024,
-    SHUFFLE_ENDED_MAX = 256, /* streams that are remembered after their end */
-};
-
-struct shuffle_streams_options {
-    uint64_t id; /* our own, not 0 */
-    uint64_t generation;
-    uint32_t vnodes;
-    size_t window_bytes; /* at least SHUFFLE_FIRST_WINDOW_BYTES */
-    size_t max_frame_bytes;
-    uint64_t connect_timeout_ms;
-    uint64_t peer_timeout_ms; /* until a silent connection is closed */
-    uint64_t align_timeout_ms; /* for which an early cut is kept */
-    uint32_t streams_max; /* open at our sinks at one time */
-    bool can_commit; /* the node takes part in commits */
-    bool asks_for_placement; /* with PLACE; else sources choose among known sinks */
-    struct block_pool *blocks; /* for frames of sources; outlives the streams */
-    struct budget *budget; /* the shared one; outlives the streams */
-    uint64_t seed;
-};
-
 /* 256 vnodes, windows of 2 MiB, frames of 64 MiB, 3 s, 30 s, 8 s, 4096 streams.
  * The caller sets id, generation, blocks, budget and seed. */
 struct shuffle_streams_options shuffle_streams_defaults(void);
-
-struct shuffle_streams;
 
 void shuffle_streams_init(
         struct shuffle_streams *st, const struct shuffle_streams_options *options, uint64_t now_ms);
@@ -147,18 +120,6 @@ void shuffle_streams_unreachable(
 bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, uint8_t tag, struct bytes payload);
 
-/* VnodeData from a LaminarDB peer, for the sink of the stage `laminar`. `own`
- * is the block that it lies in, which is taken over; NULL: it is copied. False:
- * there is no memory for the copy, and the connection must be closed. */
-bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own);
-
-/* The result of this client's LAMINAR or LAMINAR_FLUSH: 0, or a code with a
- * text. ERR_FULL: no room, or not all written; the action is repeated in a
- * later turn. */
-void shuffle_streams_laminar_sent(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text);
-
 /* Our link to a LaminarDB peer has ended, or could not be made. */
 void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text);
@@ -168,36 +129,7 @@ void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, u
 void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_wire_sinks *sinks);
 
-/* The stage's plain sink here, with number 0 if it takes no new streams; and the placement
- * in force there, or none. */
-struct shuffle_sink_id shuffle_streams_sink(
-        const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force);
-
-/* --- checkpoints: shuffle/state/cut.h --- */
-
-/* Prepare: begins the cut, and cancels the one before it. CUT actions report
- * progress. */
-void shuffle_streams_cut(
-        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order);
-
-/* Barrier (02) from a peer, on a link that the peer made. */
-void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
-
-/* The pool's result for a Barrier of ours: 0, or why it was not sent. */
-void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
-        uint64_t checkpoint, int code, const char *text);
-
-/* The outcome: parked records flow on, clients get OUTCOME. May be called twice
- * for one cut: with `unknown`, and later with the real one. An outcome of an
- * unknown cut goes to all clients. */
-void shuffle_streams_outcome(
-        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
-
-/* What the announced cut waits for, and the bytes parked behind all cuts. */
-void shuffle_streams_cut_blockers(
-        struct shuffle_streams *st, struct shuffle_cut_blockers *blockers);
-uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st);
+/* --- after a pause of the process --- */
 
 /* Fencing. After a long pause of the process, other nodes may have declared
  * this node dead. While fenced, sinks get nothing. */
@@ -231,11 +163,6 @@ void shuffle_streams_ended(struct shuffle_streams *st, uint32_t client, uint64_t
 bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own);
 
-/* The client has begun a DATA frame above the maximum. True: it is a source of
- * `laminar`, which has failed and gets the reason. False: close its socket and
- * call `_client_gone`. */
-bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
-
 /* The client's socket has closed. Call it for every client that attached, after
  * CLIENT_CLOSE too; unknown clients are ignored. */
 void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
@@ -262,80 +189,5 @@ void shuffle_streams_check(const struct shuffle_streams *st);
 
 /* --- for the other files of this folder --- */
 
-/* Begins a verb that may concern any source or sink. */
-void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms);
-
-/* The same in the middle of one: another turn follows, and all are due. */
-void shuffle_streams_unsettle(struct shuffle_streams *st);
-
-/* Applies what is known of the members to sources and sinks. */
+/* Applies changes of the membership to all sources and sinks. */
 void shuffle_streams_apply_facts(struct shuffle_streams *st);
-
-/* Asks for a tick at `at_ms`. */
-void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
-
-/* The peer has sent an OPEN of a source of this generation: its older ones are lost. */
-void shuffle_streams_claimed(
-        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation);
-
-/* True if the node is dead and has sent nothing for three `connect_timeout`, the
- * time to replace a connection. Otherwise arms the tick at which it may be. */
-bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
-
-/* A stream was attached to the link, or detached from it. Neither 0 nor a pseudo-link
- * is reported. */
-void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used);
-
-struct shuffle_streams {
-    struct shuffle_streams_options options;
-    const struct shuffle_mode *at_most_once;
-    const struct shuffle_mode *exactly_once;
-    struct prng prng;
-    uint64_t now_ms; /* of the latest verb */
-    uint64_t deadline_ms; /* never later than the true one */
-    uint64_t drain_at_ms; /* of FAIL 4; 0 = not draining */
-    struct actions actions;
-    struct shuffle_members members;
-    struct shuffle_stage *stages; /* in order of creation */
-    struct shuffle_stage *stage_buckets[SHUFFLE_STAGE_BUCKETS]; /* by name */
-    struct shuffle_source *sources;
-    struct shuffle_sink *sinks;
-    struct shuffle_programs programs; /* both of these */
-    uint32_t sources_count; /* since our start: the latest one's number */
-    uint64_t sinks_count; /* the same of sinks */
-    uint32_t streams_count; /* the same of outgoing streams */
-    uint32_t instreams_count; /* open now */
-
-    /* Streams by number. */
-    struct shuffle_outstream *out_buckets[SHUFFLE_BUCKETS];
-    struct shuffle_instream *in_buckets[SHUFFLE_BUCKETS];
-    /* also of ended streams */
-    struct shuffle_instream *source_buckets[SHUFFLE_BUCKETS];
-    bool has_facts; /* that sources and sinks have not seen yet */
-    bool is_unsettled; /* another turn is due, without waiting for the node */
-
-    /* Blocks beside the shared budget: those of windows, whose memory is reserved there,
-     * and those without which a source would stand still. */
-    struct budget window_budget;
-    struct block_pool windows;
-    struct budget commit_budget; /* for first windows of committing sinks */
-    /* for one large record when the shared one is full */
-    struct budget record_budget;
-    struct budget granted_budget; /* of `granted` */
-    /* for large records that arrive, which are reserved */
-    struct block_pool granted;
-    uint32_t record_max; /* that our sinks take, with its header */
-
-    struct shuffle_barriers barriers;
-    struct shuffle_commit commit;
-    struct shuffle_waits waits; /* stages that wait: shuffle/stream/stalled.h */
-    struct shuffle_deferred_opens deferred;
-    bool is_fenced; /* sinks get nothing */
-    size_t kept_bytes; /* of blocks that are sent and may be sent again */
-
-    struct shuffle_instream *ended; /* remembered streams, the latest first */
-    struct shuffle_laminar laminar;
-    uint8_t *scratch; /* a placement or a frame while it is built */
-    uint8_t *inner; /* a frame to ourselves while it is read */
-    size_t scratch_capacity; /* of each */
-};

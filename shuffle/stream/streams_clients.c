@@ -3,7 +3,9 @@
 #include <stdio.h>
 
 #include "shuffle/stream/commit.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/modes.h"
 #include "shuffle/stream/named.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/route.h"
@@ -65,7 +67,7 @@ static const char *object_to_name(
     if (!shuffle_wire_is_stage(attach->name)) {
         return "the name of a source must be 1 to 64 letters, digits, dots, dashes or underscores";
     }
-    return st->commit.is_possible ? NULL
+    return st->options.can_commit ? NULL
                                   : "named sources need a data directory, and this node has none; "
                                     "set node.data_dir";
 }
@@ -203,7 +205,7 @@ bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_
 {
     struct shuffle_program *program = shuffle_program_find(st, client);
     struct shuffle_laminar_source *laminar =
-            program == NULL ? shuffle_laminar_find(&st->laminar, client) : NULL;
+            program == NULL ? shuffle_laminar_find(st->laminar, client) : NULL;
     union shuffle_wire_frame frame;
     bool is_fine = shuffle_wire_decode_stream(tag, payload, &frame) && frame.stream == 0;
 

@@ -4,8 +4,10 @@
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/stream/barriers.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
+#include "shuffle/stream/laminar_cut.h"
 #include "shuffle/stream/open_accept.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/outstream.h"
@@ -129,27 +131,6 @@ void shuffle_streams_link_up(
     }
 }
 
-void shuffle_streams_claimed(
-        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation)
-{
-    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, peer);
-    struct shuffle_instream *in = NULL;
-
-    if (entry != NULL && entry->claimed_generation == generation) {
-        return; /* older ones are lost already */
-    }
-    while ((in = shuffle_instream_next(st, in)) != NULL) {
-        if (in->source.node == peer && in->source.generation < generation &&
-                in->state == SHUFFLE_IN_OPEN) {
-            shuffle_programs_wake_sink(st, in->sink);
-            shuffle_instream_lose(st, in);
-        }
-    }
-    if (entry != NULL) {
-        st->has_facts |= shuffle_members_note_claim(entry, link, generation);
-    }
-}
-
 void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link)
 {
     struct shuffle_member_entry *entry = shuffle_members_link_down(&st->members, link);
@@ -205,5 +186,17 @@ void shuffle_streams_unreachable(
         if (out != NULL) {
             shuffle_source_unreachable(st, out, text);
         }
+    }
+}
+
+void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        const struct shuffle_laminar_loss *loss, const char *text)
+{
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
+
+    st->now_ms = now_ms;
+    shuffle_laminar_peer_lost(st, peer, loss, text);
+    if (listed != NULL && !listed->speaks_weft) {
+        shuffle_barriers_link_down(st, peer);
     }
 }

@@ -2,11 +2,10 @@
 
 #include <assert.h>
 
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/outstream.h"
-#include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 
 enum {
     EXTEND_RETRY_MS = 50,

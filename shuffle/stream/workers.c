@@ -7,15 +7,14 @@
 
 #include "shuffle/state/marks.h"
 #include "shuffle/state/members.h"
-#include "shuffle/stream/barriers.h"
 #include "shuffle/stream/compat.h"
+#include "shuffle/stream/context.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/programs.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/shares.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
 

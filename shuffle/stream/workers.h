@@ -28,7 +28,6 @@ enum {
     SHUFFLE_WORKER_SLOT_BITS = 10,
     SHUFFLE_WORKER_SLOTS = 1 << SHUFFLE_WORKER_SLOT_BITS,
     SHUFFLE_WORKER_SPANS = 64, /* without an ack; the last one grows then */
-    SHUFFLE_CLIENT_SHARED = 1 << 30, /* numbers of clients from there on */
 };
 
 struct shuffle_worker {

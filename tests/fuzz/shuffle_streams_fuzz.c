@@ -154,7 +154,7 @@ static void end_cut(struct fixture *f, struct bytes bytes)
     struct reader r = reader_of(bytes);
     uint8_t packed[2 * SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
-    const struct shuffle_sink_id sinks[] = {{PEER, 1, 1}, {US, 1, f->st.sinks_count}};
+    const struct shuffle_sink_id sinks[] = {{PEER, 1, 1}, {US, 1, f->st.last_sink_number}};
     struct shuffle_cut_placement place = {.stage = bytes_text("words")};
     struct shuffle_cut_outcome outcome = {.text = "", .places = &place};
     uint8_t how = reader_u8(&r);

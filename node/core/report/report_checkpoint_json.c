@@ -133,5 +133,5 @@ void report_add_checkpoint(struct json_object *object, const struct node *n)
     dropped = json_add_object(object, "dropped");
     json_add_number(dropped, "record", n->control_refused);
     json_add_number(dropped, "contradicting", n->checkpoint.contradictions);
-    json_add_number(dropped, "unannounced", n->streams.barriers.discarded);
+    json_add_number(dropped, "unannounced", n->streams.barriers->discarded);
 }

@@ -124,7 +124,7 @@ static void add_wait(struct json_object *object, const struct node *n, struct by
 {
     const struct shuffle_wait *wait = shuffle_waits_find(&n->streams.waits, stage);
     bool is_reported = wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
-                       shuffle_waits_find(&n->streams.commit.waiting, stage) == NULL;
+                       shuffle_waits_find(&n->streams.without_epochs, stage) == NULL;
 
     json_add_bytes(object, "obstacle", is_reported ? wait->text : bytes_of("", 0));
 }
@@ -198,7 +198,7 @@ static void add_names(struct json_object *object, const struct shuffle_names *na
 /* Only where committing stages are used, or wanted. */
 static void add_commits(struct json_object *object, const struct node *n)
 {
-    const struct shuffle_waits *waiting = &n->streams.commit.waiting;
+    const struct shuffle_waits *waiting = &n->streams.without_epochs;
     uint64_t epoch = commit_log_head(&n->commit.log);
     struct json_object *commits;
 

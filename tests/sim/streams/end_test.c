@@ -115,7 +115,7 @@ CLUSTER_TEST(a_claimed_generation_counts_while_its_link_is_up, 2)
 
     cluster_run(100);
     shuffle_streams_link_up(st, cluster_now_ms(2), link, 1, false);
-    shuffle_streams_claimed(st, link, 1, UINT64_MAX);
+    shuffle_open_accept_note_generation(st, link, 1, UINT64_MAX);
     assert_true(shuffle_members_has_restarted(&st->members, 1, UINT64_MAX - 1));
     shuffle_streams_link_down(st, cluster_now_ms(2), link);
     cluster_settle();

@@ -242,7 +242,7 @@ WRAP(void, shuffle_streams_attach, struct shuffle_streams *st, uint64_t now_ms, 
 
     __real_shuffle_streams_attach(st, now_ms, client, attach);
     if (s != NULL && !s->is_sink) {
-        s->number = st->sources_count;
+        s->number = st->last_source_number;
     }
 }
 

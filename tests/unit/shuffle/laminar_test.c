@@ -473,7 +473,7 @@ FIXTURE_TEST(a_large_record_is_sent_without_a_copy)
     assert_int_equal(f->to_peer, 43);
     assert_int_equal(f->to_vnode, 8);
     assert_int_equal(f->sent_bytes, size);
-    assert_int_equal(f->st.laminar.stage.bytes_in, 16 + 3 + 16 + size);
+    assert_int_equal(f->st.laminar->stage.bytes_in, 16 + 3 + 16 + size);
     assert_int_equal(f->budget.used_bytes, 0);
     mark(f, 2);
     assert_true(f->done);
@@ -639,7 +639,7 @@ FIXTURE_TEST(frames_of_other_sources_lower_the_certain_loss)
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     assert_true(give(f, 0, 42, 7, "one"));
     assert_true(give(f, 1, 42, 7, "two"));
-    f->st.laminar.stage.records_in += 3; /* of another source, to any peer */
+    f->st.laminar->stage.records_in += 3; /* of another source, to any peer */
     lose(f, 42, 4, UINT64_MAX);
     assert_string_equal(f->fail_text, "node 42: reset: between 1 and 2 frames may be lost");
 }

@@ -495,10 +495,10 @@ FIXTURE_TEST(only_a_newer_open_loses_older_sources)
     struct fixture *f = *state;
 
     begin_in(f);
-    shuffle_streams_claimed(&f->st, IN + 10, PEER, PEER_GENERATION);
+    shuffle_open_accept_note_generation(&f->st, IN + 10, PEER, PEER_GENERATION);
     turn(f);
     assert_int_equal(f->notified[SHUFFLE_TAG_FAIL], 0);
-    shuffle_streams_claimed(&f->st, IN + 11, PEER, PEER_GENERATION + 1);
+    shuffle_open_accept_note_generation(&f->st, IN + 11, PEER, PEER_GENERATION + 1);
     turn(f);
     assert_int_equal(f->notified[SHUFFLE_TAG_FAIL], 1);
     assert_string_equal(f->notified_text, "source 1 of node 7 was lost after 0 records");

@@ -607,7 +607,7 @@ FIXTURE_TEST(only_workers_share_a_sink)
 
 static bool has_cut(const struct fixture *f)
 {
-    return f->st.commit.cut.phase != SHUFFLE_PHASE_NONE;
+    return f->st.commit->cut.phase != SHUFFLE_PHASE_NONE;
 }
 
 static void leave(struct fixture *f, uint32_t client)

@@ -1,0 +1,148 @@
+#include "shuffle/stream/report.h"
+
+#include <stdlib.h>
+
+#include "shuffle/state/placement.h"
+#include "shuffle/stream/context.h"
+#include "shuffle/stream/instream.h"
+#include "shuffle/stream/laminar.h"
+#include "shuffle/stream/outstream.h"
+#include "shuffle/stream/route.h"
+#include "shuffle/stream/sink.h"
+#include "shuffle/stream/sink_state.h"
+#include "shuffle/stream/source_state.h"
+#include "shuffle/stream/stage.h"
+#include "shuffle/stream/workers.h"
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct shuffle_member_sink *left = a;
+    const struct shuffle_member_sink *right = b;
+
+    return bytes_compare(left->stage, right->stage);
+}
+
+size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
+        struct shuffle_member_sink sinks[], size_t sinks_max)
+{
+    size_t count = 0;
+
+    for (const struct shuffle_sink *s = st->sinks; s != NULL && count < sinks_max; s = s->next) {
+        if (s->state == SHUFFLE_SINK_RUNNING && (s->mode == st->exactly_once) == commits &&
+                s->stage != &st->laminar->stage) {
+            sinks[count++] = (struct shuffle_member_sink){
+                    .stage = bytes_text(s->stage->name), .number = s->number, .commits = commits};
+        }
+    }
+    qsort(sinks, count, sizeof(sinks[0]), compare_names);
+    return count;
+}
+
+struct shuffle_sink_id shuffle_streams_sink(
+        const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force)
+{
+    const struct shuffle_stage *known = shuffle_stage_find(st, stage);
+    const struct shuffle_sink *sink = known == NULL ? NULL : known->sink;
+
+    *in_force = (struct shuffle_wire_sinks){0};
+    if (sink == NULL || sink->mode->is_placed_by_epochs) {
+        return (struct shuffle_sink_id){.node = st->options.id};
+    }
+    *in_force = shuffle_sink_in_force(sink);
+    return sink->state == SHUFFLE_SINK_RUNNING && st->drain_at_ms == 0
+                   ? shuffle_sink_id(st, sink)
+                   : (struct shuffle_sink_id){.node = st->options.id};
+}
+
+static void add_source(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_stage_info *info)
+{
+    info->waiting_bytes += shuffle_route_spilled_bytes(source);
+    if (shuffle_source_is_established(source)) {
+        info->placement = shuffle_placement_sinks(&source->placement);
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+        uint64_t unconfirmed = out->routed_records - out->acked_records;
+        uint64_t waits_ms = out->no_credit_ms == 0 ? 0 : st->now_ms + 1 - out->no_credit_ms;
+
+        if (unconfirmed > info->unconfirmed_records) {
+            info->unconfirmed_records = unconfirmed;
+            info->waits_for = out->sink.node;
+        }
+        info->waiting_bytes += shuffle_outstream_waiting_bytes(out);
+        info->without_credit_ms += waits_ms;
+        if (waits_ms > info->longest_without_credit_ms) {
+            info->longest_without_credit_ms = waits_ms;
+        }
+    }
+}
+
+static void add_sink(const struct shuffle_sink *sink, struct shuffle_stage_info *info)
+{
+    if (sink->streams != NULL) {
+        info->placement = shuffle_sink_placement(sink);
+    }
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        info->waiting_bytes += in->waiting_bytes;
+    }
+}
+
+/* The programs that read the stage here. */
+static size_t count_sinks(const struct shuffle_stage *stage)
+{
+    return stage->sink == NULL ? 0 : stage->sink->workers == NULL ? 1 : stage->sink->workers->count;
+}
+
+/* False if the stage has never been used. */
+static bool add_laminar(const struct shuffle_laminar *l, struct shuffle_stage_info *info)
+{
+    info->sources = l->sources_count;
+    info->waiting_bytes = l->waiting_bytes;
+    return info->sources > 0 || info->sinks > 0 || info->records_in > 0 || info->records_out > 0 ||
+           info->waiting_bytes > 0;
+}
+
+bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle_stage_info *info)
+{
+    const struct shuffle_stage *stage = info->stage == NULL ? st->stages : info->stage->next;
+
+    if (stage == NULL) {
+        return false;
+    }
+    *info = (struct shuffle_stage_info){.stage = stage,
+            .name = bytes_text(stage->name),
+            .sources = stage->sources_count,
+            .sinks = count_sinks(stage),
+            .records_in = stage->records_in,
+            .bytes_in = stage->bytes_in,
+            .records_out = stage->records_out,
+            .bytes_out = stage->bytes_out,
+            .longest_without_credit_ms = stage->longest_without_credit_ms,
+            .without_credit_ms = stage->without_credit_ms,
+            .lost_records = stage->lost_records};
+    if (stage->sink != NULL) {
+        add_sink(stage->sink, info);
+    }
+    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
+        add_source(st, s, info);
+    }
+    return stage != &st->laminar->stage || add_laminar(st->laminar, info);
+}
+
+struct shuffle_flow shuffle_streams_flow(const struct shuffle_streams *st, uint64_t peer)
+{
+    struct shuffle_flow flow = {0};
+
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            const struct shuffle_outstream *out = s->streams[i];
+
+            if (out->sink.node == peer) {
+                flow.acked_records += out->acked_records;
+                flow.unacked_records += out->sent_records - out->acked_records;
+            }
+        }
+    }
+    return flow;
+}
