@@ -13,8 +13,8 @@
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
+#include "shuffle/cut/rotate.h"
 #include "shuffle/link/info.h"
-#include "shuffle/stream/rotate.h"
 
 /* Records of other members: their keys, and the kinds of CONTROL frames. */
 enum {

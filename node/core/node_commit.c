@@ -11,7 +11,7 @@
 #include "node/core/requests/names.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
-#include "shuffle/stream/named.h"
+#include "shuffle/endpoint/named.h"
 
 /* A node that joins starts no epoch for this many gossip intervals, since it may not
  * know all members yet. */

@@ -7,7 +7,7 @@
 #include "node/core/requests/answer.h"
 #include "node/core/requests/names.h"
 #include "node/core/requests/request.h"
-#include "shuffle/stream/send.h"
+#include "shuffle/flow/send.h"
 
 int node_client_accepted(struct node *n, uint64_t now_ms)
 {

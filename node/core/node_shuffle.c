@@ -13,8 +13,8 @@
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
+#include "shuffle/endpoint/named.h"
 #include "shuffle/link/info.h"
-#include "shuffle/stream/named.h"
 
 /* --- from the pool --- */
 

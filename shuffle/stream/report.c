@@ -2,17 +2,17 @@
 
 #include <stdlib.h>
 
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/workers.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
 #include "shuffle/state/placement.h"
-#include "shuffle/stream/context.h"
-#include "shuffle/stream/instream.h"
-#include "shuffle/stream/laminar.h"
-#include "shuffle/stream/outstream.h"
-#include "shuffle/stream/route.h"
-#include "shuffle/stream/sink.h"
-#include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/source_state.h"
-#include "shuffle/stream/stage.h"
-#include "shuffle/stream/workers.h"
 
 static int compare_names(const void *a, const void *b)
 {

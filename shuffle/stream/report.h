@@ -1,7 +1,7 @@
 /* What the streams report about their stages, for `weft info`, the metrics and gossip. */
 #pragma once
 
-#include "shuffle/stream/context.h"
+#include "shuffle/flow/context.h"
 
 /* The entries of `weft:sinks`, or of `weft:commits`, by ascending name; returns their
  * number. The names are borrowed until the next verb. */

@@ -2,19 +2,19 @@
 
 #include <stdio.h>
 
+#include "shuffle/cut/modes.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/endpoint/open_send.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/workers.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
 #include "shuffle/state/waits.h"
-#include "shuffle/stream/context.h"
-#include "shuffle/stream/instream.h"
-#include "shuffle/stream/laminar.h"
-#include "shuffle/stream/modes.h"
-#include "shuffle/stream/open_send.h"
-#include "shuffle/stream/outstream.h"
-#include "shuffle/stream/send.h"
-#include "shuffle/stream/sink.h"
-#include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/source_state.h"
-#include "shuffle/stream/stage.h"
-#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
 enum {

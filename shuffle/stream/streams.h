@@ -42,14 +42,14 @@
  *
  * Memory. Windows are backed by `budget`. A stream is refused (OPENED 3) when
  * there is no room for its first 256 KiB; a window grows to `window_bytes` only
- * while that leaves memory for others (shuffle/stream/window.h). Frames of sources
+ * while that leaves memory for others (shuffle/flow/window.h). Frames of sources
  * come from `blocks`, which uses the same budget; when it is exhausted, clients
  * are not read until it is not. Frames that wait for their ack, or for their
  * epoch, take at most half of it, and less if that would leave little to others.
  *
  * Whatever others keep, each source goes on. Five things may therefore exceed the
  * budget: the only frame of a source; what one read of it has brought; the records of a
- * lost sink while they are sent again; some first windows (shuffle/stream/window.h); and one
+ * lost sink while they are sent again; some first windows (shuffle/flow/window.h); and one
  * large record.
  *
  * The node must free the blocks that it got with actions before
@@ -60,20 +60,20 @@
 
 #include "base/block.h"
 #include "base/prng.h"
+#include "shuffle/cut/barriers.h"
+#include "shuffle/cut/commit.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/endpoint/open_accept.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/instream.h"
-#include "shuffle/stream/laminar.h"
-#include "shuffle/stream/open_accept.h"
-#include "shuffle/stream/outstream.h"
-#include "shuffle/stream/programs.h"
 #include "shuffle/stream/report.h"
-#include "shuffle/stream/sink.h"
-#include "shuffle/stream/source.h"
-#include "shuffle/stream/stage.h"
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/wire.h"
 

@@ -2,17 +2,17 @@
 
 #include <assert.h>
 
-#include "shuffle/stream/barriers.h"
-#include "shuffle/stream/commit.h"
-#include "shuffle/stream/context.h"
-#include "shuffle/stream/instream.h"
-#include "shuffle/stream/laminar.h"
-#include "shuffle/stream/outstream.h"
-#include "shuffle/stream/programs.h"
-#include "shuffle/stream/route.h"
-#include "shuffle/stream/sink.h"
-#include "shuffle/stream/sink_state.h"
-#include "shuffle/stream/source_state.h"
+#include "shuffle/cut/barriers.h"
+#include "shuffle/cut/commit.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
 #include "shuffle/stream/streams.h"
 
 /* ---- at rest ---- */

@@ -11,7 +11,7 @@
  *   shuffle_streams_arm        Something becomes due at a later time. */
 #pragma once
 
-#include "shuffle/stream/context.h"
+#include "shuffle/flow/context.h"
 
 /* Asserts that every program that has work to do is due. */
 void shuffle_turn_check(const struct shuffle_streams *st);

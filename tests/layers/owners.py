@@ -17,10 +17,10 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-FOLDERS = ["shuffle/stream"]
+FOLDERS = ["shuffle/flow", "shuffle/endpoint", "shuffle/cut", "shuffle/stream"]
 STRUCTS = {
-    "shuffle/stream/source_state.h": "shuffle_source",
-    "shuffle/stream/sink_state.h": "shuffle_sink",
+    "shuffle/flow/source_state.h": "shuffle_source",
+    "shuffle/flow/sink_state.h": "shuffle_sink",
 }
 
 OWNER = re.compile(r"/\* Written by (\w+\.c)\. \*/")

@@ -5,7 +5,7 @@
 
 #include "node/core/report/report_json.h"
 #include "node/core/state/output.h"
-#include "shuffle/stream/send.h"
+#include "shuffle/flow/send.h"
 
 enum {
     PIECE_BYTES = 512 * 1024, /* per frame of a long answer */

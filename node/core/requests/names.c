@@ -6,7 +6,7 @@
 #include "node/core/requests/answer.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
-#include "shuffle/stream/named.h"
+#include "shuffle/endpoint/named.h"
 
 static bool is_forgetting(const struct local_client *c)
 {

@@ -1,6 +1,6 @@
 /* Cuts through the streams of several nodes: each rule of docs/wire.md,
  * "Barriers in streams". */
-#include "shuffle/stream/window.h"
+#include "shuffle/flow/window.h"
 #include "tests/sim/streams/cluster.h"
 
 enum {

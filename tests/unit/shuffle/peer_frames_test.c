@@ -2,8 +2,8 @@
  * frames, and the node's answers (docs/wire.md, "Streams"). */
 #include "shuffle/stream/streams.h"
 
+#include "shuffle/flow/route.h"
 #include "shuffle/state/placement.h"
-#include "shuffle/stream/route.h"
 #include "shuffle/wire/record.h"
 #include "tests/unit/shuffle/encoded.h"
 

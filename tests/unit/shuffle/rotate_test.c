@@ -2,7 +2,7 @@
 #include <time.h>
 
 #include "base/writer.h"
-#include "shuffle/stream/rotate.h"
+#include "shuffle/cut/rotate.h"
 #include "shuffle/stream/streams.h"
 #include "tests/cmocka.h"
 

@@ -1,8 +1,8 @@
 /* Programs of one node that share a committing sink. The test decides the epochs. */
 #include "base/frame.h"
 #include "base/hash.h"
+#include "shuffle/endpoint/workers.h"
 #include "shuffle/stream/streams.h"
-#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 #include "tests/cmocka.h"
 #include "tests/repeat.h"

@@ -1,0 +1,580 @@
+#include "shuffle/cut/barriers.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/sort.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/cut/laminar_cut.h"
+#include "shuffle/cut/modes.h"
+#include "shuffle/cut/rotate.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/endpoint/open_accept.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/waits.h"
+
+enum {
+    BARRIER_RETRY_MS = 200,
+};
+
+void shuffle_barriers_close(struct shuffle_barriers *b)
+{
+    shuffle_cut_close(&b->cut);
+    free(b->peers);
+    free(b->early);
+    free(b->blockers);
+    *b = (struct shuffle_barriers){0};
+}
+
+struct shuffle_barriers_peer *shuffle_barriers_peer(const struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    size_t at = sort_position(&node, b->peers, b->peers_count, sizeof(*b->peers), sort_compare_id);
+
+    return at < b->peers_count && b->peers[at].id == node ? &b->peers[at] : NULL;
+}
+
+bool shuffle_barriers_lists(const struct shuffle_streams *st, uint64_t node)
+{
+    return node == st->options.id || shuffle_barriers_peer(st, node) != NULL;
+}
+
+/* ---- events and failures ---- */
+
+static void emit(
+        struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t peer, const char *text)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
+            .barrier = {.checkpoint = st->barriers->cut.checkpoint,
+                    .epoch = st->barriers->cut.epoch},
+            .event = event,
+            .peer = peer};
+
+    shuffle_actions_push_text(&st->actions, &action, text);
+}
+
+void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
+{
+    char text[SHUFFLE_CUT_TEXT_BYTES];
+    va_list args;
+
+    if (!shuffle_cut_is_running(&st->barriers->cut)) {
+        return;
+    }
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    st->barriers->cut.phase = SHUFFLE_PHASE_FAILED;
+    shuffle_streams_unsettle(st);
+    emit(st, SHUFFLE_CUT_FAILED, peer, text);
+}
+
+void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, const char *why)
+{
+    if (!shuffle_source_is_established(source)) {
+        return;
+    }
+    st->barriers->has_failed_source = st->barriers->cut.phase == SHUFFLE_PHASE_WRITTEN;
+    shuffle_barriers_fail(st, culprit == NULL ? 0 : culprit->sink.node,
+            "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
+}
+
+/* ---- the end ---- */
+
+static void end_cut(struct shuffle_streams *st, bool is_committed)
+{
+    shuffle_cut_end(st, &st->barriers->cut, is_committed);
+    shuffle_laminar_unpark(st->laminar);
+    shuffle_laminar_release(st, true, false);
+    st->barriers->peers_count = 0;
+}
+
+static void release_cut(struct shuffle_streams *st)
+{
+    shuffle_cut_release_sources(st, &st->barriers->cut);
+    shuffle_open_accept_resume(st);
+}
+
+void shuffle_barriers_clear_failed(struct shuffle_streams *st)
+{
+    if (st->barriers->cut.phase == SHUFFLE_PHASE_FAILED) {
+        end_cut(st, false);
+        release_cut(st);
+    }
+}
+
+/* ---- nodes that take no part ---- */
+
+/* True if this node saw that generation live, and then declared it dead. */
+static bool has_died(const struct shuffle_members *m, uint64_t id, uint64_t generation)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+
+    return entry != NULL && entry->is_member && !entry->facts.live &&
+           entry->facts.generation == generation && entry->last_live_generation == generation;
+}
+
+/* A node that was declared dead here as well is rightly not listed. */
+static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_cut_order *order,
+        uint64_t node, uint64_t generation)
+{
+    for (size_t i = 0; i < order->excluded_count; i++) {
+        if (order->excluded[i] == node) {
+            return false;
+        }
+    }
+    return !shuffle_barriers_lists(st, node) && !has_died(&st->members, node, generation);
+}
+
+/* A node with a linked stream here that the order neither lists nor excludes,
+ * and that is not known to be dead; 0 when there is none. */
+static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_cut_order *order)
+{
+    const struct shuffle_instream *in = NULL;
+
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            const struct shuffle_outstream *out = s->streams[i];
+
+            if (out->state == SHUFFLE_OUT_OPEN &&
+                    is_unlisted(st, order, out->sink.node, out->sink.generation)) {
+                return out->sink.node;
+            }
+        }
+    }
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && in->link != 0 &&
+                is_unlisted(st, order, in->source.node, in->source.generation)) {
+            return in->source.node;
+        }
+    }
+    return 0;
+}
+
+/* Fails the source if an unlisted node has not acked all of its records. */
+static void check_acked(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (!shuffle_barriers_lists(st, out->sink.node) && out->acked_records < out->cut_next) {
+            shuffle_source_fail_excluded(st, out);
+            return;
+        }
+    }
+}
+
+/* Ends streams from Weft nodes that take no part, and fails sources with
+ * unacked records to one. Runs before anything is marked. */
+static void drop_unlisted(struct shuffle_streams *st)
+{
+    struct shuffle_instream *in = NULL;
+    struct shuffle_source *next;
+
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && !shuffle_barriers_lists(st, in->source.node)) {
+            shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
+        }
+    }
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = next) {
+        next = shuffle_source_from(s->next, &shuffle_at_most_once);
+        (void)shuffle_route_cut(s);
+        check_acked(st, s);
+    }
+}
+
+/* ---- our Barriers ---- */
+
+/* Finds the nodes to which a stream owes its MARK. */
+static void find_blocked(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    for (size_t i = 0; i < b->peers_count; i++) {
+        b->peers[i].is_blocked = false;
+    }
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            struct shuffle_barriers_peer *peer =
+                    shuffle_barriers_peer(st, s->streams[i]->sink.node);
+
+            if (peer != NULL && shuffle_outstream_owes_mark(s->streams[i])) {
+                peer->is_blocked = true;
+            }
+        }
+    }
+}
+
+/* Sends our Barrier to the peer, with the number by which its dialect knows the cut. */
+static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
+            .peer = peer->id,
+            .barrier = {.checkpoint = peer->speaks_weft ? cut->checkpoint : cut->announced,
+                    .epoch = cut->epoch}};
+
+    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+}
+
+/* Sends our Barriers, each behind the MARKs to the same node. */
+static void send_barriers(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    if (!b->has_due || b->has_failed_source) {
+        return;
+    }
+    if (st->now_ms < b->retry_ms) {
+        shuffle_streams_arm(st, b->retry_ms);
+        return;
+    }
+    find_blocked(st);
+    b->has_due = false;
+    for (size_t i = 0; i < b->peers_count; i++) {
+        struct shuffle_barriers_peer *peer = &b->peers[i];
+
+        if (peer->is_due && !peer->is_blocked) {
+            peer->is_due = false;
+            send_barrier(st, peer);
+        }
+        b->has_due = b->has_due || peer->is_due;
+    }
+    if (!b->has_due && !b->is_marked) {
+        b->is_marked = true;
+        emit(st, SHUFFLE_CUT_MARKED, 0, "");
+    }
+}
+
+/* ---- the beginning ---- */
+
+static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_order *order)
+{
+    b->cut.checkpoint = order->checkpoint;
+    b->cut.announced = order->announced;
+    b->cut.epoch = order->epoch;
+    shuffle_waits_set_names(&b->cut.moving, order->rotate, order->rotate_count);
+    b->is_marked = false;
+    b->has_due = true;
+    b->has_failed_source = false;
+    b->retry_ms = 0;
+    b->peers_count = order->members_count;
+    b->peers = shuffle_allocated(realloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers)));
+    for (size_t i = 0; i < order->members_count; i++) {
+        assert(i == 0 || order->members[i - 1].id < order->members[i].id);
+        b->peers[i] = (struct shuffle_barriers_peer){.id = order->members[i].id,
+                .speaks_weft = order->members[i].speaks_weft,
+                .is_due = true};
+    }
+}
+
+/* Applies the Barriers and the failure that arrived before Prepare. */
+static void apply_early(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    for (size_t i = 0; i < b->early_count; i++) {
+        const struct shuffle_barriers_early *early = &b->early[i];
+        struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, early->node);
+
+        if (early->checkpoint != b->cut.checkpoint) {
+            continue;
+        }
+        if (peer != NULL) {
+            peer->has_barrier = early->has_barrier;
+        }
+        if (early->failure[0] != '\0') {
+            shuffle_barriers_fail(st, early->node, "%s", early->failure);
+        }
+    }
+    shuffle_barriers_remove_early(b, b->cut.checkpoint);
+}
+
+void shuffle_streams_cut(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order)
+{
+    struct shuffle_cut *cut = &st->barriers->cut;
+    bool is_late = shuffle_cut_find_finished(cut, order->checkpoint) != NULL;
+    uint64_t unlisted;
+
+    assert(order->checkpoint != 0); /* a stream without a mark has 0 */
+    shuffle_streams_begin(st, now_ms);
+    if (shuffle_cut_is_current(cut, order->checkpoint)) {
+        return; /* a repeated Prepare */
+    }
+    if (cut->phase != SHUFFLE_PHASE_NONE) {
+        end_cut(st, false);
+        shuffle_cut_release_sources(st, cut);
+    }
+    copy_order(st->barriers, order);
+    unlisted = order->is_exact ? find_unlisted(st, order) : 0;
+    if (unlisted == 0) {
+        drop_unlisted(st);
+    }
+    cut->phase = SHUFFLE_PHASE_ALIGNING;
+    if (unlisted != 0) {
+        shuffle_barriers_fail(st, unlisted,
+                "node %" PRIu64
+                " exchanges records with this node, but the leader does not know it yet",
+                unlisted);
+    }
+    shuffle_laminar_release(st, false, true);
+    apply_early(st);
+    if (is_late) {
+        shuffle_barriers_fail(st, 0,
+                "barriers of this checkpoint arrived before the leader's announcement, and were "
+                "discarded");
+    }
+    if (shuffle_cut_is_running(cut)) {
+        shuffle_cut_mark_sources(st, cut);
+        shuffle_laminar_cut_mark(st);
+        send_barriers(st);
+    }
+    shuffle_open_accept_resume(st);
+    shuffle_streams_unsettle(st);
+}
+
+/* ---- the Barriers of others ---- */
+
+void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    struct shuffle_barriers_peer *listed;
+
+    shuffle_streams_begin(st, now_ms);
+    if (!speaks_weft) {
+        shuffle_laminar_barrier(st, link, peer, barrier);
+        return;
+    }
+    if (shuffle_cut_is_current(cut, barrier->checkpoint)) {
+        listed = shuffle_barriers_peer(st, peer);
+        if (listed != NULL) {
+            listed->has_barrier = true;
+        }
+    } else if (shuffle_cut_find_finished(cut, barrier->checkpoint) == NULL) {
+        shuffle_barriers_early(st, barrier->checkpoint, peer)->has_barrier = true;
+    }
+}
+
+void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        uint64_t checkpoint, int code, const char *text)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
+
+    shuffle_streams_begin(st, now_ms);
+    if (code == 0 || listed == NULL ||
+            checkpoint != (listed->speaks_weft ? cut->checkpoint : cut->announced)) {
+        return;
+    }
+    shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
+    if (shuffle_cut_is_undecided(&st->barriers->cut)) { /* it was WRITTEN, and cannot fail */
+        st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
+        shuffle_barriers_link_down(st, peer);
+    }
+}
+
+/* The streams repeat their MARKs on the next link, and the Barrier follows
+ * them. A source that failed since WRITTEN does not repeat its MARKs: then no
+ * Barrier may follow. */
+void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
+{
+    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
+
+    if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
+        listed->is_due = true;
+        b->has_due = true;
+        shuffle_streams_unsettle(st);
+    }
+}
+
+/* ---- from phase to phase ---- */
+
+static bool is_aligned(const struct shuffle_streams *st)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_instream *in = NULL;
+
+    for (size_t i = 0; i < b->peers_count; i++) {
+        if (b->peers[i].speaks_weft && !b->peers[i].has_barrier) {
+            return false;
+        }
+    }
+    while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
+        if (!shuffle_cut_is_aligned(&b->cut, in)) {
+            return false;
+        }
+    }
+    return shuffle_laminar_next_blocker(st, NULL) == NULL;
+}
+
+void shuffle_barriers_align(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    if (!shuffle_cut_is_undecided(&b->cut)) {
+        return;
+    }
+    send_barriers(st);
+    if (b->cut.phase == SHUFFLE_PHASE_ALIGNING && b->is_marked && is_aligned(st)) {
+        shuffle_programs_make_due(st);
+        emit(st, SHUFFLE_CUT_ALIGNED, 0, "");
+        shuffle_cut_begin_writing(st, &b->cut);
+        shuffle_laminar_release(st, true, true);
+    }
+}
+
+void shuffle_barriers_finish(struct shuffle_streams *st)
+{
+    struct shuffle_cut *cut = &st->barriers->cut;
+
+    if (cut->phase == SHUFFLE_PHASE_WRITING && !st->barriers->has_due &&
+            shuffle_cut_is_written(st, cut)) {
+        cut->phase = SHUFFLE_PHASE_WRITTEN;
+        emit(st, SHUFFLE_CUT_WRITTEN, 0, "");
+    }
+}
+
+/* ---- the outcome ---- */
+
+/* `is_for_all`: no client here has got a MARK of that cut. */
+static void notify_clients(
+        struct shuffle_streams *st, const struct shuffle_wire_outcome *outcome, bool is_for_all)
+{
+    struct shuffle_laminar *l = st->laminar;
+
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+        if (shuffle_source_is_established(s)) {
+            (void)shuffle_cut_notify_source(st, s, outcome, is_for_all);
+        }
+    }
+    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_at_most_once); s != NULL;
+            s = shuffle_sink_from(s->next, &shuffle_at_most_once)) {
+        shuffle_cut_notify_sink(st, s, outcome, is_for_all);
+    }
+    for (size_t i = 0; i < l->sources_count; i++) {
+        (void)shuffle_notify_outcome(
+                st, l->sources[i].client, &l->sources[i].outcomes, outcome, is_for_all);
+    }
+}
+
+/* An outcome that comes before its Prepare, or again. */
+static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
+{
+    struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_cut_finished *before =
+            shuffle_cut_find_finished(&b->cut, outcome->checkpoint);
+    const struct shuffle_cut_finished finished = {.checkpoint = outcome->checkpoint,
+            .announced = before == NULL ? 0 : before->announced,
+            .epoch = outcome->epoch,
+            .is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED};
+
+    shuffle_barriers_remove_early(b, outcome->checkpoint);
+    shuffle_cut_unmark(st, &b->cut, outcome->checkpoint);
+    shuffle_cut_add_finished(&b->cut, &finished);
+}
+
+void shuffle_streams_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_wire_outcome wire = {
+            outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
+    bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
+    bool is_current = shuffle_cut_is_current(cut, outcome->checkpoint);
+    bool is_new = !is_current && shuffle_cut_find_finished(cut, outcome->checkpoint) == NULL;
+
+    shuffle_streams_begin(st, now_ms);
+    notify_clients(st, &wire, is_new);
+    if (is_current) {
+        end_cut(st, is_committed);
+    } else {
+        note_outcome(st, outcome);
+    }
+    for (size_t i = 0; is_committed && i < outcome->places_count; i++) {
+        shuffle_rotate_stage(st, &outcome->places[i], is_current);
+    }
+    shuffle_rotate_decided(st, outcome, is_current);
+    if (cut->phase == SHUFFLE_PHASE_NONE) {
+        release_cut(st);
+    }
+    shuffle_streams_unsettle(st);
+}
+
+/* ---- invariants ---- */
+
+static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    uint64_t checkpoint = in->mark.checkpoint;
+    bool is_known = checkpoint == 0 || checkpoint == b->cut.checkpoint;
+
+    for (size_t i = 0; i < b->early_count; i++) {
+        is_known |= checkpoint == b->early[i].checkpoint;
+    }
+    assert(is_known);
+    assert(checkpoint != 0 || in->park_at == UINT64_MAX);
+}
+
+/* Only a cut can hold a source or mark its streams. */
+static void check_source(const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    bool is_cut = st->barriers->cut.phase != SHUFFLE_PHASE_NONE;
+
+    assert(!source->spill.is_held || is_cut);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        assert(!source->streams[i]->has_cut_mark || is_cut);
+    }
+}
+
+void shuffle_barriers_check(const struct shuffle_streams *st)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_instream *in = NULL;
+
+    for (size_t i = 0; i < b->early_count; i++) {
+        uint64_t checkpoint = b->early[i].checkpoint;
+
+        assert(i == 0 || b->early[i - 1].since_ms <= b->early[i].since_ms);
+        assert(!shuffle_cut_is_current(&b->cut, checkpoint));
+        assert(shuffle_cut_find_finished(&b->cut, checkpoint) == NULL);
+    }
+    for (size_t i = 1; i < b->peers_count; i++) {
+        assert(b->peers[i - 1].id < b->peers[i].id);
+    }
+    assert(st->deferred.count <= SHUFFLE_DEFERRED_MAX);
+    assert(st->deferred.count == 0 || b->cut.phase != SHUFFLE_PHASE_NONE);
+    while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
+        check_stream(st, in);
+    }
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+        check_source(st, s);
+    }
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_at_most_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_at_most_once)) {
+        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
+                b->cut.phase == SHUFFLE_PHASE_FAILED);
+    }
+}

@@ -1,0 +1,227 @@
+/* What the announced cut of a checkpoint waits for, and what it has parked. */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "shuffle/cut/barriers.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/cut/laminar_cut.h"
+#include "shuffle/cut/modes.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+#include "shuffle/wire/record.h"
+
+struct list {
+    struct shuffle_streams *st;
+    struct shuffle_cut_blockers *blockers;
+    size_t size; /* of their text */
+};
+
+/* Adds an item behind a semicolon. An item that does not fit is omitted
+ * whole. */
+static void add_blocker(struct list *a, const char *format, ...)
+        __attribute__((format(printf, 2, 3)));
+
+static void add_blocker(struct list *a, const char *format, ...)
+{
+    char part[SHUFFLE_CUT_TEXT_BYTES];
+    const char *glue = a->size == 0 ? "" : "; ";
+    va_list args;
+    int size;
+
+    va_start(args, format);
+    (void)vsnprintf(part, sizeof(part), format, args);
+    va_end(args);
+    size = snprintf(
+            a->blockers->text + a->size, sizeof(a->blockers->text) - a->size, "%s%s", glue, part);
+    if ((size_t)size >= sizeof(a->blockers->text) - a->size) {
+        a->blockers->text[a->size] = '\0';
+        return;
+    }
+    a->size += (size_t)size;
+}
+
+/* Adds each node once. */
+static void add_node(struct list *a, uint64_t node)
+{
+    uint64_t *nodes = a->st->barriers->blockers;
+    size_t i = 0;
+
+    while (i < a->blockers->nodes_count && nodes[i] != node) {
+        i++;
+    }
+    if (i == a->blockers->nodes_count) {
+        nodes[a->blockers->nodes_count++] = node;
+    }
+}
+
+static void add_barriers(struct list *a)
+{
+    const struct shuffle_barriers *b = a->st->barriers;
+    const struct shuffle_laminar_link *link = NULL;
+
+    for (size_t i = 0; i < b->peers_count; i++) {
+        if (b->peers[i].speaks_weft && !b->peers[i].has_barrier) {
+            add_blocker(a, "no barrier from node %" PRIu64, b->peers[i].id);
+            add_node(a, b->peers[i].id);
+        }
+    }
+    while ((link = shuffle_laminar_next_blocker(a->st, link)) != NULL) {
+        add_blocker(a, "no barrier from node %" PRIu64, link->peer);
+        add_node(a, link->peer);
+    }
+}
+
+/* Our own Barriers, each of which waits for a stream to that node. */
+static void add_due(struct list *a)
+{
+    const struct shuffle_barriers *b = a->st->barriers;
+
+    for (size_t i = 0; i < b->peers_count; i++) {
+        if (b->peers[i].is_due) {
+            add_blocker(a, "records for node %" PRIu64 " are still being sent", b->peers[i].id);
+            add_node(a, b->peers[i].id);
+        }
+    }
+}
+
+static void add_marks(struct list *a)
+{
+    const struct shuffle_cut *cut = &a->st->barriers->cut;
+    const struct shuffle_instream *in = NULL;
+
+    while ((in = shuffle_cut_next_stream(a->st, cut, in)) != NULL) {
+        if (!shuffle_cut_is_aligned(cut, in)) {
+            add_blocker(
+                    a, "no barrier from node %" PRIu64 " on stage %s", in->source.node, in->stage);
+            add_node(a, in->source.node);
+        }
+    }
+}
+
+/* What a sink has yet to write before the cut. */
+struct rest {
+    uint64_t records; /* not received */
+    uint64_t bytes; /* received */
+};
+
+static void count_stream(
+        const struct shuffle_streams *st, const struct shuffle_instream *in, struct rest *rest)
+{
+    uint64_t next = in->received_records;
+
+    if (in->mark.checkpoint == st->barriers->cut.checkpoint) {
+        next = in->mark.next;
+    } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
+        next = in->end_next;
+    }
+    if (next > in->received_records) {
+        rest->records += next - in->received_records;
+    }
+    rest->bytes += shuffle_window_bytes_before(in, next - in->delivered_records);
+}
+
+/* Unacked deliveries before the client's MARK, or all of them if it has
+ * none. */
+static void count_deliveries(const struct shuffle_sink *sink, struct rest *rest)
+{
+    uint64_t records = sink->output.delivered_records - sink->output.acked_records;
+
+    if (sink->cut.state == SHUFFLE_SINK_CUT_MARKED && sink->cut.echoes.count > 0) {
+        uint64_t next = sink->cut.echoes.marks[sink->cut.echoes.count - 1].next;
+
+        records = next > sink->output.acked_records ? next - sink->output.acked_records : 0;
+    }
+    for (size_t i = 0; records > 0 && i < sink->deliveries.count; i++) {
+        const struct shuffle_delivery *d =
+                &sink->deliveries.items[(sink->deliveries.head + i) % SHUFFLE_DELIVERIES_MAX];
+
+        rest->bytes += d->bytes;
+        records -= d->records < records ? d->records : records;
+    }
+}
+
+static void add_rest(struct list *a, const char *stage, const struct rest *rest)
+{
+    char count[SHUFFLE_COUNT_BYTES];
+
+    if (rest->bytes >= 1 << 20) {
+        add_blocker(a, "the sink of %s has %" PRIu64 " MiB unread", stage, rest->bytes >> 20);
+    } else if (rest->bytes >= 1 << 10) {
+        add_blocker(a, "the sink of %s has %" PRIu64 " KiB unread", stage, rest->bytes >> 10);
+    } else if (rest->bytes > 0) {
+        add_blocker(a, "the sink of %s has %" PRIu64 " bytes unread", stage, rest->bytes);
+    }
+    if (rest->records > 0) {
+        add_blocker(a, "the sink of %s has %s %s still to arrive", stage,
+                shuffle_count_text(rest->records, count), shuffle_records_word(rest->records));
+    }
+}
+
+static void add_sink(struct list *a, const struct shuffle_sink *sink)
+{
+    const struct shuffle_cut *cut = &a->st->barriers->cut;
+    struct rest rest = {0};
+
+    if (cut->phase == SHUFFLE_PHASE_WRITING && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
+        return; /* the echo has arrived */
+    }
+    count_deliveries(sink, &rest);
+    if (sink->cut.state == SHUFFLE_SINK_CUT_MARKED) {
+        if (rest.bytes == 0) {
+            add_blocker(a, "the sink of %s has not confirmed the checkpoint", sink->stage->name);
+        }
+    } else {
+        for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+            count_stream(a->st, in, &rest);
+        }
+        if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+            rest.bytes += a->st->laminar->waiting_bytes - shuffle_laminar_parked(a->st);
+        }
+    }
+    add_rest(a, sink->stage->name, &rest);
+}
+
+void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    struct list a = {.st = st, .blockers = blockers};
+
+    *blockers = (struct shuffle_cut_blockers){0};
+    if (!shuffle_cut_is_running(cut)) {
+        return;
+    }
+    st->barriers->blockers = shuffle_allocated(realloc(st->barriers->blockers,
+            (st->barriers->peers_count + st->instreams_count + 1) * sizeof(uint64_t)));
+    blockers->nodes = st->barriers->blockers;
+    if (cut->phase == SHUFFLE_PHASE_ALIGNING) {
+        add_barriers(&a);
+        add_marks(&a);
+    }
+    add_due(&a);
+    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_at_most_once); s != NULL;
+            s = shuffle_sink_from(s->next, &shuffle_at_most_once)) {
+        add_sink(&a, s);
+    }
+}
+
+uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st)
+{
+    const struct shuffle_instream *in = NULL;
+    uint64_t bytes = shuffle_laminar_parked(st);
+
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
+        if (in->park_at != UINT64_MAX) {
+            bytes += in->waiting_bytes -
+                     shuffle_window_bytes_before(in, in->park_at - in->delivered_records);
+        }
+    }
+    return bytes;
+}

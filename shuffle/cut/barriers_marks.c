@@ -1,0 +1,245 @@
+/* Marks in plain streams, also those of cuts that are not announced yet. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "shuffle/cut/barriers.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/cut/laminar_cut.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+#include "shuffle/wire/record.h"
+
+/* ---- early cuts ---- */
+
+void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoint)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < b->early_count; i++) {
+        if (b->early[i].checkpoint != checkpoint) {
+            b->early[kept++] = b->early[i];
+        }
+    }
+    b->early_count = kept;
+}
+
+static void discard(struct shuffle_streams *st, uint64_t checkpoint)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    shuffle_barriers_remove_early(b, checkpoint);
+    shuffle_cut_unmark(st, &b->cut, checkpoint);
+    shuffle_cut_add_finished(&b->cut, &(struct shuffle_cut_finished){.checkpoint = checkpoint});
+    b->discarded++;
+}
+
+static uint64_t expires_ms(const struct shuffle_streams *st)
+{
+    return st->barriers->early_count == 0
+                   ? UINT64_MAX
+                   : st->barriers->early[0].since_ms + st->options.align_timeout_ms;
+}
+
+void shuffle_barriers_expire(struct shuffle_streams *st)
+{
+    while (st->now_ms >= expires_ms(st)) {
+        discard(st, st->barriers->early[0].checkpoint);
+    }
+    shuffle_streams_arm(st, expires_ms(st));
+}
+
+struct shuffle_barriers_early *shuffle_barriers_early(
+        struct shuffle_streams *st, uint64_t checkpoint, uint64_t node)
+{
+    struct shuffle_barriers *b = st->barriers;
+    size_t at = 0;
+
+    while (at < b->early_count && b->early[at].node != node) {
+        at++;
+    }
+    if (at < b->early_count && b->early[at].checkpoint == checkpoint) {
+        return &b->early[at];
+    }
+    if (at < b->early_count) {
+        discard(st, b->early[at].checkpoint);
+    }
+    b->early = shuffle_allocated(realloc(b->early, (b->early_count + 1) * sizeof(*b->early)));
+    b->early[b->early_count++] = (struct shuffle_barriers_early){
+            .checkpoint = checkpoint, .node = node, .since_ms = st->now_ms};
+    shuffle_streams_arm(st, expires_ms(st));
+    return &b->early[b->early_count - 1];
+}
+
+/* Fails the cut of that number; an early one when it is announced. */
+static void fail_checkpoint(
+        struct shuffle_streams *st, uint64_t checkpoint, uint64_t peer, const char *text)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    struct shuffle_barriers_early *early;
+
+    if (shuffle_cut_is_current(cut, checkpoint)) {
+        shuffle_barriers_fail(st, peer, "%s", text);
+    } else if (shuffle_cut_find_finished(cut, checkpoint) == NULL) {
+        early = shuffle_barriers_early(st, checkpoint, peer);
+        if (early->failure[0] == '\0') { /* else that is the cause of this */
+            (void)snprintf(early->failure, sizeof(early->failure), "%s", text);
+        }
+    }
+}
+
+/* ---- marks ---- */
+
+/* The two ends disagree about the number of records: fails the cut and the
+ * stream. `what` completes "source 3 of node 7 marks 5 of its records on stage
+ * words, and 7". Returns false. */
+static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
+        uint64_t checkpoint, uint64_t next, uint64_t found, const char *what)
+{
+    char marked[SHUFFLE_COUNT_BYTES];
+    char expected[SHUFFLE_COUNT_BYTES];
+    char text[SHUFFLE_CUT_TEXT_BYTES];
+
+    (void)snprintf(text, sizeof(text),
+            "source %" PRIu32 " of node %" PRIu64
+            " placed the checkpoint after %s records of stage %s, but %s %s",
+            in->source.number, in->source.node, shuffle_count_text(next, marked), in->stage,
+            shuffle_count_text(found, expected), what);
+    fail_checkpoint(st, checkpoint, in->source.node, text);
+    shuffle_instream_abort(st, in, text);
+    return false;
+}
+
+/* False: the mark contradicts earlier frames, and the stream has failed. */
+static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark)
+{
+    uint64_t checkpoint = mark->checkpoint;
+
+    if (in->mark.checkpoint == checkpoint) {
+        return in->mark.next == mark->next ||
+               reject_mark(st, in, checkpoint, mark->next, in->mark.next, "were reported earlier");
+    }
+    if (mark->next < in->received_records) {
+        return reject_mark(
+                st, in, checkpoint, mark->next, in->received_records, "have already arrived");
+    }
+    return !in->has_end || mark->next <= in->end_next ||
+           reject_mark(st, in, checkpoint, mark->next, in->end_next, "were sent in total");
+}
+
+/* A mark that still parks records is needed: without it the announced cut fails. */
+void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    bool is_current = shuffle_cut_is_current(cut, mark->checkpoint);
+
+    if (mark->checkpoint == 0 || shuffle_cut_find_finished(cut, mark->checkpoint) != NULL ||
+            (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING) || !is_possible(st, in, mark) ||
+            in->mark.checkpoint == mark->checkpoint) {
+        return; /* late or repeated */
+    }
+    if (!is_current) {
+        (void)shuffle_barriers_early(st, mark->checkpoint, in->source.node);
+    }
+    if (in->park_at != UINT64_MAX && shuffle_cut_is_current(cut, in->mark.checkpoint)) {
+        shuffle_barriers_fail(st, in->source.node,
+                "node %" PRIu64 " has started another checkpoint", in->source.node);
+    } else if (in->park_at != UINT64_MAX) {
+        discard(st, in->mark.checkpoint);
+    }
+    shuffle_cut_park(in, mark);
+}
+
+/* True if the stream ended well: its DONE is in flight. */
+static bool is_done(
+        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
+{
+    const struct shuffle_instream *in = st->ended;
+
+    while (in != NULL && !(in->source.node == peer && in->number == mark->stream)) {
+        in = in->next;
+    }
+    return in != NULL && in->state == SHUFFLE_IN_DONE && mark->next <= in->acked_records;
+}
+
+void shuffle_barriers_stray_mark(
+        struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    char text[SHUFFLE_CUT_TEXT_BYTES];
+
+    if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->next == 0 ||
+            is_done(st, peer, mark) ||
+            (shuffle_cut_is_current(cut, mark->checkpoint) &&
+                    cut->phase != SHUFFLE_PHASE_ALIGNING)) {
+        return; /* no record before the cut is lost */
+    }
+    (void)snprintf(text, sizeof(text),
+            "node %" PRIu64 " sent a barrier for a source that had already ended here", peer);
+    fail_checkpoint(st, mark->checkpoint, peer, text);
+}
+
+/* ---- streams that begin and end ---- */
+
+bool shuffle_barriers_stream_ends(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
+{
+    return in->park_at == UINT64_MAX || next >= in->mark.next ||
+           reject_mark(st, in, in->mark.checkpoint, in->mark.next, next, "were sent in total");
+}
+
+void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    /* The node aligned without this stream: all its records are behind the
+     * cut. */
+    if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
+        const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers->cut, 0);
+
+        shuffle_cut_park(in, &mark);
+    }
+}
+
+/* A Barrier follows all marks of its node, so a stream that begins behind it is behind the cut.
+ * It has no mark if that node has acked the checkpoint and then given up waiting. */
+void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, in->source.node);
+    const struct shuffle_wire_mark mark = shuffle_cut_mark(cut, 0);
+
+    if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.checkpoint == 0 && peer != NULL &&
+            peer->has_barrier) {
+        shuffle_cut_park(in, &mark);
+    }
+}
+
+void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    char text[SHUFFLE_CUT_TEXT_BYTES];
+
+    (void)snprintf(text, sizeof(text),
+            "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s", in->source.number,
+            in->source.node, in->stage);
+    shuffle_barriers_fail(st, in->source.node, "%s", text);
+    if (in->mark.checkpoint != 0) {
+        fail_checkpoint(st, in->mark.checkpoint, in->source.node, text);
+    }
+}
+
+void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
+    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+        shuffle_laminar_unpark(st->laminar);
+    }
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        shuffle_barriers_stream_lost(st, in);
+    }
+}

@@ -1,0 +1,200 @@
+#include "shuffle/cut/blocked.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "shuffle/cut/commit.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/cut/modes.h"
+#include "shuffle/cut/pace.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/waits.h"
+
+enum {
+    CHECK_MS = 100, /* between two searches while a stage is blocked */
+    REPORT_MS = 1000,
+};
+
+void shuffle_blocked_add(
+        struct shuffle_streams *st, const struct shuffle_stage *stage, const char *format, ...)
+{
+    char text[SHUFFLE_WAIT_BYTES];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    shuffle_waits_add(&st->commit->blocked, bytes_text(stage->name), "%s", text);
+}
+
+/* ---- connections ---- */
+
+static bool takes_part(const struct shuffle_streams *st, uint64_t node)
+{
+    for (size_t i = 0; i < st->commit->members_count; i++) {
+        if (st->commit->members[i] == node) {
+            return true;
+        }
+    }
+    return node == st->options.id;
+}
+
+/* The streams between this node and another one. */
+static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *stage, uint64_t node,
+        bool is_connected)
+{
+    if (!takes_part(st, node)) {
+        shuffle_blocked_add(st, stage,
+                "waiting for node %" PRIu64 ", which is not taking part in commits at the moment",
+                node);
+    } else if (!is_connected) {
+        shuffle_blocked_add(st, stage,
+                "waiting for a connection between nodes %" PRIu64 " and %" PRIu64, st->options.id,
+                node);
+    }
+}
+
+/* ---- sources ---- */
+
+static void check_source(struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+
+        if (out->state == SHUFFLE_OUT_LOST) {
+            shuffle_blocked_add(st, source->stage,
+                    "waiting for a new sink: the sink on node %" PRIu64
+                    " has exited or detached; its own messages, or weft info there, show why",
+                    out->sink.node);
+        } else if (out->state != SHUFFLE_OUT_DONE && shuffle_commit_needs_mark(out)) {
+            check_peer(st, source->stage, out->sink.node,
+                    !out->was_open || out->state == SHUFFLE_OUT_OPEN);
+        }
+    }
+    if (source->spill.replay.head != NULL) {
+        shuffle_blocked_add(st, source->stage,
+                "waiting for node %" PRIu64
+                " to resend the records of a lost sink to the other sinks",
+                st->options.id);
+    }
+}
+
+/* ---- sinks ---- */
+
+static void add_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    shuffle_blocked_add(st, sink->stage,
+            "waiting for the sink on node %" PRIu64 " to write its records to disk",
+            st->options.id);
+}
+
+static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (shuffle_pace_blocks(st, sink)) {
+        add_sink(st, sink);
+    }
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            check_peer(st, sink->stage, in->source.node, in->link != 0);
+        }
+    }
+}
+
+/* A stream without a mark, or NULL: then the sink waits for its client alone. */
+static const struct shuffle_instream *find_unmarked(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL && shuffle_cut_is_aligned(&st->commit->cut, in)) {
+        in = in->next;
+    }
+    return in;
+}
+
+void shuffle_blocked_add_late(struct shuffle_streams *st)
+{
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+        const struct shuffle_instream *in = find_unmarked(st, sink);
+
+        if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
+            continue;
+        }
+        if (in != NULL) {
+            shuffle_blocked_add(st, sink->stage,
+                    "waiting for a source on node %" PRIu64 " to reach the commit point",
+                    in->source.node);
+            continue;
+        }
+        shuffle_pace_late(st, sink);
+        add_sink(st, sink);
+    }
+}
+
+/* ---- reports ---- */
+
+void shuffle_blocked_find(struct shuffle_streams *st)
+{
+    shuffle_waits_clear(&st->commit->blocked);
+    st->commit->checked_ms = st->now_ms;
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->mode == &shuffle_exactly_once && shuffle_source_is_established(s)) {
+            check_source(st, s);
+        }
+    }
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+        check_sink(st, sink);
+    }
+}
+
+bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
+{
+    const struct shuffle_waits *blocked = &st->commit->blocked;
+
+    for (size_t i = 0; i < blocked->count; i++) {
+        if (shuffle_waits_find(&st->commit->cut.without, blocked->items[i].stage) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void report_blocked(struct shuffle_streams *st)
+{
+    st->commit->reported_ms = st->now_ms;
+    shuffle_actions_push(&st->actions,
+            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_BLOCKED},
+            bytes_of(NULL, 0));
+}
+
+/* Also while a cut takes long: a stream may have lost its connection since. */
+void shuffle_blocked_flush(struct shuffle_streams *st)
+{
+    struct shuffle_commit *commit = st->commit;
+    struct shuffle_waits before;
+
+    if (commit->blocked.count == 0 && !commit->has_slow_sink &&
+            !shuffle_cut_is_running(&commit->cut)) {
+        return;
+    }
+    if (st->now_ms >= commit->checked_ms + CHECK_MS) {
+        before = commit->blocked;
+        commit->blocked = (struct shuffle_waits){.items = NULL};
+        shuffle_blocked_find(st);
+        if (!shuffle_waits_equal(&before, &commit->blocked) ||
+                st->now_ms >= commit->reported_ms + REPORT_MS) {
+            report_blocked(st);
+        }
+        shuffle_waits_clear(&before);
+    }
+    shuffle_streams_arm(st, commit->checked_ms + CHECK_MS);
+}

@@ -1,0 +1,834 @@
+#include "shuffle/cut/commit.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/hash.h"
+#include "shuffle/cut/blocked.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/cut/modes.h"
+#include "shuffle/cut/pace.h"
+#include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/open_send.h"
+#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/names.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/state/waits.h"
+
+enum {
+    WANT_MIN_MS = 50, /* until an urgent request is repeated first */
+};
+
+/* ---- placements ---- */
+
+void shuffle_commit_close(struct shuffle_commit *commit)
+{
+
+    shuffle_cut_close(&commit->cut);
+    shuffle_waits_clear(&commit->left_out);
+    shuffle_waits_clear(&commit->blocked);
+
+    shuffle_names_clear(&commit->names);
+    free(commit->members);
+}
+
+/* ---- counts ---- */
+
+/* What a mark adds to the sum of all nodes. A stream without records adds nothing: one end
+ * may not know it yet. */
+static uint64_t weight(
+        const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
+{
+    const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
+            sink->generation, sink->number, next};
+
+    return next == 0 ? 0 : hash_words(parts, 7);
+}
+
+/* ---- the cut ---- */
+
+/* A cut that is not written has failed because of `blocked`. */
+static void answer_cut(struct shuffle_streams *st, bool is_written)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
+            .barrier = {.checkpoint = st->commit->cut.checkpoint},
+            .difference = st->commit->difference,
+            .on = is_written};
+
+    if (shuffle_cut_is_running(&st->commit->cut)) {
+        st->commit->cut.phase = is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
+        st->commit->reported_ms = is_written ? st->commit->reported_ms : st->now_ms;
+        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    }
+}
+
+uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
+{
+    return st->options.align_timeout_ms * 7 / 8;
+}
+
+/* When sinks have had their time. */
+static uint64_t late_ms(const struct shuffle_streams *st)
+{
+    return st->commit->begun_ms + st->commit->wait_ms;
+}
+
+bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
+{
+    return !out->is_leaving || out->routed_records > out->committed_records;
+}
+
+/* Adds the marks of our sources. Streams that open later have sent nothing before the cut. */
+static void count_sources(struct shuffle_streams *st)
+{
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_exactly_once)) {
+        const struct shuffle_source_id id = {st->options.id, st->options.generation, s->number};
+
+        for (size_t i = 0; i < s->streams_count; i++) {
+            const struct shuffle_outstream *out = s->streams[i];
+
+            if (out->has_cut_mark) {
+                st->commit->difference += weight(&id, &out->sink, out->cut_next);
+            }
+        }
+    }
+}
+
+/* Lists the local sources that hold a name, each with its record count at the cut. */
+static void list_names(struct shuffle_streams *st)
+{
+    const struct shuffle_cut *cut = &st->commit->cut;
+
+    shuffle_names_clear(&st->commit->names);
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
+            bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
+            const struct shuffle_name name = shuffle_named_at_cut(st, s, is_cut, cut->epoch);
+
+            shuffle_names_set(&st->commit->names, &name);
+        }
+    }
+}
+
+static void set_members(struct shuffle_commit *commit, const uint64_t *members, size_t count)
+{
+    free(commit->members);
+    commit->members = shuffle_allocated(calloc(count + 1, sizeof(*commit->members)));
+    commit->members_count = count;
+    for (size_t i = 0; i < count; i++) {
+        commit->members[i] = members[i];
+    }
+}
+
+void shuffle_streams_commit_members(
+        struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count)
+{
+    shuffle_streams_begin(st, now_ms);
+    if (st->commit->cut.phase == SHUFFLE_PHASE_NONE) {
+        set_members(st->commit, members, count);
+    }
+}
+
+/* A stage without a placement has no records. Its sinks take no part in the cut, so that they
+ * cannot block it: the leader can leave out only as many stages as can have a placement. */
+static void leave_out_unplaced(struct shuffle_streams *st)
+{
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+        struct bytes stage = bytes_text(sink->stage->name);
+
+        if (sink->placement.packed == NULL && shuffle_places_find(st, stage) == NULL) {
+            shuffle_waits_add(&st->commit->cut.without, stage, "%s", "");
+        }
+    }
+}
+
+static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_order *order)
+{
+    struct shuffle_commit *commit = st->commit;
+
+    commit->cut.phase = SHUFFLE_PHASE_WRITING;
+    commit->cut.checkpoint = order->checkpoint;
+    commit->cut.epoch = order->epoch;
+    commit->begun_ms = st->now_ms;
+    commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
+    commit->is_split = order->wait_ms != 0;
+    commit->difference = 0;
+    shuffle_waits_set(&commit->cut.without, order->without, order->without_count);
+    shuffle_waits_set(&commit->left_out, order->without, order->without_count);
+    shuffle_waits_set_names(&commit->cut.moving, order->moving, order->moving_count);
+    set_members(commit, order->members, order->members_count);
+}
+
+void shuffle_streams_commit(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order)
+{
+    assert(order->checkpoint != 0);
+    assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
+    shuffle_streams_begin(st, now_ms);
+    if (order->wait_ms == 0) {
+        shuffle_named_fail(st); /* the leader, or a member, has version 0.2 */
+    }
+    copy_order(st, order);
+    leave_out_unplaced(st);
+    shuffle_blocked_find(st);
+    if (shuffle_blocked_fails_cut(st)) {
+        answer_cut(st, false);
+        return;
+    }
+    shuffle_cut_mark_sources(st, &st->commit->cut);
+    count_sources(st);
+    list_names(st);
+    shuffle_cut_begin_writing(st, &st->commit->cut);
+    shuffle_streams_arm(st, late_ms(st));
+    shuffle_streams_unsettle(st);
+}
+
+/* ---- at the sinks ---- */
+
+void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark)
+{
+    if (shuffle_cut_find_finished(&st->commit->cut, mark->checkpoint) != NULL ||
+            mark->epoch <= in->sink->placement.epoch || in->mark.checkpoint == mark->checkpoint ||
+            mark->next < in->received_records) {
+        return; /* late, repeated, or behind what it should stop: the cut fails */
+    }
+    shuffle_cut_park(in, mark);
+}
+
+bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const struct shuffle_sink_id id = shuffle_sink_id(st, sink);
+
+    if (!shuffle_cut_is_running(&st->commit->cut)) {
+        return false;
+    }
+    sink->commit.cut_records = sink->output.delivered_records;
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->mark.checkpoint == st->commit->cut.checkpoint) {
+            st->commit->difference -= weight(&in->source, &id, in->mark.next);
+        }
+    }
+    shuffle_pace_marked(st, sink);
+    return true;
+}
+
+void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit->cut)) {
+        shuffle_blocked_add(st, sink->stage,
+                "waiting for a new sink: the sink on node %" PRIu64
+                " has exited or detached; its own messages, or weft info there, show why",
+                st->options.id);
+        answer_cut(st, false);
+    }
+}
+
+/* ---- lost sources ---- */
+
+/* The sink has counted the stream's last records, so the cut may still include them. */
+static bool is_counted(const struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    return shuffle_cut_is_undecided(&st->commit->cut) &&
+           in->mark.checkpoint == st->commit->cut.checkpoint &&
+           in->sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
+           in->delivered_records >= in->mark.next;
+}
+
+void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (!is_counted(st, in)) {
+        shuffle_cut_remove_mark(in);
+    }
+    shuffle_window_drop(in);
+    st->commit->has_lost_source = true;
+    shuffle_streams_unsettle(st);
+}
+
+bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
+{
+    return in->mark.checkpoint == 0 && in->delivered_records == in->committed_records;
+}
+
+static bool must_go_back(const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL && (in->state != SHUFFLE_IN_LOST || in->mark.checkpoint != 0 ||
+                                 shuffle_commit_is_source_settled(in))) {
+        in = in->next;
+    }
+    return in != NULL;
+}
+
+static void go_back(struct shuffle_streams *st)
+{
+    struct shuffle_sink *next;
+
+    if (!st->commit->has_lost_source) {
+        return;
+    }
+    st->commit->has_lost_source = false;
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
+        next = sink->next;
+        if (sink->mode == &shuffle_exactly_once && must_go_back(sink)) {
+            shuffle_sink_go_back(st, sink);
+        }
+    }
+}
+
+/* ---- lost sinks ---- */
+
+bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (!shuffle_source_is_established(out->source)) {
+        return false;
+    }
+    if (shuffle_source_is_lingering(out->source)) {
+        shuffle_outstream_finish(st, out); /* its records are committed */
+        st->has_facts = true;
+        return true;
+    }
+    if (out->state != SHUFFLE_OUT_LOST) {
+        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
+        shuffle_outstream_unlink(st, out);
+        out->state = SHUFFLE_OUT_LOST;
+        st->commit->report_lost_ms = 0;
+        shuffle_streams_unsettle(st);
+    }
+    return true;
+}
+
+void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+        const struct shuffle_sink_id *sink)
+{
+    if (sink->node == st->options.id && shuffle_places_has_sink(st, stage, sink)) {
+        shuffle_streams_begin(st, now_ms);
+        shuffle_sink_leave_out(st, shuffle_stage_find(st, stage)->sink,
+                "was detached, because another node could not reach it");
+    }
+}
+
+/* A sink that is left out with all its records committed ends by itself. One that is lost
+ * and still placed may commit what it has: it has to be reported again. */
+static bool must_take_back(
+        const struct shuffle_outstream *out, const struct shuffle_wire_sinks *sinks)
+{
+    return out->state != SHUFFLE_OUT_DONE && !shuffle_wire_has_sink(sinks, &out->sink) &&
+           (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records);
+}
+
+/* Streams to sinks outside the new placement end; what they have not committed is sent
+ * again, before what still waits to be: that is newer. */
+static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    struct block_list uncommitted = {.head = NULL};
+    bool is_fine = true;
+
+    if (!shuffle_source_is_established(source)) {
+        if (source->state == SHUFFLE_SOURCE_OPENING) {
+            shuffle_open_send_withdraw(st, source, "the stage's sinks have changed");
+        }
+        return;
+    }
+    if (source->placement.epoch >= sinks->epoch) {
+        return;
+    }
+
+    for (size_t i = 0; is_fine && i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (must_take_back(out, sinks)) {
+            shuffle_outstream_fail(
+                    st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
+            is_fine = shuffle_outstream_take_back(st, out, &uncommitted);
+        }
+    }
+    shuffle_route_replay(source, &uncommitted);
+    source->has_replayed |= source->spill.replay.head != NULL;
+    if (is_fine) {
+        shuffle_open_send_replace(st, source, sinks);
+    } else {
+        shuffle_source_fail(st, source,
+                "the node does not have enough memory to switch to the stage's new sinks");
+    }
+}
+
+/* A mark may belong to a cut of which this node gets neither Prepare nor outcome. Usually the
+ * next mark replaces it. But after a new placement the stage is not cut before the records of
+ * lost sinks have been sent again, and these would wait behind the mark. */
+static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->mark.checkpoint != 0 && in->mark.epoch <= sink->placement.epoch &&
+                !shuffle_cut_is_current(&st->commit->cut, in->mark.checkpoint)) {
+            shuffle_cut_remove_mark(in);
+        }
+    }
+}
+
+/* A sink that is left out gives its records up, unless its node is leaving: then all of
+ * them are committed. */
+static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
+{
+    bool is_placed = shuffle_sink_is_in(st, sink, sinks);
+
+    if (is_placed) {
+        shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+        remove_decided_marks(st, sink);
+    } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
+               shuffle_sink_is_clean(sink)) {
+        shuffle_sink_retire(sink);
+    } else if (sink->placement.packed != NULL) {
+        shuffle_sink_leave_out(
+                st, sink, "was detached, because its keys have moved to other sinks");
+    }
+}
+
+static void place(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
+    struct shuffle_source *next;
+
+    shuffle_places_set(st, p);
+    if (stage == NULL) {
+        return;
+    }
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        if (s->stage == stage && s->mode == &shuffle_exactly_once &&
+                !shuffle_source_is_lingering(s)) {
+            move_source(st, s, &p->sinks);
+        }
+    }
+    if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once) {
+        move_sink(st, stage->sink, &p->sinks);
+    }
+    st->has_facts = true;
+}
+
+/* ---- the outcome ---- */
+
+/* It was opened behind the last cut of its source, and gets no records. */
+static void withdraw(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NOT_STARTED, "the source has ended");
+    shuffle_outstream_finish(st, out);
+}
+
+static void end_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_outcome *outcome)
+{
+    bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
+    bool is_over = is_committed && source->cut.is_final && !shuffle_source_is_lingering(source);
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (out->has_cut_mark && is_committed) {
+            shuffle_outstream_committed(st, out, out->cut_next);
+        } else if (is_over && !out->is_leaving) {
+            withdraw(st, out);
+        }
+        if (out->is_done && !shuffle_commit_needs_mark(out)) {
+            shuffle_outstream_finish(st, out);
+        }
+    }
+    source->has_replayed &= !is_committed;
+    if (shuffle_cut_notify_source(st, source, outcome, false) && is_committed &&
+            source->cut.is_final) {
+        shuffle_source_committed(st, source);
+    }
+}
+
+static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_outcome *outcome)
+{
+    bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
+
+    if (is_committed) {
+        sink->commit.committed_records = sink->commit.cut_records;
+    }
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (!is_committed || in->mark.checkpoint != outcome->checkpoint) {
+            continue;
+        }
+        in->committed_records = in->mark.next;
+        if (in->mark.is_final && in->state == SHUFFLE_IN_OPEN) {
+            shuffle_instream_set_end(in, in->mark.next);
+        }
+    }
+    shuffle_cut_notify_sink(st, sink, outcome, false);
+}
+
+static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
+{
+    const struct shuffle_wire_outcome wire = {
+            outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text("")};
+    struct shuffle_cut *cut = &st->commit->cut;
+    struct shuffle_source *next;
+
+    assert(outcome->checkpoint == cut->checkpoint);
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = next) {
+        next = shuffle_source_from(s->next, &shuffle_exactly_once);
+        if (shuffle_cut_includes(cut, s->stage)) {
+            end_source(st, s, &wire);
+        }
+    }
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+        if (shuffle_cut_includes(cut, sink->stage)) {
+            end_sink(st, sink, &wire);
+        }
+    }
+    shuffle_cut_end(st, cut, outcome->code == SHUFFLE_OUTCOME_COMMITTED);
+    /* what waited for the outcome is settled now */
+    st->commit->has_lost_source = true;
+}
+
+void shuffle_streams_commit_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
+{
+    shuffle_streams_begin(st, now_ms);
+    st->commit->repeat_ms = 0;
+    if (outcome->places_count > 0) {
+        shuffle_waits_clear(&st->commit->left_out);
+    }
+    if (outcome->checkpoint != 0) {
+        end_cut(st, outcome);
+        if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
+            /* all nodes need the next one later */
+            st->commit->wanted_ms = now_ms;
+        }
+    }
+    for (size_t i = 0; i < outcome->places_count; i++) {
+        place(st, &outcome->places[i]);
+    }
+    shuffle_cut_release_sources(st, &st->commit->cut);
+}
+
+static bool is_spared(struct bytes stage, const struct shuffle_wait *spared, size_t spared_count)
+{
+    for (size_t i = 0; i < spared_count; i++) {
+        if (bytes_equal(stage, spared[i].stage)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_wait *spared, size_t spared_count)
+{
+    struct shuffle_source *next_source;
+    struct shuffle_sink *next;
+
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = next_source) {
+        next_source = shuffle_source_from(s->next, &shuffle_exactly_once);
+        if (shuffle_source_is_established(s) && !shuffle_source_is_lingering(s) &&
+                !is_spared(bytes_text(s->stage->name), spared, spared_count)) {
+            shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
+        }
+    }
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
+        next = sink->next;
+        if (sink->mode == &shuffle_exactly_once && sink->placement.packed != NULL &&
+                !is_spared(bytes_text(sink->stage->name), spared, spared_count)) {
+            shuffle_sink_leave_out(
+                    st, sink, "was detached, because an epoch was committed without it");
+        }
+    }
+}
+
+/* Ends the sources of the stage and detaches its sinks, which then attach again. */
+static void evict_stage(struct shuffle_streams *st, const char *name, const char *why)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(name));
+    struct shuffle_source *next;
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    if (stage == NULL) {
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "%s; start a sink and send again", why);
+    for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
+        next = s->next_of_stage;
+        if (s->mode == &shuffle_exactly_once && s->state == SHUFFLE_SOURCE_OPENING) {
+            shuffle_open_send_withdraw(st, s, "the stage has no sinks");
+        } else if (s->mode == &shuffle_exactly_once && shuffle_source_is_established(s) &&
+                   !shuffle_source_is_lingering(s)) {
+            shuffle_source_fail(st, s, text);
+        }
+    }
+    if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once &&
+            stage->sink->placement.packed != NULL) {
+        (void)snprintf(text, sizeof(text), "was detached, because %s", why);
+        shuffle_sink_leave_out(st, stage->sink, text);
+    }
+}
+
+void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_wait *stages, size_t count, const char *why)
+{
+    struct shuffle_place **at = &st->places;
+
+    shuffle_streams_begin(st, now_ms);
+    while (*at != NULL) {
+        struct shuffle_place *place = *at;
+
+        if (is_spared(bytes_text(place->stage), stages, count)) {
+            at = &place->next;
+        } else {
+            *at = place->next;
+            evict_stage(st, place->stage, why);
+            free(place);
+        }
+    }
+}
+
+void shuffle_streams_commit_waiting(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting)
+{
+    st->now_ms = now_ms;
+    if (!shuffle_waits_equal(&st->without_epochs, waiting)) {
+        shuffle_waits_set(&st->without_epochs, waiting->items, waiting->count);
+        st->has_facts = true;
+        shuffle_streams_unsettle(st);
+    }
+}
+
+/* ---- asking for epochs ---- */
+
+enum need {
+    NONE,
+    SOON, /* some records are not committed */
+    NOW, /* something waits */
+};
+
+/* An epoch would not include the stage. */
+static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    return shuffle_waits_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
+}
+
+static const struct shuffle_outstream *find_lost(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
+            return source->streams[i];
+        }
+    }
+    return NULL;
+}
+
+static enum need need_of_source(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    enum need need = NONE;
+
+    if (source->mode == &shuffle_at_most_once || shuffle_source_is_lingering(source) ||
+            source->spill.replay.head != NULL || find_lost(source) != NULL ||
+            is_blocked(st, source->stage)) {
+        return NONE;
+    }
+    if (!shuffle_source_is_established(source)) {
+        /* A sink that has refused it, or this node, may lack the latest epoch: nodes learn
+         * of what they have missed when the next one begins. */
+        return source->opening.retry_ms == 0 ? NONE : SOON;
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+
+        if (out->routed_records > out->committed_records) {
+            need = SOON;
+        }
+    }
+    if (need == SOON &&
+            (source->has_replayed ||
+                    source->stage->kept_bytes >= shuffle_outstream_room(st, source->stage) / 2)) {
+        need = NOW;
+    }
+    return shuffle_source_has_read_all(source) && !shuffle_route_is_spilled(source) ? NOW : need;
+}
+
+/* The node of an open stream's source asks itself. */
+static enum need need_of_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_clean(sink) ||
+            is_blocked(st, sink->stage)) {
+        return NONE;
+    }
+    return shuffle_sink_is_run_over(sink) ? NOW : SOON;
+}
+
+static enum need most(enum need a, enum need b)
+{
+    return a > b ? a : b;
+}
+
+/* The next cut would probably leave the stage out again, so its need is not urgent. The leader
+ * begins an epoch by itself as soon as the stage can be cut. */
+static enum need unless_left_out(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
+{
+    return need == NOW && shuffle_waits_find(&st->commit->left_out, bytes_text(stage->name)) != NULL
+                   ? SOON
+                   : need;
+}
+
+/* A program that needs an epoch stays due. */
+static enum need find_need(struct shuffle_streams *st)
+{
+    enum need need = NONE;
+
+    for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
+        if (p->source != NULL) {
+            need = most(need, unless_left_out(st, p->source->stage, need_of_source(st, p->source)));
+        } else if (p->sink->mode == &shuffle_exactly_once) {
+            need = most(need, unless_left_out(st, p->sink->stage, need_of_sink(st, p->sink)));
+        }
+    }
+    return need;
+}
+
+static void want(struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
+{
+    uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(copied, sizeof(copied));
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_COMMIT_WANTED, .stage = stage, .on = lost != NULL};
+
+    writer_put(&w, stage);
+    if (lost != NULL) {
+        shuffle_wire_put_sink(&w, lost);
+    }
+    shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
+}
+
+static bool has_lost_sink(struct shuffle_streams *st)
+{
+    const struct shuffle_program *p = shuffle_programs_due(st);
+
+    while (p != NULL && (p->source == NULL || find_lost(p->source) == NULL)) {
+        p = p->next_due;
+    }
+    return p != NULL;
+}
+
+/* Reports a loss at once, and then every second. This has a timer of its own, because a stage may
+ * lack its sinks for hours, and must not affect when the others get their epochs. */
+static void report_lost(struct shuffle_streams *st)
+{
+    if (!has_lost_sink(st)) {
+        return;
+    }
+    if (st->now_ms < st->commit->report_lost_ms) {
+        shuffle_streams_arm(st, st->commit->report_lost_ms);
+        return;
+    }
+    st->commit->report_lost_ms = st->now_ms + SHUFFLE_COMMIT_MS;
+    shuffle_streams_arm(st, st->commit->report_lost_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
+                want(st, bytes_text(s->stage->name), &s->streams[i]->sink);
+            }
+        }
+    }
+}
+
+static void ask_for_epoch(struct shuffle_streams *st)
+{
+    struct shuffle_commit *commit = st->commit;
+    enum need need = find_need(st);
+    uint64_t due_ms = commit->wanted_ms + (need == NOW ? commit->repeat_ms : SHUFFLE_COMMIT_MS);
+
+    if (need == NONE) {
+        return;
+    }
+    if (st->now_ms < due_ms) {
+        shuffle_streams_arm(st, due_ms);
+        return;
+    }
+    commit->wanted_ms = st->now_ms;
+    commit->repeat_ms = commit->repeat_ms == 0                  ? WANT_MIN_MS
+                        : commit->repeat_ms < SHUFFLE_COMMIT_MS ? 2 * commit->repeat_ms
+                                                                : SHUFFLE_COMMIT_MS;
+    want(st, bytes_text(""), NULL);
+    shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
+}
+
+/* ---- turns ---- */
+
+/* A stage that is blocked, or late, fails the cut: the next one leaves it out. */
+static void wait_for_sinks(struct shuffle_streams *st)
+{
+    bool is_late = st->now_ms >= late_ms(st);
+
+    if (is_late) {
+        shuffle_blocked_add_late(st);
+    }
+    if ((is_late || st->commit->is_split) && shuffle_blocked_fails_cut(st)) {
+        answer_cut(st, false);
+    } else {
+        shuffle_streams_arm(st, late_ms(st));
+    }
+}
+
+void shuffle_commit_flush(struct shuffle_streams *st)
+{
+    go_back(st);
+    shuffle_pace_flush(st);
+    shuffle_blocked_flush(st);
+    if (!shuffle_cut_is_running(&st->commit->cut)) {
+        report_lost(st);
+        ask_for_epoch(st);
+    } else if (shuffle_cut_is_written(st, &st->commit->cut)) {
+        answer_cut(st, true);
+    } else {
+        wait_for_sinks(st);
+    }
+}
+
+void shuffle_commit_check(const struct shuffle_streams *st)
+{
+    bool is_cut = st->commit->cut.phase != SHUFFLE_PHASE_NONE;
+
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+        assert(sink->commit.committed_records <= sink->output.delivered_records);
+        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || is_cut);
+    }
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+            s != NULL; s = shuffle_source_from(s->next, &shuffle_exactly_once)) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            const struct shuffle_outstream *out = s->streams[i];
+
+            assert(out->committed_records <= out->routed_records);
+            assert(!out->has_cut_mark || is_cut);
+        }
+    }
+}

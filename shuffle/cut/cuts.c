@@ -1,0 +1,369 @@
+#include "shuffle/cut/cuts.h"
+
+#include <assert.h>
+
+#include "shuffle/cut/laminar_cut.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/marks.h"
+#include "shuffle/state/waits.h"
+#include "shuffle/wire/record.h"
+
+/* ---- state ---- */
+
+void shuffle_cut_close(struct shuffle_cut *cut)
+{
+    shuffle_waits_clear(&cut->moving);
+    shuffle_waits_clear(&cut->without);
+}
+
+bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint)
+{
+    return cut->phase != SHUFFLE_PHASE_NONE && cut->checkpoint == checkpoint;
+}
+
+bool shuffle_cut_is_running(const struct shuffle_cut *cut)
+{
+    return cut->phase == SHUFFLE_PHASE_ALIGNING || cut->phase == SHUFFLE_PHASE_WRITING;
+}
+
+bool shuffle_cut_is_undecided(const struct shuffle_cut *cut)
+{
+    return shuffle_cut_is_running(cut) || cut->phase == SHUFFLE_PHASE_WRITTEN;
+}
+
+bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
+{
+    return cut->phase != SHUFFLE_PHASE_NONE &&
+           shuffle_waits_find(&cut->without, bytes_text(stage->name)) == NULL;
+}
+
+bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
+{
+    return cut->phase != SHUFFLE_PHASE_NONE &&
+           shuffle_waits_find(&cut->moving, bytes_text(stage->name)) != NULL;
+}
+
+struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next)
+{
+    return (struct shuffle_wire_mark){
+            .next = next, .checkpoint = cut->checkpoint, .epoch = cut->epoch};
+}
+
+const struct shuffle_cut_finished *shuffle_cut_find_finished(
+        const struct shuffle_cut *cut, uint64_t checkpoint)
+{
+    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
+        if (cut->finished[i].checkpoint == checkpoint) {
+            return &cut->finished[i];
+        }
+    }
+    return NULL;
+}
+
+void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_finished *finished)
+{
+    const struct shuffle_cut_finished *before =
+            shuffle_cut_find_finished(cut, finished->checkpoint);
+    size_t at = before != NULL ? (size_t)(before - cut->finished)
+                               : cut->finished_count++ % SHUFFLE_CUT_FINISHED_MAX;
+
+    cut->finished[at] = *finished;
+}
+
+void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool is_committed)
+{
+    const struct shuffle_cut_finished finished = {.checkpoint = cut->checkpoint,
+            .announced = cut->announced,
+            .epoch = cut->epoch,
+            .is_committed = is_committed};
+
+    assert(cut->phase != SHUFFLE_PHASE_NONE);
+    shuffle_cut_unmark(st, cut, cut->checkpoint);
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode); sink != NULL;
+            sink = shuffle_sink_from(sink->next, cut->mode)) {
+        sink->cut.state = SHUFFLE_SINK_CUT_NONE;
+    }
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_from(s->next, cut->mode)) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            s->streams[i]->has_cut_mark = false;
+            s->streams[i]->is_cut_mark_sent = false;
+        }
+    }
+    shuffle_cut_add_finished(cut, &finished);
+    cut->phase = SHUFFLE_PHASE_NONE;
+    cut->checkpoint = 0;
+}
+
+/* ---- at the sources ---- */
+
+static bool needs_mark(const struct shuffle_outstream *out)
+{
+    return out->was_open && out->state != SHUFFLE_OUT_DONE && out->source->mode->needs_mark(out);
+}
+
+static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->source->mode->marks_node(st, out->sink.node)) {
+        out->has_cut_mark = true;
+        shuffle_outstream_mark_cut(st, out);
+    }
+}
+
+static void hold(struct shuffle_streams *st, struct shuffle_source *source, size_t offset)
+{
+    const struct shuffle_cut *cut = source->mode->cut(st);
+
+    if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves(cut, source->stage)) {
+        shuffle_route_hold(source, offset);
+        if (!source->mode->is_placed_by_epochs) {
+            shuffle_pending_outcomes_add(&source->cut.held_by, cut->checkpoint);
+        }
+        shuffle_route_resume(st, source);
+    }
+}
+
+/* Records in the spill of a committing source are behind the cut. A source that is not
+ * established has sent nothing, but some of its streams may be open. */
+static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->cut.records = shuffle_route_cut(source);
+    source->cut.is_final =
+            shuffle_source_has_read_all(source) && source->cut.records == source->input.records;
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (needs_mark(source->streams[i])) {
+            mark_stream(st, source->streams[i]);
+        }
+    }
+    if (shuffle_source_is_established(source)) {
+        hold(st, source,
+                source->mode->cut_includes_spill ? shuffle_route_end(source)
+                                                 : source->spill.routed_bytes);
+        shuffle_notify_mark(st, source->program.client,
+                shuffle_cut_mark(source->mode->cut(st), source->cut.records),
+                &source->cut.outcomes);
+    }
+}
+
+void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
+{
+    assert(shuffle_cut_is_running(cut));
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_from(s->next, cut->mode)) {
+        if (!shuffle_source_is_lingering(s) && shuffle_cut_includes(cut, s->stage)) {
+            mark_source(st, s);
+        }
+    }
+}
+
+void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
+{
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_from(s->next, cut->mode)) {
+        shuffle_route_release(s);
+    }
+    shuffle_streams_unsettle(st);
+}
+
+void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    const struct shuffle_cut *cut = out->source->mode->cut(st);
+
+    if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, out->source->stage)) {
+        assert(out->routed_records == 0 && out->cut_next == 0);
+        mark_stream(st, out);
+    }
+}
+
+void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_cut *cut = source->mode->cut(st);
+
+    if (shuffle_cut_is_undecided(cut)) {
+        shuffle_notify_mark(
+                st, source->program.client, shuffle_cut_mark(cut, 0), &source->cut.outcomes);
+    }
+}
+
+void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    hold(st, source, 0);
+}
+
+/* ---- at the sinks ---- */
+
+struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *st,
+        const struct shuffle_cut *cut, const struct shuffle_instream *after)
+{
+    struct shuffle_instream *in = shuffle_instream_next(st, after);
+
+    while (in != NULL && in->sink->mode != cut->mode) {
+        in = shuffle_instream_next(st, in);
+    }
+    return in;
+}
+
+void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
+{
+    in->mark = (struct shuffle_mark){.checkpoint = mark->checkpoint,
+            .epoch = mark->epoch,
+            .next = mark->next,
+            .is_final = (mark->flags & SHUFFLE_FLAG_DRAIN) != 0};
+    in->park_at = mark->next;
+}
+
+void shuffle_cut_remove_mark(struct shuffle_instream *in)
+{
+    in->mark = (struct shuffle_mark){0};
+    in->park_at = UINT64_MAX;
+}
+
+void shuffle_cut_unmark(
+        struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t checkpoint)
+{
+    struct shuffle_instream *in = NULL;
+
+    while ((in = shuffle_cut_next_stream(st, cut, in)) != NULL) {
+        if (in->mark.checkpoint == checkpoint) {
+            shuffle_cut_remove_mark(in);
+        }
+    }
+    shuffle_streams_unsettle(st);
+}
+
+bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in)
+{
+    return in->state != SHUFFLE_IN_OPEN || in->has_end || in->mark.checkpoint == cut->checkpoint;
+}
+
+/* The client has its MARK, or will get none: what the cut has parked flows on. */
+static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const struct shuffle_cut *cut = sink->mode->cut(st);
+
+    sink->cut.state = SHUFFLE_SINK_CUT_MARKED;
+    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+        shuffle_laminar_unpark(st->laminar);
+    }
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->mark.checkpoint == cut->checkpoint) {
+            in->park_at = UINT64_MAX;
+        }
+    }
+}
+
+/* A client that has MARK DRAIN already gets no other mark: its DONE counts as the echo. That
+ * of a committing sink has all its records committed, and nothing to echo. */
+void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *cut)
+{
+    assert(shuffle_cut_is_running(cut));
+    cut->phase = SHUFFLE_PHASE_WRITING;
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode); sink != NULL;
+            sink = shuffle_sink_from(sink->next, cut->mode)) {
+        if (sink->state != SHUFFLE_SINK_END_SENT && shuffle_cut_includes(cut, sink->stage)) {
+            sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
+        } else if (!sink->mode->ends_with_commit) {
+            unpark(st, sink);
+        }
+    }
+}
+
+/* The client has all records before the cut. */
+static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_instream *in)
+{
+    return in->mark.checkpoint == cut->checkpoint
+                   ? in->delivered_records == in->mark.next
+                   : in->state != SHUFFLE_IN_OPEN && in->waiting.head == NULL;
+}
+
+static bool are_delivered(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    const struct shuffle_cut *cut = sink->mode->cut(st);
+    const struct shuffle_instream *in = sink->streams;
+
+    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+        return st->laminar->waiting.head == NULL;
+    }
+    while (in != NULL && is_delivered(cut, in)) {
+        in = in->next;
+    }
+    return in == NULL;
+}
+
+bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const struct shuffle_wire_mark mark =
+            shuffle_cut_mark(sink->mode->cut(st), sink->output.delivered_records);
+
+    if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
+            shuffle_pending_echoes_is_full(&sink->cut.echoes) || !are_delivered(st, sink) ||
+            !sink->mode->count_sink(st, sink)) {
+        return false;
+    }
+    shuffle_cut_send_mark(st, sink, &mark);
+    unpark(st, sink);
+    return true;
+}
+
+bool shuffle_cut_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    if (!shuffle_cut_is_current(sink->mode->cut(st), mark->checkpoint)) {
+        return false;
+    }
+    sink->cut.state = SHUFFLE_SINK_CUT_NONE;
+    st->is_unsettled = true;
+    return true;
+}
+
+bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut)
+{
+    const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode);
+
+    while (sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
+        sink = shuffle_sink_from(sink->next, cut->mode);
+    }
+    return sink == NULL;
+}
+
+void shuffle_cut_send_mark(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    shuffle_notify_mark(st, sink->program.client, *mark, &sink->cut.outcomes);
+    shuffle_pending_echoes_add(&sink->cut.echoes, mark);
+}
+
+bool shuffle_cut_match_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    return shuffle_pending_echoes_match(&sink->cut.echoes, mark);
+}
+
+/* ---- outcomes ---- */
+
+void shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_outcome *outcome, bool is_for_all)
+{
+    (void)shuffle_notify_outcome(
+            st, sink->program.client, &sink->cut.outcomes, outcome, is_for_all);
+}
+
+bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_outcome *outcome, bool is_for_all)
+{
+    return shuffle_notify_outcome(
+            st, source->program.client, &source->cut.outcomes, outcome, is_for_all);
+}
+
+bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t checkpoint, bool is_final)
+{
+    return shuffle_pending_outcomes_match(&source->cut.held_by, checkpoint, is_final);
+}

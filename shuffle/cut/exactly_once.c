@@ -1,0 +1,192 @@
+/* The exactly-once delivery mode. A record is confirmed when its epoch is committed (commit.h). A
+ * source survives the loss of a sink, and a sink rolls back after the loss of a source. */
+#include "shuffle/cut/commit.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/cut/own_mark.h"
+#include "shuffle/cut/pace.h"
+#include "shuffle/endpoint/shares.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/endpoint/workers.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/mode.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+
+/* ---- the cut ---- */
+
+static const struct shuffle_cut *cut(const struct shuffle_streams *st)
+{
+    return &st->commit->cut;
+}
+
+/* A stage with a stream to a node that takes no part is blocked, and is not cut at all. */
+static bool marks_node(const struct shuffle_streams *st, uint64_t node)
+{
+    (void)st;
+    (void)node;
+    return true;
+}
+
+/* The mark of the final cut also tells the sink that the input is complete. */
+static struct shuffle_wire_mark stream_mark(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+    bool is_end = source->cut.is_final && source->input.state != SHUFFLE_INPUT_ABANDONED;
+    struct shuffle_wire_mark mark = shuffle_cut_mark(cut(st), out->cut_next);
+
+    mark.flags = SHUFFLE_FLAG_COMMIT | (is_end ? SHUFFLE_FLAG_DRAIN : 0);
+    return mark;
+}
+
+static bool sink_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    if (!shuffle_cut_match_echo(sink, mark)) {
+        return false;
+    }
+    if (shuffle_cut_echoed(st, sink, mark)) {
+        shuffle_pace_echoed(st, sink);
+    }
+    if (shuffle_own_mark_echoed(st, sink, mark)) {
+        shuffle_pace_written(st, sink);
+    }
+    return true;
+}
+
+/* ---- sources ---- */
+
+/* The sink's node may learn of the final commit first. The stream then ends with our outcome. */
+static bool done_received(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_done *done)
+{
+    (void)done;
+    out->is_done = true;
+    if (out->state == SHUFFLE_OUT_OPEN &&
+            (shuffle_source_is_lingering(out->source) || !shuffle_commit_needs_mark(out))) {
+        (void)shuffle_source_finish_stream(st, out);
+    }
+    return true;
+}
+
+/* The cut need not fail here: its checksum reveals any records that are missing. */
+static void source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, const char *why)
+{
+    (void)st;
+    (void)source;
+    (void)culprit;
+    (void)why;
+}
+
+/* Requests the epoch that commits the source's last records without delay. */
+static void input_abandoned(struct shuffle_streams *st)
+{
+    st->commit->repeat_ms = 0;
+}
+
+/* The stage may no longer be blocked, so the list of blocked stages is rebuilt at once. */
+static void replay_finished(struct shuffle_streams *st)
+{
+    st->commit->checked_ms = 0;
+}
+
+/* ---- sinks ---- */
+
+/* An OPEN that comes at the wrong time is refused by admit(), and its source retries. */
+static bool defers_open(
+        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
+{
+    (void)st;
+    (void)peer;
+    (void)open;
+    return false;
+}
+
+static bool defers_new_stream(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    (void)st;
+    (void)stage;
+    return false;
+}
+
+/* Refuses the stream for now if one end has an outdated placement. The same holds while a cut
+ * moves the stage: the new stream would have no mark, and its records would stay at a sink that
+ * is losing their keys. */
+static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
+{
+    bool is_moving = shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves(cut(st), sink->stage);
+
+    return sink->placement.id != open->placement_id || is_moving ? SHUFFLE_OPENED_FULL
+                                                                 : SHUFFLE_OPENED_OK;
+}
+
+/* A new stream needs no implicit mark, because its source marks it. */
+static void ignore_stream(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    (void)st;
+    (void)in;
+}
+
+/* The stream ends only when the client has published its records. The client proves that by
+ * ending its run, or by echoing a mark that the node sends for this purpose. */
+static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->is_shown) {
+        shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
+    } else if (!shuffle_sink_is_run_over(in->sink)) {
+        (void)shuffle_own_mark_send(st, in->sink);
+    }
+}
+
+/* The other workers cannot continue if uncommitted records may have been lost with this worker. */
+static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
+{
+    (void)st;
+    return !worker->is_active || worker->sink->workers->count == 1 ||
+           shuffle_shares_are_at_rest(worker->sink);
+}
+
+const struct shuffle_mode shuffle_exactly_once = {
+        .name = "exactly-once",
+        .retains_records = true,
+        .is_placed_by_epochs = true,
+        .ends_with_commit = true,
+        .always_grants = true,
+        .sends_header_apart = true,
+        .numbers_workers = true,
+        .admits_late_workers = true,
+        .moves_keys_between_epochs = true,
+        /* The sink keeps what is committed, so the source must not send it to another sink. */
+        .lost_source_code = SHUFFLE_FAIL_SOURCE_LOST,
+
+        .cut = cut,
+        .marks_node = marks_node,
+        .needs_mark = shuffle_commit_needs_mark,
+        .stream_mark = stream_mark,
+        .mark_sink = shuffle_cut_mark_sink,
+        .count_sink = shuffle_commit_count_sink,
+        .sink_echoed = sink_echoed,
+        .stream_opened = shuffle_cut_stream_opened,
+        .source_established = shuffle_cut_hold_new_source,
+        .done_received = done_received,
+        .sink_lost = shuffle_commit_lose,
+        .source_failed = source_failed,
+        .input_abandoned = input_abandoned,
+        .replay_finished = replay_finished,
+        .defers_open = defers_open,
+        .defers_new_stream = defers_new_stream,
+        .admit = admit,
+        .stream_added = ignore_stream,
+        .first_records = ignore_stream,
+        .stream_drained = stream_drained,
+        .source_lost = shuffle_commit_source_lost,
+        .is_loss_settled = shuffle_commit_is_source_settled,
+        .worker_lost = worker_lost,
+        .sink_left = shuffle_commit_sink_left,
+};

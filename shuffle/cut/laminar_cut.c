@@ -1,0 +1,196 @@
+#include "shuffle/cut/laminar_cut.h"
+
+#include "shuffle/cut/barriers.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+
+/* ---- links ---- */
+
+static uint64_t bytes_in(const struct block_list *list)
+{
+    uint64_t bytes = 0;
+
+    for (const struct block *b = list->head; b != NULL; b = b->next) {
+        bytes += b->size;
+    }
+    return bytes;
+}
+
+/* Moves the link's records behind its barrier to the common queue. */
+static void move_behind(struct shuffle_laminar *l, struct shuffle_laminar_link *link)
+{
+    l->held_bytes -= bytes_in(&link->behind);
+    block_list_move(shuffle_laminar_open_queue(l), &link->behind);
+}
+
+static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
+{
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LINK_HOLD, .link = link->link, .on = on};
+
+    if (link->has_barrier != on && link->link != 0) {
+        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    }
+    link->has_barrier = on;
+}
+
+/* Reads the link again. */
+static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link *link)
+{
+    set_held(st, link, false);
+    move_behind(st->laminar, link);
+}
+
+static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct shuffle_cut *cut)
+{
+    return link->has_barrier && link->checkpoint == cut->announced && link->epoch == cut->epoch;
+}
+
+/* Records behind the announced cut's barrier stay with the link until the node
+ * is aligned. */
+void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar_link *gone = shuffle_laminar_find_link(l, link);
+
+    if (gone == NULL) {
+        return;
+    }
+    if (cut->phase != SHUFFLE_PHASE_NONE && has_barrier_of(gone, cut)) {
+        gone->link = 0;
+        gone->has_data = false;
+        return;
+    }
+    move_behind(l, gone);
+    *gone = l->links[--l->links_count];
+}
+
+/* ---- barriers ---- */
+
+/* True if the barrier's cut is finished. A LaminarDB leader may reuse the
+ * announced number of an aborted attempt, unless it is the attempt's own
+ * number. */
+static bool is_finished(
+        const struct shuffle_streams *st, const struct shuffle_wire_barrier *barrier)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+
+    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
+        const struct shuffle_cut_finished *f = &cut->finished[i];
+
+        if (f->announced == barrier->checkpoint && f->epoch == barrier->epoch &&
+                (f->is_committed || f->checkpoint == f->announced)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+        const struct shuffle_wire_barrier *barrier)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    bool is_current = cut->phase != SHUFFLE_PHASE_NONE && barrier->checkpoint == cut->announced &&
+                      barrier->epoch == cut->epoch;
+    struct shuffle_laminar_link *from;
+
+    if (is_finished(st, barrier) || (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
+        return; /* it arrived late */
+    }
+    from = shuffle_laminar_link_of(st->laminar, link, peer);
+    if (from->has_barrier) {
+        /* the peer has given up the earlier checkpoint */
+        release_link(st, from);
+    }
+    from->checkpoint = barrier->checkpoint;
+    from->epoch = barrier->epoch;
+    from->since_ms = st->now_ms;
+    set_held(st, from, true);
+    shuffle_streams_arm(st, st->now_ms + st->options.align_timeout_ms);
+}
+
+void shuffle_laminar_expire(struct shuffle_streams *st)
+{
+    struct shuffle_laminar *l = st->laminar;
+
+    for (size_t i = 0; i < l->links_count; i++) {
+        struct shuffle_laminar_link *link = &l->links[i];
+        uint64_t at_ms = link->since_ms + st->options.align_timeout_ms;
+
+        if (!link->has_barrier || (st->barriers->cut.phase != SHUFFLE_PHASE_NONE &&
+                                          has_barrier_of(link, &st->barriers->cut))) {
+            continue;
+        }
+        if (st->now_ms >= at_ms) {
+            release_link(st, link);
+        } else {
+            shuffle_streams_arm(st, at_ms);
+        }
+    }
+}
+
+/* ---- the cut ---- */
+
+void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool others)
+{
+    struct shuffle_laminar *l = st->laminar;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < l->links_count; i++) {
+        struct shuffle_laminar_link *link = &l->links[i];
+
+        if (link->has_barrier && (has_barrier_of(link, &st->barriers->cut) ? announced : others)) {
+            release_link(st, link);
+        }
+        if (link->link != 0 || link->has_barrier) {
+            l->links[kept++] = *link;
+        }
+    }
+    l->links_count = kept;
+}
+
+void shuffle_laminar_cut_mark(struct shuffle_streams *st)
+{
+    struct shuffle_laminar *l = st->laminar;
+
+    for (size_t i = 0; i < l->sources_count; i++) {
+        struct shuffle_laminar_source *source = &l->sources[i];
+
+        shuffle_notify_mark(st, source->client,
+                shuffle_cut_mark(&st->barriers->cut, source->sent_records), &source->outcomes);
+    }
+}
+
+const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
+        const struct shuffle_streams *st, const struct shuffle_laminar_link *after)
+{
+    const struct shuffle_laminar *l = st->laminar;
+    size_t i = after == NULL ? 0 : (size_t)(after - l->links) + 1;
+
+    for (; i < l->links_count; i++) {
+        const struct shuffle_laminar_link *link = &l->links[i];
+        const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, link->peer);
+
+        if (peer != NULL && !peer->speaks_weft && link->has_data &&
+                !has_barrier_of(link, &st->barriers->cut)) {
+            return link;
+        }
+    }
+    return NULL;
+}
+
+void shuffle_laminar_unpark(struct shuffle_laminar *l)
+{
+    block_list_move(&l->waiting, &l->behind);
+}
+
+uint64_t shuffle_laminar_parked(const struct shuffle_streams *st)
+{
+    return st->laminar->held_bytes + bytes_in(&st->laminar->behind);
+}

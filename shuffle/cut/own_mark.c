@@ -1,0 +1,53 @@
+#include "shuffle/cut/own_mark.h"
+
+#include "base/hash.h"
+#include "shuffle/cut/commit.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/sink_streams.h"
+
+/* Its number is that of no cut. After a crash the client asks for its outcome: when the epoch
+ * is decided, that is "aborted". */
+bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,
+            sink->output.delivered_records, st->now_ms};
+    const struct shuffle_wire_mark mark = {.next = sink->output.delivered_records,
+            .checkpoint = hash_words(parts, 5),
+            .epoch = st->commit->cut.epoch + 1};
+
+    if (st->is_fenced || sink->own_mark != 0 || sink->cut.echoes.count > 0 ||
+            sink->cut.outcomes.count > 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
+        return false;
+    }
+    sink->own_mark = mark.checkpoint;
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        in->is_end_marked = in->state == SHUFFLE_IN_DRAINED;
+    }
+    shuffle_cut_send_mark(st, sink, &mark);
+    return true;
+}
+
+bool shuffle_own_mark_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    const struct shuffle_wire_outcome aborted = {.checkpoint = mark->checkpoint,
+            .epoch = mark->epoch,
+            .code = SHUFFLE_OUTCOME_ABORTED,
+            .text = bytes_text("this checkpoint only flushed the sink's records to disk")};
+
+    if (sink->own_mark == 0 || mark->checkpoint != sink->own_mark) {
+        return false;
+    }
+    sink->own_mark = 0;
+    shuffle_cut_notify_sink(st, sink, &aborted, false);
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->is_end_marked) {
+            in->is_shown = true;
+            shuffle_sink_serve(in);
+        }
+    }
+    return true;
+}

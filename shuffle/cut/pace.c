@@ -1,0 +1,172 @@
+#include "shuffle/cut/pace.h"
+
+#include "shuffle/cut/commit.h"
+#include "shuffle/cut/modes.h"
+#include "shuffle/cut/own_mark.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/sink_streams.h"
+
+enum {
+    /* until the sources have paused, and the last records are here */
+    PAUSE_MS = 100,
+    QUICK_MS = 250, /* to write everything: other stages can wait for that */
+    /* pause between two cuts, in times that other stages waited */
+    TURN_SHARE = 4,
+};
+
+static void enter(
+        struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace_state pace)
+{
+    bool was_pausing = shuffle_sink_pauses_sources(sink);
+
+    sink->pace.state = pace;
+    sink->pace.since_ms = st->now_ms;
+    st->is_unsettled = true;
+    if (shuffle_sink_pauses_sources(sink) == was_pausing) {
+        return;
+    }
+    sink->pace.paused_ms = st->now_ms;
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            in->is_grant_due = true; /* GRANT carries the pause */
+            shuffle_sink_serve(in);
+        }
+    }
+}
+
+/* The client has got all records that have arrived, and has written them. */
+static bool is_empty(const struct shuffle_sink *sink)
+{
+    return shuffle_sink_has_delivered_all(sink) &&
+           sink->output.acked_records == sink->output.delivered_records &&
+           sink->cut.echoes.count == 0;
+}
+
+void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    shuffle_pace_echoed(st, sink);
+    if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
+        enter(st, sink, SHUFFLE_SINK_EMPTYING);
+        sink->pace.since_ms = st->commit->begun_ms;
+        sink->pace.emptying_ms = st->commit->begun_ms;
+    }
+}
+
+bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    switch (sink->pace.state) {
+    case SHUFFLE_SINK_PROMPT:
+    case SHUFFLE_SINK_READY:
+        return false;
+    case SHUFFLE_SINK_FILLING:
+        return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit->cut.checkpoint) &&
+               (!shuffle_sink_is_clean(sink) || !is_empty(sink));
+    case SHUFFLE_SINK_EMPTYING:
+    case SHUFFLE_SINK_SYNCING:
+        break;
+    }
+    return true;
+}
+
+void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->pace.state == SHUFFLE_SINK_READY) {
+        sink->pace.pause_cut = st->commit->cut.checkpoint;
+        enter(st, sink, SHUFFLE_SINK_FILLING);
+    }
+}
+
+/* A sink that needs long for a cut although it had nothing to write does so each time. */
+void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t took_ms = st->now_ms - st->commit->begun_ms;
+
+    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
+            sink->pace.pause_cut == st->commit->cut.checkpoint && took_ms >= QUICK_MS) {
+        sink->pace.turn_ms = st->now_ms + TURN_SHARE * took_ms;
+    }
+}
+
+void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
+        return;
+    }
+    sink->pace.wrote_ms = st->now_ms - sink->pace.emptying_ms;
+    if (sink->pace.wrote_ms < QUICK_MS || shuffle_sink_is_clean(sink)) {
+        enter(st, sink, SHUFFLE_SINK_PROMPT);
+    } else if (st->now_ms < sink->pace.turn_ms) {
+        sink->pace.pause_cut = 0;
+        enter(st, sink, SHUFFLE_SINK_FILLING);
+    } else {
+        enter(st, sink, SHUFFLE_SINK_READY);
+    }
+}
+
+/* --- time --- */
+
+static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t for_ms =
+            sink->pace.wrote_ms > SHUFFLE_COMMIT_MS ? sink->pace.wrote_ms : SHUFFLE_COMMIT_MS;
+
+    if (st->now_ms < sink->pace.since_ms + for_ms) {
+        shuffle_streams_arm(st, sink->pace.since_ms + for_ms);
+    } else if (!shuffle_pace_blocks(st, sink)) {
+        enter(st, sink, SHUFFLE_SINK_PROMPT);
+    } else if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
+        enter(st, sink, SHUFFLE_SINK_EMPTYING);
+        sink->pace.emptying_ms = st->now_ms;
+    }
+}
+
+static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (st->now_ms < sink->pace.paused_ms + PAUSE_MS) {
+        shuffle_streams_arm(st, sink->pace.paused_ms + PAUSE_MS);
+    } else if (is_empty(sink) && shuffle_own_mark_send(st, sink)) {
+        enter(st, sink, SHUFFLE_SINK_SYNCING);
+    }
+}
+
+/* A client that does not get on holds up its stage. */
+static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t last_ms = sink->pace.since_ms + shuffle_commit_wait_max_ms(st);
+
+    if (st->now_ms >= last_ms) {
+        shuffle_sink_leave_out(st, sink,
+                "was detached, because it did not write its records to disk in time for a commit");
+    } else {
+        shuffle_streams_arm(st, last_ms);
+    }
+}
+
+void shuffle_pace_flush(struct shuffle_streams *st)
+{
+    struct shuffle_program *next;
+
+    st->commit->has_slow_sink = false;
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = next) {
+        struct shuffle_sink *sink = p->sink;
+
+        next = p->next_due;
+        if (sink == NULL || sink->mode == &shuffle_at_most_once) {
+            continue;
+        }
+        st->commit->has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;
+        if (sink->pace.state == SHUFFLE_SINK_FILLING) {
+            end_filling(st, sink);
+        }
+        if (sink->pace.state == SHUFFLE_SINK_EMPTYING) {
+            end_emptying(st, sink);
+        }
+        if (sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING) {
+            check_time(st, sink);
+        }
+    }
+}

@@ -1,0 +1,202 @@
+#include "shuffle/cut/rotate.h"
+
+#include "base/hash.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/cut/modes.h"
+#include "shuffle/endpoint/open_send.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+
+/* ---- sources ---- */
+
+/* True if all records before the cut are routed, and none behind it. */
+static bool is_at_cut(const struct shuffle_source *source)
+{
+    return source->spill.is_held && source->spill.routed_bytes == shuffle_route_end(source);
+}
+
+static void fail_missed(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_source_fail(st, source,
+            "a checkpoint moved the stage to other sinks, but this node had already sent later "
+            "records to the old ones");
+}
+
+static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks, bool is_in_time)
+{
+    if (!is_in_time && source->placement.epoch >= sinks->epoch) {
+        return; /* applied already */
+    }
+    switch (source->state) {
+    case SHUFFLE_SOURCE_WAITING:
+    case SHUFFLE_SOURCE_DRAINING: /* all its records are routed */
+        break;
+    case SHUFFLE_SOURCE_OPENING:
+        shuffle_open_send_withdraw(st, source, "a checkpoint moved the stage to other sinks");
+        break;
+    case SHUFFLE_SOURCE_RUNNING:
+        if (is_in_time && is_at_cut(source)) {
+            shuffle_open_send_replace(st, source, sinks);
+        } else {
+            fail_missed(st, source);
+        }
+        break;
+    }
+}
+
+/* ---- stages ---- */
+
+void shuffle_rotate_stage(
+        struct shuffle_streams *st, const struct shuffle_cut_placement *placement, bool is_in_time)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, placement->stage);
+    struct shuffle_source *next;
+
+    if (stage == NULL || shuffle_wire_sinks_count(&placement->sinks) == 0) {
+        return;
+    }
+    if (stage->sink != NULL && stage->sink->mode == &shuffle_at_most_once) {
+        shuffle_sink_adopt(st, stage->sink, &placement->sinks, is_in_time);
+    }
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        if (s->stage == stage && s->mode == &shuffle_at_most_once) {
+            move_source(st, s, &placement->sinks, is_in_time);
+        }
+    }
+    if (stage->established_count > 0) {
+        shuffle_open_send_publish(st, stage);
+    }
+}
+
+void shuffle_rotate_decided(
+        struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time)
+{
+    bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
+    bool is_missed =
+            outcome->code == SHUFFLE_OUTCOME_COMMITTED && !is_in_time && outcome->places_count == 0;
+    struct shuffle_source *next;
+
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        bool was_held = shuffle_cut_match_hold(s, outcome->checkpoint, is_final);
+
+        next = s->next;
+        if (was_held && is_missed && s->state == SHUFFLE_SOURCE_RUNNING &&
+                s->placement.epoch < outcome->epoch) {
+            fail_missed(st, s);
+        }
+    }
+}
+
+/* ---- stale placements ---- */
+
+enum {
+    CURRENT_MAX = 64,
+};
+
+struct search {
+    const struct shuffle_streams *st;
+    const struct shuffle_excluded *excluded;
+    struct bytes *stages;
+    size_t count;
+    size_t max;
+    uint64_t due; /* see shuffle_rotate_stale_stages */
+    /* Placements that are not stale. Nodes with sources of one stage usually
+     * publish the same placement, and comparing it takes a look at every
+     * member. */
+    struct shuffle_member_placement current[CURRENT_MAX];
+    size_t current_count;
+};
+
+static bool is_checked(
+        const struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        if (bytes_equal(s->stages[i], stage)) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < s->current_count; i++) {
+        if (bytes_equal(s->current[i].stage, stage) &&
+                bytes_equal(s->current[i].sinks.packed, sinks->packed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if a sink is present and not placed, and no placed one is on a dead node. */
+static bool is_due(const struct shuffle_streams *st, const struct shuffle_wire_sinks *placed,
+        const struct shuffle_wire_sinks *present)
+{
+    bool has_more = false;
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(placed); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(placed, i);
+
+        if (id.node != st->options.id &&
+                shuffle_members_is_dead(&st->members, id.node, id.generation)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < shuffle_wire_sinks_count(present); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(present, i);
+
+        has_more |= !shuffle_wire_has_sink(placed, &id);
+    }
+    return has_more;
+}
+
+static void check_placement(
+        struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
+{
+    struct shuffle_wire_sinks present;
+
+    if (s->count == s->max || is_checked(s, stage, sinks)) {
+        return;
+    }
+    present = shuffle_open_send_sinks(s->st, stage, s->excluded);
+    if (!bytes_equal(present.packed, sinks->packed)) {
+        s->stages[s->count++] = stage;
+        if (is_due(s->st, sinks, &present)) {
+            s->due += hash_xxh3(stage) ^ hash_xxh3(present.packed);
+        }
+    } else if (s->current_count < CURRENT_MAX) {
+        s->current[s->current_count++] = (struct shuffle_member_placement){stage, *sinks};
+    }
+}
+
+size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
+        const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due)
+{
+    struct search s = {.st = st, .excluded = excluded, .stages = stages, .max = max};
+
+    /* A draining source sends no more records, so its placement does not
+     * matter. */
+    for (const struct shuffle_source *source = st->sources; source != NULL; source = source->next) {
+        if (source->state == SHUFFLE_SOURCE_RUNNING && source->mode == &shuffle_at_most_once) {
+            struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
+
+            check_placement(&s, bytes_text(source->stage->name), &sinks);
+        }
+    }
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member_entry *entry = &st->members.items[i];
+
+        if (!entry->is_member || !entry->facts.live) {
+            continue;
+        }
+        for (size_t k = 0; k < entry->facts.places_count; k++) {
+            check_placement(&s, entry->facts.places[k].stage, &entry->facts.places[k].sinks);
+        }
+    }
+    *due = s.due;
+    return s.count;
+}

@@ -1,0 +1,586 @@
+#include "shuffle/endpoint/laminar.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/cut.h"
+#include "shuffle/state/members.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    MEMORY_RETRY_MS = 100,
+    /* The part of a source's failure that fits into the reason of a failed cut. */
+    FAILURE_TEXT_MAX = SHUFFLE_CUT_TEXT_BYTES - sizeof("a source of laminar has failed: "),
+};
+
+static void free_source(struct shuffle_laminar_source *source)
+{
+    block_list_free(&source->records);
+    block_free(source->asked);
+}
+
+void shuffle_laminar_close(struct shuffle_streams *st)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+
+    for (size_t i = 0; i < laminar->links_count; i++) {
+        block_list_free(&laminar->links[i].behind);
+    }
+    free(laminar->links);
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        free_source(&laminar->sources[i]);
+    }
+    block_list_free(&laminar->waiting);
+    block_list_free(&laminar->behind);
+    *laminar = (struct shuffle_laminar){0};
+}
+
+struct shuffle_laminar_source *shuffle_laminar_find(
+        struct shuffle_laminar *laminar, uint32_t client)
+{
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        if (laminar->sources[i].client == client) {
+            return &laminar->sources[i];
+        }
+    }
+    return NULL;
+}
+
+void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
+{
+    struct shuffle_laminar *l = st->laminar;
+
+    if (l->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
+        shuffle_notify_refused(
+                st, client, "this node is at its limit of 64 sources for the stage laminar");
+        return;
+    }
+    l->sources[l->sources_count++] =
+            (struct shuffle_laminar_source){.client = client, .is_read = true};
+    shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
+    shuffle_notify_read(st, client, true);
+}
+
+/* ---- receiving: from LaminarDB peers to the sink ---- */
+
+struct shuffle_laminar_link *shuffle_laminar_find_link(
+        const struct shuffle_laminar *l, uint32_t link)
+{
+    for (size_t i = 0; i < l->links_count; i++) {
+        if (l->links[i].link == link) {
+            return &l->links[i];
+        }
+    }
+    return NULL;
+}
+
+struct shuffle_laminar_link *shuffle_laminar_link_of(
+        struct shuffle_laminar *l, uint32_t link, uint64_t peer)
+{
+    struct shuffle_laminar_link *known = shuffle_laminar_find_link(l, link);
+
+    if (known != NULL) {
+        return known;
+    }
+    l->links = shuffle_allocated(realloc(l->links, (l->links_count + 1) * sizeof(*l->links)));
+    l->links[l->links_count] = (struct shuffle_laminar_link){.link = link, .peer = peer};
+    return &l->links[l->links_count++];
+}
+
+struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *l)
+{
+    const struct shuffle_sink *sink = l->stage.sink;
+
+    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &l->behind : &l->waiting;
+}
+
+/* Queues a record from the link, before or after the cut. */
+static void queue_record(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)
+{
+    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar_link *from = shuffle_laminar_link_of(l, link, peer);
+
+    from->has_data = true;
+    l->waiting_bytes += record->size;
+    if (from->has_barrier) {
+        l->held_bytes += record->size;
+        block_list_push(&from->behind, record);
+    } else {
+        block_list_push(shuffle_laminar_open_queue(l), record);
+    }
+}
+
+static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *l, bool paused)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_LAMINAR_PAUSE, .on = paused};
+
+    if (l->is_paused != paused) {
+        l->is_paused = paused;
+        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    }
+}
+
+/* A block with the body alone: `own` without its head, or a copy. NULL when
+ * there is no memory. */
+static struct block *body_block(struct shuffle_streams *st, struct bytes body, struct block *own)
+{
+    struct block *copy;
+
+    if (own != NULL) {
+        block_skip(own, (size_t)(body.data - block_bytes(own).data));
+        assert(own->size == body.size);
+        return own;
+    }
+    copy = block_new(st->options.blocks, body.size);
+    if (copy != NULL) {
+        block_append(copy, body);
+    }
+    return copy;
+}
+
+bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
+{
+    struct shuffle_laminar *l = st->laminar;
+    struct block *block = body_block(st, data->body, own);
+    uint8_t head[SHUFFLE_LAMINAR_HEAD_BYTES];
+    struct writer w = writer_of(head, sizeof(head));
+
+    st->now_ms = now_ms;
+    if (l->stage.sink != NULL) {
+        shuffle_programs_wake_sink(st, l->stage.sink);
+    }
+    if (block == NULL) {
+        l->is_out_of_memory = true;
+        set_paused(st, l, true);
+        return false;
+    }
+    shuffle_record_put_laminar_head(&w, peer, data->vnode, data->body.size);
+    block_prepend(block, writer_bytes(&w));
+    block->records = 1;
+    queue_record(st, link, peer, block);
+    if (l->waiting_bytes - l->held_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
+        set_paused(st, l, true);
+    }
+    return true;
+}
+
+/* Ends the pause when there is memory for all that may arrive before the next
+ * one. */
+static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *l)
+{
+    const struct budget *budget = st->options.budget;
+
+    if (budget->max_bytes - budget->used_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
+        l->is_out_of_memory = false;
+    } else {
+        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
+    }
+}
+
+/* ---- sending: from sources to LaminarDB peers ---- */
+
+static void remove_source(struct shuffle_laminar *l, struct shuffle_laminar_source *source)
+{
+    free_source(source);
+    *source = l->sources[--l->sources_count];
+}
+
+static void fail_source(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        enum shuffle_fail_code code, const char *text)
+{
+    char reason[SHUFFLE_CUT_TEXT_BYTES];
+
+    (void)snprintf(
+            reason, sizeof(reason), "a source of laminar has failed: %.*s", FAILURE_TEXT_MAX, text);
+    st->at_most_once->laminar_source_lost(st, reason);
+    shuffle_notify_fail(st, source->client, source->sent_records, code, text);
+    shuffle_notify_close(st, source->client);
+    remove_source(st->laminar, source);
+}
+
+/* Takes the first record from the list, and separates its head from its
+ * body. */
+static void next_record(struct shuffle_laminar_source *source)
+{
+    struct block *block = block_list_pop(&source->records);
+    struct shuffle_records records =
+            shuffle_records_of(block_bytes(block), SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
+    struct shuffle_record record;
+    bool is_there = shuffle_records_next(&records, &record);
+
+    assert(is_there && record.whole.size == block->size);
+    (void)is_there;
+    source->asked = block;
+    source->asked_bytes = block->size;
+    source->asked_peer = record.peer;
+    source->asked_vnode = record.vnode;
+    block_skip(block, SHUFFLE_LAMINAR_HEAD_BYTES);
+}
+
+/* Asks the node whether everything for the latest peer is written. */
+static void ask_written(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LAMINAR_FLUSH, .client = source->client, .peer = source->peer};
+
+    source->is_asked = true;
+    source->asks_written = true;
+    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+}
+
+/* Offers the first record to the node, perhaps again. A record for another peer
+ * waits until everything for the latest is written, because losses are counted
+ * for the latest alone. */
+static void ask_send(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LAMINAR, .client = source->client};
+
+    if (source->asked_bytes == 0) {
+        next_record(source);
+    }
+    if (source->asked_peer != source->peer && source->peer_records > 0 && !source->is_written) {
+        ask_written(st, source);
+        return;
+    }
+    source->is_asked = true;
+    source->asks_written = false;
+    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+}
+
+bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_action *action)
+{
+    const struct shuffle_laminar_source *source = shuffle_laminar_find(l, action->client);
+
+    if (source == NULL) {
+        return false;
+    }
+    assert(source->is_asked);
+    action->peer = source->asked_peer;
+    action->vnode = source->asked_vnode;
+    action->block = source->asked;
+    return true;
+}
+
+/* Offers the next record, or ends or reads the source. True: it has ended and
+ * is freed. */
+static bool go_on(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    uint32_t client = source->client;
+
+    if (source->is_asked) {
+        return false;
+    }
+    if (source->asked_bytes > 0 || source->records.head != NULL) {
+        ask_send(st, source);
+        return false;
+    }
+    if (source->is_drained && source->sent_records > 0 && !source->is_written) {
+        ask_written(st, source);
+        return false;
+    }
+    if (source->is_drained) {
+        shuffle_notify_done(st, client, source->sent_records);
+        remove_source(st->laminar, source);
+        return true;
+    }
+    if (!source->is_read) {
+        source->is_read = true;
+        shuffle_notify_read(st, client, true);
+    }
+    return false;
+}
+
+/* The pool has taken the offered record, and its block. */
+static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    struct shuffle_laminar *l = st->laminar;
+
+    if (source->peer != source->asked_peer) {
+        source->peer = source->asked_peer;
+        source->peer_records = 0;
+        source->peer_since = l->stage.records_in;
+    }
+    source->is_written = false;
+    source->peer_records++;
+    source->sent_records++;
+    source->progress_ms = st->now_ms;
+    l->stage.records_in++;
+    l->stage.bytes_in += source->asked_bytes;
+    source->asked_bytes = 0;
+    source->asked = NULL;
+}
+
+/* How many of the last `frames` on the link were certainly this source's. All
+ * frames of other sources since its first one may be among them. */
+static uint64_t certainly_own(const struct shuffle_laminar *l,
+        const struct shuffle_laminar_source *source, uint64_t frames)
+{
+    uint64_t since = l->stage.records_in - source->peer_since;
+    uint64_t others = since - source->peer_records;
+
+    frames = frames < since ? frames : since;
+    return frames > others ? frames - others : 0;
+}
+
+static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_laminar_loss *loss, const char *text)
+{
+    uint64_t most = source->peer_records;
+    uint64_t least = certainly_own(st->laminar, source, loss->unsent_frames);
+    uint64_t acked = loss->unacked_frames < most ? most - loss->unacked_frames : 0;
+    char counts[3][SHUFFLE_COUNT_BYTES];
+    char known[SHUFFLE_MESSAGE_BYTES] = "";
+    char sentence[2 * SHUFFLE_MESSAGE_BYTES];
+
+    if (loss->unacked_frames != UINT64_MAX) {
+        (void)snprintf(known, sizeof(known), "; its TCP stack had acknowledged %s of them",
+                shuffle_count_text(acked, counts[2]));
+    }
+    (void)snprintf(sentence, sizeof(sentence),
+            "node %llu: %s: between %s and %s frames may be lost%s",
+            (unsigned long long)source->peer, text, shuffle_count_text(least, counts[0]),
+            shuffle_count_text(most, counts[1]), known);
+    fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, sentence);
+}
+
+void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
+        const struct shuffle_laminar_loss *loss, const char *text)
+{
+    struct shuffle_laminar *l = st->laminar;
+    size_t i = 0;
+
+    while (i < l->sources_count) {
+        if (l->sources[i].peer == peer && l->sources[i].peer_records > 0) {
+            fail_lost(st, &l->sources[i], loss, text);
+        } else {
+            i++;
+        }
+    }
+}
+
+void shuffle_streams_laminar_sent(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text)
+{
+    struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);
+
+    st->now_ms = now_ms;
+    if (source == NULL) {
+        return;
+    }
+    assert(source->is_asked);
+    source->is_asked = false;
+    if (code == ERR_FULL) {
+        return; /* the next flush repeats the action */
+    }
+    if (code != 0) {
+        fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, text);
+        return;
+    }
+    if (source->asks_written) {
+        source->is_written = true;
+    } else {
+        count_sent(st, source);
+    }
+    (void)go_on(st, source);
+}
+
+/* A block with the record alone: the frame's own, if the record is its last, or
+ * a copy. NULL when there is no memory. */
+static struct block *record_block(
+        struct shuffle_streams *st, struct bytes record, struct block **own)
+{
+    struct block *block = *own;
+
+    if (block != NULL && record.data + record.size == block_end(block)) {
+        block_skip(block, (size_t)(record.data - block_bytes(block).data));
+        *own = NULL;
+        return block;
+    }
+    block = block_new(st->options.blocks, record.size);
+    if (block != NULL) {
+        block_append(block, record);
+    }
+    return block;
+}
+
+/* The largest body that fits a frame 05. */
+static size_t body_max(const struct shuffle_streams *st)
+{
+    return st->options.max_frame_bytes - SHUFFLE_VNODE_HEAD_BYTES;
+}
+
+static int refuse_long(const struct shuffle_streams *st,
+        const struct shuffle_laminar_source *source, struct error *err)
+{
+    char number[SHUFFLE_COUNT_BYTES];
+    char most[SHUFFLE_COUNT_BYTES];
+
+    return error_set(err, ERR_FULL,
+            "record %s is longer than the %s bytes that shuffle.max_frame allows on this node",
+            shuffle_count_text(source->read_records + 1, number),
+            shuffle_count_text(body_max(st), most));
+}
+
+static int refuse_weft(uint64_t peer, struct error *err)
+{
+    return error_set(err, ERR_FULL,
+            "node %llu is a Weft node, and the stage laminar is only for LaminarDB servers; send "
+            "to another stage",
+            (unsigned long long)peer);
+}
+
+static bool is_weft(const struct shuffle_streams *st, uint64_t peer)
+{
+    const struct shuffle_member_entry *known = shuffle_members_find(&st->members, peer);
+
+    return peer == st->options.id || (known != NULL && known->facts.speaks_weft);
+}
+
+/* Queues the records, each in its own block; sets `own` to NULL if it is used
+ * for one. ERR_INVALID: malformed. ERR_FULL: a record is refused, with a
+ * reason. */
+static int keep_records(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_wire_data *data, struct block **own, struct error *err)
+{
+    struct shuffle_records records =
+            shuffle_records_of(data->records, SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
+    struct shuffle_record record;
+
+    while (shuffle_records_next(&records, &record)) {
+        struct block *block;
+
+        if (record.body.size > body_max(st)) {
+            return refuse_long(st, source, err);
+        }
+        if (is_weft(st, record.peer)) {
+            return refuse_weft(record.peer, err);
+        }
+        block = record_block(st, record.whole, own);
+        if (block == NULL) {
+            return error_set(err, ERR_FULL, "the node's memory budget has no room for a record");
+        }
+        block_list_push(&source->records, block);
+        source->read_records++;
+    }
+    return records.failed ? ERR_INVALID : 0;
+}
+
+static bool accept_data(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_wire_data *data, struct block **own)
+{
+    struct error err;
+    int code;
+
+    if (data->first != source->read_records || source->is_drained) {
+        return false;
+    }
+    code = keep_records(st, source, data, own, &err);
+    if (code == ERR_INVALID) {
+        return false;
+    }
+    if (code != 0) {
+        fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, err.text);
+        return true;
+    }
+    if (source->is_read) {
+        source->is_read = false;
+        shuffle_notify_read(st, source->client, false);
+    }
+    (void)go_on(st, source);
+    return true;
+}
+
+static bool accept_mark(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_wire_mark *mark)
+{
+    if (mark->next != source->read_records || (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+        return false;
+    }
+    source->is_drained = true;
+    (void)go_on(st, source);
+    return true;
+}
+
+/* ---- clients and turns ---- */
+
+bool shuffle_laminar_client(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        uint8_t tag, const union shuffle_wire_frame *frame, struct block **own)
+{
+    uint32_t client = source->client;
+
+    switch (tag) {
+    case SHUFFLE_TAG_DATA:
+        return accept_data(st, source, &frame->data, own);
+    case SHUFFLE_TAG_MARK:
+        return accept_mark(st, source, &frame->mark);
+    case SHUFFLE_TAG_FAIL:
+        shuffle_laminar_client_gone(st, client);
+        shuffle_notify_close(st, client);
+        return true;
+    default:
+        return false;
+    }
+}
+
+bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
+{
+    struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);
+    struct error err;
+
+    st->now_ms = now_ms;
+    if (source == NULL) {
+        return false;
+    }
+    (void)refuse_long(st, source, &err);
+    fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, err.text);
+    return true;
+}
+
+void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
+{
+    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar_source *source = shuffle_laminar_find(l, client);
+
+    if (source != NULL) {
+        st->at_most_once->laminar_source_lost(st, "a source of laminar on this node has left");
+        remove_source(l, source);
+    }
+}
+
+void shuffle_laminar_flush(struct shuffle_streams *st)
+{
+    struct shuffle_laminar *l = st->laminar;
+    size_t i = 0;
+
+    if (l->is_out_of_memory) {
+        check_memory(st, l);
+    }
+    if (l->waiting_bytes - l->held_bytes <= SHUFFLE_LAMINAR_WAITING_BYTES / 2 &&
+            !l->is_out_of_memory) {
+        set_paused(st, l, false);
+    }
+    while (i < l->sources_count) {
+        if (!go_on(st, &l->sources[i])) {
+            i++;
+        }
+    }
+}
+
+void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text)
+{
+    struct shuffle_laminar *l = st->laminar;
+
+    while (l->sources_count > 0) {
+        fail_source(st, &l->sources[0], code, text);
+    }
+}

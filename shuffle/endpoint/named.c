@@ -1,0 +1,222 @@
+#include "shuffle/endpoint/named.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "shuffle/endpoint/open_send.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/names.h"
+#include "shuffle/state/positions.h"
+
+enum {
+    REPEAT_MS = 500, /* between two requests for a name */
+    NOTIFY_MS = 1000, /* until the program learns why it waits */
+};
+
+void shuffle_named_init(struct shuffle_source *source, struct bytes name)
+{
+    assert(name.size <= SHUFFLE_STAGE_MAX);
+    memcpy(source->name.text, name.data, name.size);
+}
+
+bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_NAME_WANTED,
+            .stage = bytes_text(source->stage->name),
+            .count = source->number};
+    char text[2 * (SHUFFLE_STAGE_MAX + 1)];
+
+    if (source->name.text[0] == '\0' || source->name.is_granted) {
+        return true;
+    }
+    if (source->name.waiting_ms == 0) {
+        source->name.waiting_ms = st->now_ms + 1;
+    }
+    if (st->now_ms >= source->name.request_ms) {
+        source->name.request_ms = st->now_ms + REPEAT_MS;
+        (void)snprintf(text, sizeof(text), "%s%s", source->stage->name, source->name.text);
+        shuffle_actions_push(&st->actions, &action, bytes_text(text));
+    }
+    shuffle_streams_arm(st, source->name.request_ms);
+    return false;
+}
+
+/* The source's name as this node knows it. */
+static struct shuffle_name name_of(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    return (struct shuffle_name){.stage = bytes_text(source->stage->name),
+            .name = bytes_text(source->name.text),
+            .node = st->options.id,
+            .generation = st->options.generation,
+            .number = source->number};
+}
+
+static uint64_t committed_records(const struct shuffle_source *source)
+{
+    uint64_t records = 0;
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        records += source->streams[i]->committed_records;
+    }
+    return records;
+}
+
+bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
+{
+    struct shuffle_wire_position position;
+    uint64_t routed = 0;
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        routed += source->streams[i]->routed_records;
+    }
+    return source->name.is_granted &&
+           shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
+           position.records <= source->input.records &&
+           shuffle_positions_add(&source->name.positions, &position, routed);
+}
+
+static void add_cut_position(const struct shuffle_source *source, struct shuffle_name *name)
+{
+    const struct shuffle_position *position =
+            shuffle_positions_find(&source->name.positions, source->cut.records);
+
+    if (position != NULL) {
+        name->position = bytes_of(position->data, position->size);
+        name->position_at = source->name.base_records + position->records;
+    }
+}
+
+struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
+        const struct shuffle_source *source, bool is_cut, uint64_t epoch)
+{
+    struct shuffle_name name = name_of(st, source);
+
+    assert(source->name.is_granted);
+    name.records =
+            source->name.base_records + (is_cut ? source->cut.records : committed_records(source));
+    if (is_cut) {
+        add_cut_position(source, &name);
+    }
+    if (is_cut && source->cut.is_final) {
+        name.node = 0;
+        name.ended = source->input.state != SHUFFLE_INPUT_ABANDONED ? epoch : 0;
+    }
+    return name;
+}
+
+void shuffle_named_fail(struct shuffle_streams *st)
+{
+    struct shuffle_source *next;
+
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
+            shuffle_source_fail(st, s,
+                    "a node has joined whose version of Weft does not support named sources");
+        }
+    }
+}
+
+/* --- for the node --- */
+
+static void continue_source(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
+{
+    if (!source->name.is_granted) {
+        source->name.is_granted = true;
+        source->name.base_records = name->records;
+        shuffle_open_send_reset_status(st, source);
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_POSITION,
+                &(struct shuffle_wire_position){
+                        .records = name->position_at, .position = name->position});
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT,
+                &(struct shuffle_wire_grant){
+                        .taken = name->records, .is_paused = name->ended != 0});
+        shuffle_open_send_try(st, source);
+    }
+}
+
+static void end_former(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(reason, sizeof(reason), "a source on node %llu has taken over the name \"%s\"",
+            (unsigned long long)name->node, source->name.text);
+    shuffle_source_fail(st, source,
+            name->node != 0 ? reason : "its name was released while its node was considered dead");
+}
+
+/* The sinks drop the records of the former source that were not committed. */
+static void end_streams(struct shuffle_streams *st, const struct shuffle_name *former)
+{
+    struct shuffle_instream *in = NULL;
+
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && in->source.node == former->node &&
+                in->source.generation == former->generation &&
+                in->source.number == former->number) {
+            shuffle_instream_abort(st, in, "another source has taken over its name");
+        }
+    }
+}
+
+void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_name *name, const struct shuffle_name *former)
+{
+    struct shuffle_source *next;
+
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        const struct shuffle_name own = name_of(st, s);
+
+        next = s->next;
+        if (!bytes_equal(own.name, name->name) || !bytes_equal(own.stage, name->stage)) {
+            continue;
+        }
+        if (shuffle_name_has_same_source(&own, name)) {
+            continue_source(st, s, name);
+        } else if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
+            end_former(st, s, name);
+        }
+    }
+    if (former->node != 0) {
+        end_streams(st, former);
+    }
+    shuffle_streams_unsettle(st);
+}
+
+void shuffle_streams_name_removed(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name)
+{
+    const struct shuffle_name released = {.stage = name->stage, .name = name->name};
+    const struct shuffle_stage *stage = shuffle_stage_find(st, name->stage);
+    struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
+
+    if (sink != NULL) {
+        shuffle_sink_forget_named(sink, name->ended);
+    }
+    if (name->node != 0) {
+        shuffle_streams_named(st, now_ms, &released, name);
+    }
+}
+
+void shuffle_streams_name_waits(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text)
+{
+    st->now_ms = now_ms;
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->number == number && now_ms >= s->name.waiting_ms + NOTIFY_MS) {
+            shuffle_open_send_notify(st, s, text);
+        }
+    }
+}

@@ -1,0 +1,46 @@
+/* Named sources resume after the records that have been committed under their name.
+ *
+ *   WAITING ──NAME_WANTED──► all nodes agree ──shuffle_streams_named──► OPENING
+ *
+ * A name belongs to one source at a time. The nodes agree on its holder, and on its record count
+ * and position at each cut (node/commit/names.c). A program that starts again, on any node,
+ * therefore learns where to resume.
+ *
+ * A name passes to another source, or is removed, only if its previous source has ended or its
+ * node is considered dead. If that node returns, the previous source fails, and the sinks drop
+ * its uncommitted records. */
+#pragma once
+
+#include "shuffle/endpoint/source.h"
+#include "shuffle/state/names.h"
+
+/* Stores the name that a new source asks for. */
+void shuffle_named_init(struct shuffle_source *source, struct bytes name);
+
+/* False while the source waits for its name, which it requests. */
+bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Takes a POSITION frame from the source's program. Returns false if the frame is invalid. */
+bool shuffle_named_position(struct shuffle_source *source, struct bytes payload);
+
+/* Returns the entry that the source's name will have if the epoch commits. `is_cut` says whether the
+ * epoch includes the source. The position is empty unless the cut includes a reported position. */
+struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
+        const struct shuffle_source *source, bool is_cut, uint64_t epoch);
+
+/* A node has joined that does not know names: their sources end. */
+void shuffle_named_fail(struct shuffle_streams *st);
+
+/* --- for the node --- */
+
+/* The name belongs to that source from now on; `former` had it before. */
+void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_name *name, const struct shuffle_name *former);
+
+/* The name has been removed from the table. `name` is its last entry. */
+void shuffle_streams_name_removed(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
+
+/* Why the source with that number does not have its name yet. */
+void shuffle_streams_name_waits(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text);

@@ -1,0 +1,315 @@
+#include "shuffle/endpoint/open_accept.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/mode.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/wire/record.h"
+
+/* ---- deferred OPENs ---- */
+
+void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred)
+{
+    for (size_t i = 0; i < deferred->count; i++) {
+        block_free(deferred->items[i].payload);
+    }
+    free(deferred->items);
+    *deferred = (struct shuffle_deferred_opens){0};
+}
+
+static bool add_deferred(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
+        struct bytes payload)
+{
+    struct shuffle_deferred_opens *deferred = &st->deferred;
+    struct block *copy;
+
+    if (deferred->count == SHUFFLE_DEFERRED_MAX) {
+        return false;
+    }
+    if (deferred->items == NULL) {
+        deferred->items =
+                shuffle_allocated(calloc(SHUFFLE_DEFERRED_MAX, sizeof(deferred->items[0])));
+    }
+    copy = block_new(st->options.blocks, payload.size);
+    if (copy == NULL) {
+        return false;
+    }
+    block_append(copy, payload);
+    deferred->items[deferred->count++] = (struct shuffle_deferred_open){
+            .link = link, .stream = stream, .peer = peer, .payload = copy};
+    return true;
+}
+
+/* The position of the stream's OPEN, or the end. */
+static size_t position(const struct shuffle_streams *st, uint32_t link, uint32_t stream)
+{
+    const struct shuffle_deferred_open *items = st->deferred.items;
+    size_t i = 0;
+
+    while (i < st->deferred.count && !(items[i].link == link && items[i].stream == stream)) {
+        i++;
+    }
+    return i;
+}
+
+void shuffle_open_accept_cancel(struct shuffle_streams *st, uint32_t link, uint32_t stream)
+{
+    struct shuffle_deferred_opens *deferred = &st->deferred;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < deferred->count; i++) {
+        struct shuffle_deferred_open open = deferred->items[i];
+
+        if (open.link == link && (stream == 0 || open.stream == stream)) {
+            block_free(open.payload);
+        } else {
+            deferred->items[kept++] = open;
+        }
+    }
+    deferred->count = kept;
+}
+
+/* ---- answers ---- */
+
+static bool is_same_source(const struct shuffle_source_id *a, const struct shuffle_source_id *b)
+{
+    return a->node == b->node && a->generation == b->generation && a->number == b->number;
+}
+
+/* Compares the number too: after a rotation the source may have an older stream
+ * here that is still draining. */
+static struct shuffle_instream *find_resumed(
+        const struct shuffle_streams *st, const struct shuffle_wire_open *open)
+{
+    struct shuffle_instream *in = shuffle_instream_of_source(st, &open->source);
+
+    while (in != NULL &&
+            !(in->number == open->stream && is_same_source(&in->source, &open->source) &&
+                    bytes_equal_text(open->stage, in->stage))) {
+        in = in->next_of_source;
+    }
+    return in;
+}
+
+/* Frees streams that the source has withdrawn, but whose FAIL 1 was lost with
+ * an earlier link. They would keep their placement in force. */
+static void free_withdrawn(struct shuffle_streams *st, uint32_t link,
+        const struct shuffle_wire_open *open, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *next;
+
+    for (struct shuffle_instream *in = shuffle_instream_of_source(st, &open->source); in != NULL;
+            in = next) {
+        next = in->next_of_source;
+        if (in->sink == sink && in->link != link && in->state == SHUFFLE_IN_OPEN &&
+                in->received_records == 0 && !in->has_end &&
+                is_same_source(&in->source, &open->source)) {
+            shuffle_instream_free(st, in);
+        }
+    }
+}
+
+/* `sink` has the other placement, for SHUFFLE_OPENED_OTHER_PLACEMENT; else NULL. */
+static void refuse_open(struct shuffle_streams *st, uint32_t link, uint32_t stream,
+        enum shuffle_opened_code code, const struct shuffle_sink *sink)
+{
+    struct shuffle_wire_opened opened = {.stream = stream, .code = (uint8_t)code};
+
+    if (sink != NULL) {
+        opened.sinks = shuffle_sink_placement(sink);
+    }
+    shuffle_send(st, link, SHUFFLE_TAG_OPENED, &opened);
+}
+
+/* GRANT goes first: when OPENED arrives, the source compares what was acked
+ * with what it sent, and tells its program how large a record may be. */
+static void answer_ok(struct shuffle_streams *st, uint32_t link, const struct shuffle_instream *in)
+{
+    const struct shuffle_wire_opened opened = {.stream = in->number,
+            .code = SHUFFLE_OPENED_OK,
+            .next = in->received_records,
+            .limit = in->credit_limit};
+
+    if (in->received_records > 0 || shuffle_window_record_max(st, in->sink) > 0) {
+        shuffle_instream_report(st, in, link);
+    }
+    shuffle_send(st, link, SHUFFLE_TAG_OPENED, &opened);
+}
+
+/* A sink of whole records also accepts those with a key or a hash. */
+static bool takes_format(const struct shuffle_sink *sink, uint8_t format)
+{
+    return format == sink->format ||
+           (sink->format == SHUFFLE_FORMAT_WHOLE &&
+                   (format == SHUFFLE_FORMAT_KEYED || format == SHUFFLE_FORMAT_HASHED));
+}
+
+/* The present sink, if the placement in OPEN names it and not a former one. */
+static struct shuffle_sink *named_sink(
+        const struct shuffle_streams *st, const struct shuffle_wire_open *open)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(st, open->stage);
+    const struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
+
+    if (sink == NULL || sink->state != SHUFFLE_SINK_RUNNING ||
+            sink->format == SHUFFLE_FORMAT_LAMINAR || st->drain_at_ms != 0 ||
+            shuffle_placement_id(st->options.vnodes, &open->sinks) != open->placement_id) {
+        return NULL;
+    }
+    return shuffle_sink_is_in(st, sink, &open->sinks) ? stage->sink : NULL;
+}
+
+static void accept_stream(
+        struct shuffle_streams *st, uint32_t link, const struct shuffle_wire_open *open)
+{
+    struct shuffle_sink *sink = named_sink(st, open);
+    enum shuffle_opened_code code;
+    struct shuffle_instream *in;
+
+    if (sink == NULL) {
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_NO_SINK, NULL);
+        return;
+    }
+    if (!takes_format(sink, open->format)) {
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_FORMAT, NULL);
+        return;
+    }
+    code = sink->mode->admit(st, sink, open);
+    if (code != SHUFFLE_OPENED_OK) {
+        refuse_open(
+                st, link, open->stream, code, code == SHUFFLE_OPENED_OTHER_PLACEMENT ? sink : NULL);
+        return;
+    }
+    in = shuffle_instream_new(st, open, sink);
+    if (in == NULL) {
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_FULL, NULL);
+        return;
+    }
+    shuffle_sink_stream_added(st, in);
+    sink->mode->stream_added(st, in);
+    shuffle_instream_bind(st, in, link, open->stream);
+    answer_ok(st, link, in);
+}
+
+/* Answers OPEN of a present stream: it goes on, unless the placement
+ * differs. */
+static void resume_stream(struct shuffle_streams *st, uint32_t link,
+        const struct shuffle_wire_open *open, struct shuffle_instream *in)
+{
+    if (in->state == SHUFFLE_IN_LOST) {
+        shuffle_instream_report_end(st, in, link);
+        return;
+    }
+    if (in->sink->mode->is_placed_by_epochs || in->placement_id == open->placement_id ||
+            in->sink->placement.id == open->placement_id) {
+        in->placement_id = open->placement_id; /* a rotation may change it */
+        in->expires_ms = UINT64_MAX;
+        shuffle_instream_bind(st, in, link, open->stream);
+        answer_ok(st, link, in);
+        return;
+    }
+    if (in->received_records > 0 || in->has_end) {
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT, in->sink);
+        return;
+    }
+    shuffle_instream_free(st, in);
+    accept_stream(st, link, open);
+}
+
+static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
+        struct bytes payload)
+{
+    if (!add_deferred(st, link, peer, stream, payload)) {
+        refuse_open(st, link, stream, SHUFFLE_OPENED_FULL, NULL);
+    }
+}
+
+static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+        const struct shuffle_wire_open *open, struct bytes payload)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(st, open->stage);
+    const struct shuffle_mode *mode =
+            stage != NULL && stage->sink != NULL ? stage->sink->mode : st->at_most_once;
+    struct shuffle_instream *in = find_resumed(st, open);
+
+    if (mode->defers_open(st, peer, open)) {
+        defer(st, link, peer, open->stream, payload);
+        return;
+    }
+    if (in != NULL && in->sink != NULL) {
+        resume_stream(st, link, open, in);
+        return;
+    }
+    if (stage != NULL && stage->sink != NULL) {
+        free_withdrawn(st, link, open, stage->sink);
+    }
+    if (in != NULL) {
+        if (in->state == SHUFFLE_IN_DONE) {
+            answer_ok(st, link, in);
+        }
+        shuffle_instream_report_end(st, in, link);
+    } else if (stage != NULL && mode->defers_new_stream(st, stage)) {
+        defer(st, link, peer, open->stream, payload);
+    } else {
+        accept_stream(st, link, open);
+    }
+}
+
+void shuffle_open_accept_note_generation(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation)
+{
+    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, peer);
+    struct shuffle_instream *in = NULL;
+
+    if (entry != NULL && entry->claimed_generation == generation) {
+        return; /* older ones are lost already */
+    }
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        if (in->source.node == peer && in->source.generation < generation &&
+                in->state == SHUFFLE_IN_OPEN) {
+            shuffle_programs_wake_sink(st, in->sink);
+            shuffle_instream_lose(st, in);
+        }
+    }
+    if (entry != NULL) {
+        st->has_facts |= shuffle_members_note_claim(entry, link, generation);
+    }
+}
+
+bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+        const struct shuffle_wire_open *open, struct bytes payload)
+{
+    if (open->source.node != peer || position(st, link, open->stream) < st->deferred.count) {
+        return false;
+    }
+    shuffle_open_accept_note_generation(st, link, peer, open->source.generation);
+    handle(st, link, peer, open, payload);
+    return true;
+}
+
+void shuffle_open_accept_resume(struct shuffle_streams *st)
+{
+    struct shuffle_deferred_opens before = st->deferred;
+
+    st->deferred = (struct shuffle_deferred_opens){0};
+    for (size_t i = 0; i < before.count; i++) {
+        const struct shuffle_deferred_open *kept = &before.items[i];
+        struct shuffle_wire_open open;
+        bool is_fine = shuffle_wire_decode(SHUFFLE_TAG_OPEN, block_bytes(kept->payload), &open);
+
+        assert(is_fine); /* it was decoded when it arrived */
+        (void)is_fine;
+        handle(st, kept->link, kept->peer, &open, block_bytes(kept->payload));
+    }
+    shuffle_open_accept_close(&before);
+}

@@ -1,0 +1,728 @@
+#include "shuffle/endpoint/open_send.h"
+
+#include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/endpoint/workers.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+
+enum {
+    RETRY_MIN_MS = 50,
+    RETRY_MAX_MS = 200,
+    /* Longest delay before a client learns that its reason for waiting has changed. */
+    CHANGE_NOTIFY_MS = 500,
+    /* until STATE 1 says that the placement is asked for */
+    ASK_NOTIFY_MS = 1000,
+};
+
+/* ---- STATE 1 ---- */
+
+void shuffle_open_send_notify(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *text)
+{
+    bool has_changed =
+            strncmp(source->opening.waits_for, text, sizeof(source->opening.waits_for) - 1) != 0;
+
+    if (has_changed && source->opening.next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
+        source->opening.next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
+    }
+    (void)snprintf(source->opening.waits_for, sizeof(source->opening.waits_for), "%s", text);
+    if (st->now_ms >= source->opening.next_status_ms) {
+        shuffle_notify_state(st, source->program.client, SHUFFLE_STATE_WAITING, text);
+        source->opening.next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
+    }
+    shuffle_streams_arm(st, source->opening.next_status_ms);
+}
+
+static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
+{
+    size_t count = shuffle_wire_sinks_count(live);
+    const char *stage = source->stage->name;
+    const struct shuffle_sink *own = source->stage->sink;
+    char nodes[SHUFFLE_MESSAGE_BYTES];
+    char text[2 * SHUFFLE_MESSAGE_BYTES];
+
+    if ((own != NULL && own->state == SHUFFLE_SINK_GATHERING &&
+                shuffle_workers_why_waiting(st, own, text)) ||
+            (count == 0 && shuffle_stage_why_no_epochs(st, source->stage, text) != NULL)) {
+        shuffle_open_send_notify(st, source, text);
+        return;
+    }
+    /* Clients of release 0.3 and later look for the words "no node has one". */
+    if (source->want == 1) {
+        (void)snprintf(
+                text, sizeof(text), "waiting for a sink of stage %s: no node has one", stage);
+    } else if (count == 0) {
+        (void)snprintf(text, sizeof(text), "waiting for %u sinks of stage %s: no node has one",
+                source->want, stage);
+    } else {
+        (void)snprintf(text, sizeof(text),
+                "waiting for %u sinks of stage %s: only %zu %s running, on %s", source->want, stage,
+                count, count == 1 ? "is" : "are", shuffle_nodes_text(live, nodes));
+    }
+    shuffle_open_send_notify(st, source, text);
+}
+
+static void notify_opening(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
+    char nodes[SHUFFLE_MESSAGE_BYTES];
+    char text[2 * SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "waiting for the sink%s of stage %s on %s to respond%s%s",
+            source->placement.sinks_count == 1 ? "" : "s", source->stage->name,
+            shuffle_nodes_text(&sinks, nodes), source->opening.obstacle[0] == '\0' ? "" : "; ",
+            source->opening.obstacle);
+    shuffle_open_send_notify(st, source, text);
+}
+
+/* ---- which placement ---- */
+
+static bool is_excluded(const struct shuffle_excluded *excluded, uint64_t node)
+{
+    for (size_t i = 0; i < excluded->count; i++) {
+        if (excluded->nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The number of the member's sink of that stage, or 0. Committing sinks do not count. */
+static uint64_t sink_of(const struct shuffle_member_entry *entry, struct bytes stage)
+{
+    for (size_t i = 0; i < entry->facts.sinks_count; i++) {
+        if (!entry->facts.sinks[i].commits && bytes_equal(entry->facts.sinks[i].stage, stage)) {
+            return entry->facts.sinks[i].number;
+        }
+    }
+    return 0;
+}
+
+static void put_own_sink(const struct shuffle_streams *st, struct bytes name, struct writer *w)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(st, name);
+
+    if (stage != NULL && stage->sink != NULL && !stage->sink->mode->is_placed_by_epochs &&
+            stage->sink->state == SHUFFLE_SINK_RUNNING) {
+        struct shuffle_sink_id id = shuffle_sink_id(st, stage->sink);
+
+        shuffle_wire_put_sink(w, &id);
+    }
+}
+
+struct shuffle_wire_sinks shuffle_open_send_sinks(const struct shuffle_streams *st,
+        struct bytes stage, const struct shuffle_excluded *excluded)
+{
+    struct writer w = writer_of(st->scratch, (size_t)SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES);
+    bool is_own_put = excluded->has_self;
+
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member_entry *entry = &st->members.items[i];
+        struct shuffle_sink_id id = {
+                entry->facts.id, entry->facts.generation, sink_of(entry, stage)};
+
+        if (!is_own_put && id.node > st->options.id) {
+            put_own_sink(st, stage, &w);
+            is_own_put = true;
+        }
+        if (id.number != 0 && shuffle_members_is_usable(entry) && !is_excluded(excluded, id.node)) {
+            shuffle_wire_put_sink(&w, &id);
+        }
+    }
+    if (!is_own_put) {
+        put_own_sink(st, stage, &w);
+    }
+    w.size -= w.size % SHUFFLE_SINK_BYTES;
+    return (struct shuffle_wire_sinks){.packed = writer_bytes(&w)};
+}
+
+/* The member's published placement of that stage, or NULL. */
+static const struct shuffle_member_placement *placement_of(
+        const struct shuffle_member_entry *entry, struct bytes stage)
+{
+    for (size_t i = 0; i < entry->facts.places_count; i++) {
+        if (bytes_equal(entry->facts.places[i].stage, stage)) {
+            return &entry->facts.places[i];
+        }
+    }
+    return NULL;
+}
+
+/* True if all of these very sinks are present. */
+static bool are_present(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *present)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
+
+        if (!shuffle_wire_has_sink(present, &id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Replaces `sinks` if all sinks of `found` are present and its epoch is
+ * later. */
+static void take_if_newer(const struct shuffle_wire_sinks *present,
+        const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks)
+{
+    bool is_newer = sinks->packed.size == 0 || found->epoch > sinks->epoch;
+
+    if (is_newer && found->packed.size > 0 && (present == NULL || are_present(found, present))) {
+        *sinks = *found;
+    }
+}
+
+/* The same for the sources of this node alone. */
+static void find_own_latest(const struct shuffle_stage *stage,
+        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
+{
+    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
+        if (!s->mode->is_placed_by_epochs && shuffle_source_is_established(s)) {
+            struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
+
+            take_if_newer(present, &own, sinks);
+        }
+    }
+}
+
+void shuffle_open_send_latest(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
+{
+    struct bytes name = bytes_text(stage->name);
+
+    find_own_latest(stage, present, sinks);
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member_entry *entry = &st->members.items[i];
+        const struct shuffle_member_placement *place = placement_of(entry, name);
+
+        if (place != NULL && shuffle_members_is_usable(entry)) {
+            take_if_newer(present, &place->sinks, sinks);
+        }
+    }
+}
+
+static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+{
+    uint8_t *copy = shuffle_allocated(malloc(sinks->packed.size));
+
+    memcpy(copy, sinks->packed.data, sinks->packed.size);
+    free(source->opening.hint);
+    source->opening.hint = copy;
+    source->opening.hint_sinks =
+            (struct shuffle_wire_sinks){sinks->epoch, bytes_of(copy, sinks->packed.size)};
+}
+
+/* ---- opening ---- */
+
+void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_free(st, source->streams[i]);
+    }
+    free(source->streams);
+    source->streams = NULL;
+    source->streams_count = 0;
+    shuffle_placement_close(&source->placement);
+    source->opening.unanswered = 0;
+}
+
+void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_PUBLISH_PLACE, .stage = bytes_text(stage->name)};
+    struct writer w = writer_of(st->scratch, st->scratch_capacity);
+
+    find_own_latest(stage, NULL, &action.sinks);
+    action.has_placement = action.sinks.packed.size > 0;
+    writer_put(&w, action.stage);
+    writer_put(&w, action.sinks.packed);
+    assert(!w.failed);
+    shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
+}
+
+/* A random time 50 to 200 ms from now, for which it arms the tick. */
+static uint64_t next_retry_ms(struct shuffle_streams *st)
+{
+    uint64_t at_ms =
+            st->now_ms + RETRY_MIN_MS + prng_below(&st->prng, RETRY_MAX_MS - RETRY_MIN_MS + 1);
+
+    shuffle_streams_arm(st, at_ms);
+    return at_ms;
+}
+
+void shuffle_open_send_withdraw(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *format, ...)
+{
+    char before[sizeof(source->opening.obstacle)];
+    va_list args;
+
+    memcpy(before, source->opening.obstacle, sizeof(before));
+    va_start(args, format);
+    (void)vsnprintf(source->opening.obstacle, sizeof(source->opening.obstacle), format, args);
+    va_end(args);
+    source->opening.connecting = 0;
+    if (strcmp(before, source->opening.obstacle) != 0) {
+        source->opening.next_status_ms = st->now_ms; /* with the next try */
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_fail(
+                st, source->streams[i], SHUFFLE_FAIL_NOT_STARTED, "another sink is not ready");
+    }
+    shuffle_open_send_close(st, source);
+    shuffle_source_enter(source, SHUFFLE_SOURCE_WAITING);
+    source->opening.retry_ms = next_retry_ms(st);
+}
+
+void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    out->connect_deadline_ms = st->now_ms + 3 * st->options.connect_timeout_ms;
+    shuffle_streams_arm(st, out->connect_deadline_ms);
+}
+
+/* ---- another placement ---- */
+
+/* The source's next placement while it is put together. */
+struct plan {
+    struct shuffle_placement placement;
+    struct shuffle_outstream **streams; /* room for both placements' */
+    size_t count;
+};
+
+/* Takes the source's stream to that very sink out of its old list, if the stream can
+ * go on; else NULL. One that was never open named the old placement in its OPEN. */
+static struct shuffle_outstream *take_stream(
+        struct shuffle_source *source, const struct shuffle_sink_id *id)
+{
+    size_t at = shuffle_placement_find(&source->placement, id->node);
+    struct shuffle_outstream *out = at < source->placement.sinks_count ? source->streams[at] : NULL;
+
+    if (out == NULL || !out->was_open || !shuffle_wire_is_same_sink(&out->sink, id)) {
+        return NULL;
+    }
+    source->streams[at] = NULL;
+    return out;
+}
+
+/* Streams that have ended are kept for the summary alone: merges those of one
+ * node. */
+static bool merge_ended(struct plan *plan, const struct shuffle_outstream *out)
+{
+    if (out->state != SHUFFLE_OUT_DONE) {
+        return false;
+    }
+    for (size_t i = plan->placement.sinks_count; i < plan->count; i++) {
+        struct shuffle_outstream *other = plan->streams[i];
+
+        if (other->state == SHUFFLE_OUT_DONE && other->sink.node == out->sink.node) {
+            other->routed_records += out->routed_records;
+            other->routed_bytes += out->routed_bytes;
+            other->sent_records += out->sent_records;
+            other->sent_bytes += out->sent_bytes;
+            other->acked_records += out->acked_records;
+            other->committed_records += out->committed_records;
+            other->credit_limit += out->credit_limit;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Ends a stream that is not in the new placement. */
+static void drain_stream(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct plan *plan)
+{
+    if (!out->was_open) {
+        shuffle_outstream_fail(
+                st, out, SHUFFLE_FAIL_NOT_STARTED, "its sink is no longer in the placement");
+        shuffle_outstream_free(st, out);
+        return;
+    }
+    if (merge_ended(plan, out)) {
+        shuffle_outstream_free(st, out);
+        return;
+    }
+    out->is_leaving = true;
+    shuffle_outstream_mark_end(st, out);
+    plan->streams[plan->count++] = out;
+}
+
+/* Sends OPEN to the new sinks. */
+static void open_streams(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->opening.unanswered = 0;
+    for (size_t i = 0; i < source->placement.sinks_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (out->was_open) {
+            continue;
+        }
+        source->opening.unanswered++;
+        shuffle_open_send_deadline(st, out);
+        shuffle_outstream_open(st, out);
+    }
+}
+
+void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    size_t most = shuffle_wire_sinks_count(sinks) + source->streams_count;
+    struct plan plan = {.streams = shuffle_allocated(calloc(most, sizeof(*plan.streams)))};
+
+    shuffle_placement_init(&plan.placement, st->options.vnodes, sinks);
+    for (size_t i = 0; i < plan.placement.sinks_count; i++) {
+        struct shuffle_sink_id id = shuffle_placement_sink(&plan.placement, i);
+        struct shuffle_outstream *out = take_stream(source, &id);
+
+        plan.streams[plan.count++] = out != NULL ? out : shuffle_outstream_new(st, source, &id);
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i] != NULL) {
+            drain_stream(st, source->streams[i], &plan);
+        }
+    }
+    free(source->streams);
+    shuffle_placement_close(&source->placement);
+    source->placement = plan.placement;
+    source->streams = plan.streams;
+    source->streams_count = plan.count;
+    open_streams(st, source);
+}
+
+/* ---- the first placement ---- */
+
+/* Sends OPEN to the sinks of the first placement. */
+static void open_first_streams(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    source->opening.asked_ms = 0;
+    shuffle_open_send_replace(st, source, sinks);
+    shuffle_source_enter(source, SHUFFLE_SOURCE_OPENING);
+    notify_opening(st, source);
+}
+
+/* Uses the latest placement that others use, or else all present sinks. */
+static void choose(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
+{
+    struct shuffle_wire_sinks sinks = {0};
+
+    shuffle_open_send_latest(st, source->stage, live, &sinks);
+    open_first_streams(st, source, sinks.packed.size > 0 ? &sinks : live);
+}
+
+/* Meanwhile the source's node connects to the sinks that it knows. */
+static void want_links(struct shuffle_streams *st, const struct shuffle_wire_sinks *live)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(live); i++) {
+        struct shuffle_streams_action action = {
+                .type = SHUFFLE_STREAMS_WANT, .peer = shuffle_wire_sink_at(live, i).node};
+        const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, action.peer);
+
+        if (entry != NULL && entry->link == 0) {
+            shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+        }
+    }
+}
+
+/* Asks the node for the placement, once. */
+static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
+{
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PLACE,
+            .stage = bytes_text(source->stage->name),
+            .count = source->want};
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    if (source->opening.asked_ms == 0) {
+        source->opening.asked_ms = st->now_ms + 1;
+        shuffle_actions_push(&st->actions, &action, action.stage);
+        want_links(st, live);
+    }
+    if (st->now_ms >= source->opening.asked_ms + ASK_NOTIFY_MS) {
+        (void)snprintf(text, sizeof(text),
+                "waiting for the other nodes to report their sinks of stage %s",
+                source->stage->name);
+        shuffle_open_send_notify(st, source, text);
+    } else {
+        shuffle_streams_arm(st, source->opening.asked_ms + ASK_NOTIFY_MS);
+    }
+}
+
+/* A stage with exactly-once sinks ignores its at-most-once sinks. Reports those, if there are
+ * any, because they look as if they should count. */
+static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_excluded none = {0};
+    struct shuffle_wire_sinks ignored =
+            shuffle_open_send_sinks(st, bytes_text(source->stage->name), &none);
+    char nodes[SHUFFLE_MESSAGE_BYTES];
+    char text[2 * SHUFFLE_MESSAGE_BYTES];
+
+    if (shuffle_wire_sinks_count(&ignored) == 0) {
+        return false;
+    }
+    (void)snprintf(text, sizeof(text),
+            "waiting for %u exactly-once sinks of stage %s: at-most-once sinks on %s do not count; "
+            "restart them with --commit-to",
+            source->want, source->stage->name, shuffle_nodes_text(&ignored, nodes));
+    shuffle_open_send_notify(st, source, text);
+    return true;
+}
+
+void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_excluded none = {0};
+    struct bytes stage = bytes_text(source->stage->name);
+    const struct shuffle_wire_sinks *placed;
+    struct shuffle_wire_sinks live;
+    struct shuffle_wire_sinks sinks = {0};
+
+    if (source->state != SHUFFLE_SOURCE_WAITING) {
+        return;
+    }
+    if (st->now_ms < source->opening.retry_ms) {
+        shuffle_streams_arm(st, source->opening.retry_ms);
+        return;
+    }
+    if (!shuffle_named_may_open(st, source)) {
+        return;
+    }
+    placed = shuffle_places_in_force(st, stage);
+    source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
+    live = placed != NULL ? *placed : shuffle_open_send_sinks(st, stage, &none);
+    if (shuffle_wire_sinks_count(&live) < source->want) {
+        if (placed == NULL || !notify_mixed_sinks(st, source)) {
+            notify_missing_sinks(st, source, &live);
+        }
+        return;
+    }
+    if (placed != NULL) {
+        open_first_streams(st, source, &live);
+        return;
+    }
+    if (source->name.text[0] != '\0') {
+        shuffle_open_send_notify(st, source,
+                "waiting for an exactly-once sink, which a named source needs; the stage's sinks "
+                "are at-most-once (no --commit-to)");
+        return;
+    }
+    take_if_newer(&live, &source->opening.hint_sinks, &sinks);
+    find_own_latest(source->stage, &live, &sinks);
+    if (sinks.packed.size > 0) {
+        open_first_streams(st, source, &sinks);
+    } else if (st->options.asks_for_placement) {
+        ask_node_to_place(st, source, &live);
+    } else {
+        choose(st, source, &live);
+    }
+}
+
+void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->mode = st->at_most_once;
+    shuffle_open_send_try(st, source);
+}
+
+void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    const struct shuffle_excluded none = {0};
+    struct shuffle_wire_sinks live;
+
+    if (source->state != SHUFFLE_SOURCE_WAITING || source->opening.asked_ms == 0) {
+        return;
+    }
+    source->opening.asked_ms = 0;
+    if (sinks == NULL) {
+        live = shuffle_open_send_sinks(st, bytes_text(source->stage->name), &none);
+        if (shuffle_wire_sinks_count(&live) >= source->want) {
+            choose(st, source, &live);
+        }
+    } else if (shuffle_wire_sinks_count(sinks) >= source->want) {
+        open_first_streams(st, source, sinks);
+    } else {
+        source->opening.retry_ms = next_retry_ms(st);
+    }
+}
+
+static void establish(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_source_enter(source, SHUFFLE_SOURCE_RUNNING);
+    source->opening.next_status_ms = st->now_ms; /* a later wait is another one */
+    source->opening.obstacle[0] = '\0';
+    free(source->opening.hint);
+    source->opening.hint = NULL;
+    source->opening.hint_sinks = (struct shuffle_wire_sinks){0};
+    source->stage->established_count++;
+    shuffle_open_send_publish(st, source->stage);
+    st->has_facts = true;
+    shuffle_notify_attached(st, source);
+    source->mode->source_established(st, source);
+    shuffle_route_resume(st, source);
+}
+
+/* Hundreds of sources may wait for memory: each tries again four times later than usual. */
+static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->opening.retry_ms += 3 * (source->opening.retry_ms - st->now_ms);
+    shuffle_streams_arm(st, source->opening.retry_ms);
+}
+
+/* A sink node has refused the stream. An established source fails, or tries again if that
+ * node had no memory. Any other withdraws its OPENs, unless no attempt can succeed. */
+static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
+{
+    static const char *const why[] = {
+            [SHUFFLE_OPENED_NO_SINK] = "has no sink for the stage at the moment",
+            [SHUFFLE_OPENED_OTHER_PLACEMENT] = "is using a different set of sinks",
+            [SHUFFLE_OPENED_FULL] = "has no memory for another source at the moment",
+            /* The Python client looks for these words. */
+            [SHUFFLE_OPENED_FORMAT] = "takes records of another format",
+    };
+    struct shuffle_source *source = out->source;
+    unsigned long long node = out->sink.node;
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    if (opened->code == SHUFFLE_OPENED_NO_SINK && out->source->mode->sink_lost(st, out)) {
+        return;
+    }
+    shuffle_outstream_unlink(st, out); /* no FAIL: that node has no stream */
+    if (!shuffle_source_is_established(source)) {
+        if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
+            keep_hint(source, &opened->sinks);
+            shuffle_open_send_withdraw(
+                    st, source, "node %llu is using a different set of sinks", node);
+            return;
+        }
+        if (opened->code != SHUFFLE_OPENED_FORMAT) {
+            shuffle_open_send_withdraw(st, source, "node %llu %s%s", node, why[opened->code],
+                    source->mode->is_placed_by_epochs && opened->code == SHUFFLE_OPENED_FULL
+                            ? ", or is waiting for a commit to finish"
+                            : "");
+            if (opened->code == SHUFFLE_OPENED_FULL) {
+                wait_for_memory(st, source);
+            }
+            return;
+        }
+        (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", source->stage->name,
+                node, why[opened->code]);
+        shuffle_notify_refused(st, source->program.client, text);
+        shuffle_source_abandon(st, source);
+    } else if (opened->code == SHUFFLE_OPENED_FULL) {
+        out->retry_ms = next_retry_ms(st);
+        shuffle_streams_arm(st, out->connect_deadline_ms);
+    } else {
+        (void)snprintf(text, sizeof(text), "node %llu, which was just added to stage %s, %s", node,
+                source->stage->name,
+                opened->code == SHUFFLE_OPENED_NO_SINK ? "no longer has a sink for it"
+                                                       : why[opened->code]);
+        shuffle_source_fail(st, source, text);
+    }
+}
+
+bool shuffle_open_send_answered(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
+{
+    if (opened->code != SHUFFLE_OPENED_OK) {
+        handle_refusal(st, out, opened);
+        return true;
+    }
+    if (opened->next != 0) {
+        return false;
+    }
+    out->state = SHUFFLE_OUT_OPEN;
+    out->source->opening.unanswered -= out->was_open ? 0 : 1;
+    out->was_open = true;
+    out->retry_ms = 0;
+    out->credit_limit = opened->limit;
+    shuffle_outstream_send_header(st, out);
+    out->source->mode->stream_opened(st, out);
+    if (out->source->opening.unanswered > 0) {
+        return true;
+    }
+    if (shuffle_source_is_established(out->source)) {
+        shuffle_route_resume(st, out->source);
+    } else {
+        establish(st, out->source);
+    }
+    return true;
+}
+
+void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_open_send_try(st, source);
+    if (source->state == SHUFFLE_SOURCE_OPENING) {
+        notify_opening(st, source);
+    }
+    for (size_t i = 0; source->opening.unanswered > 0 && i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (out->state != SHUFFLE_OUT_WANTED || out->retry_ms == 0) {
+            continue;
+        }
+        if (st->now_ms >= out->retry_ms) {
+            shuffle_outstream_open(st, out);
+        } else {
+            shuffle_streams_arm(st, out->retry_ms);
+        }
+    }
+}
+
+/* ---- connections ---- */
+
+void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->source->opening.connecting == out->sink.node) {
+        out->source->opening.connecting = 0;
+        out->source->opening.obstacle[0] = '\0';
+    }
+    if (out->state == SHUFFLE_OUT_WANTED) {
+        shuffle_outstream_open(st, out);
+    }
+}
+
+/* STATE 1 names the connection only if it takes SHUFFLE_CONNECTING_MS. */
+void shuffle_open_send_connecting(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to)
+{
+    struct shuffle_source *source = out->source;
+    uint64_t at_ms = st->now_ms + SHUFFLE_CONNECTING_MS;
+
+    if (out->state != SHUFFLE_OUT_WANTED || shuffle_source_is_established(source) ||
+            source->opening.obstacle[0] != '\0') {
+        return;
+    }
+    source->opening.connecting = out->sink.node;
+    (void)snprintf(source->opening.obstacle, sizeof(source->opening.obstacle),
+            "still connecting to %s", to);
+    if (at_ms < source->opening.next_status_ms) {
+        source->opening.next_status_ms = at_ms;
+        shuffle_streams_arm(st, at_ms);
+    }
+}
+
+void shuffle_open_send_reset_status(const struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->opening.next_status_ms = st->now_ms;
+}

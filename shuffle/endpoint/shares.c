@@ -1,0 +1,321 @@
+#include "shuffle/endpoint/shares.h"
+
+#include <assert.h>
+
+#include "base/hash.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/workers.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/members.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    PART_SPARE_BYTES = 1024, /* by which one worker's part may exceed others */
+};
+
+/* ---- acks and credit ---- */
+
+/* The sink's credit_limit if it has delivered so many bytes. */
+static uint64_t credit_limit(const struct shuffle_workers *all, uint64_t delivered_bytes)
+{
+    uint64_t least = UINT64_MAX - delivered_bytes;
+
+    for (size_t i = 0; i < all->active_count; i++) {
+        const struct shuffle_worker *w = all->active[i];
+        uint64_t credit =
+                w->credit_limit > w->delivered_bytes ? w->credit_limit - w->delivered_bytes : 0;
+
+        least = credit < least ? credit : least;
+    }
+    return delivered_bytes + least;
+}
+
+/* The limit does not fall while sources rely on it. */
+static uint32_t record_max(const struct shuffle_sink *sink)
+{
+    const struct shuffle_workers *all = sink->workers;
+    uint32_t least = UINT32_MAX;
+
+    for (size_t i = 0; i < all->active_count; i++) {
+        if (all->active[i]->record_max < least) {
+            least = all->active[i]->record_max;
+        }
+    }
+    return sink->streams != NULL && least < sink->output.record_max ? sink->output.record_max
+                                                                    : least;
+}
+
+/* Remembers which records each worker has to acknowledge for those up to `end`. */
+static void add_to_span(struct shuffle_workers *all, uint64_t end, size_t bytes)
+{
+    size_t at = (all->spans_head + all->spans_count - 1) % SHUFFLE_WORKER_SPANS;
+
+    if (all->spans_count == 0 ||
+            (all->spans_count < SHUFFLE_WORKER_SPANS &&
+                    all->spans[at].bytes >= SHUFFLE_DELIVERY_BYTES * all->active_count)) {
+        at = (all->spans_head + all->spans_count++) % SHUFFLE_WORKER_SPANS;
+        all->spans[at].bytes = 0;
+    }
+    all->spans[at].end = end;
+    all->spans[at].bytes += bytes;
+    for (size_t i = 0; i < all->active_count; i++) {
+        all->active[i]->ends[at] = all->active[i]->delivered_records;
+    }
+}
+
+static bool is_span_acked(const struct shuffle_workers *all, size_t at)
+{
+    for (size_t i = 0; i < all->active_count; i++) {
+        if (all->active[i]->acked_records < all->active[i]->ends[at]) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void shuffle_shares_grant(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_workers *all = sink->workers;
+    struct shuffle_wire_grant grant = {.limit = credit_limit(all, sink->output.delivered_bytes),
+            .record_max = record_max(sink)};
+
+    while (all->spans_count > 0 && is_span_acked(all, all->spans_head)) {
+        all->acked_records = all->spans[all->spans_head].end;
+        all->spans_head = (all->spans_head + 1) % SHUFFLE_WORKER_SPANS;
+        all->spans_count--;
+    }
+    grant.taken = all->acked_records;
+    (void)shuffle_sink_granted(st, sink, &grant);
+}
+
+/* ---- shares ---- */
+
+bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink)
+{
+    return sink->output.acked_records == sink->output.delivered_records &&
+           sink->cut.echoes.count == 0 &&
+           (!sink->mode->moves_keys_between_epochs ||
+                   (shuffle_sink_is_clean(sink) && sink->cut.outcomes.count == 0));
+}
+
+static void send_header(struct shuffle_streams *st, const struct shuffle_workers *all,
+        const struct shuffle_worker *worker)
+{
+    if (all->header_bytes > 0) {
+        shuffle_notify(st, worker->program.client, SHUFFLE_TAG_HEADER,
+                &(struct shuffle_wire_header){bytes_of(all->header, all->header_bytes)});
+    }
+}
+
+/* How many slots the active worker with that index should have. */
+static size_t quota(const struct shuffle_workers *all, size_t index)
+{
+    return SHUFFLE_WORKER_SLOTS / all->active_count +
+           (index < SHUFFLE_WORKER_SLOTS % all->active_count ? 1 : 0);
+}
+
+/* Each active worker keeps the slots that it has, up to its quota. */
+static void balance_slots(struct shuffle_workers *all)
+{
+    size_t index = 0;
+
+    for (struct shuffle_worker *w = all->first; w != NULL; w = w->next, index++) {
+        size_t most = w->is_active ? quota(all, index) : 0;
+
+        for (size_t slot = 0; w->slots_count > most; slot++) {
+            if (all->slots[slot] == w) {
+                all->slots[slot] = NULL;
+                w->slots_count--;
+            }
+        }
+    }
+    index = 0;
+    for (size_t slot = 0; slot < SHUFFLE_WORKER_SLOTS; slot++) {
+        if (all->slots[slot] == NULL) {
+            while (all->active[index]->slots_count == quota(all, index)) {
+                index++;
+            }
+            all->slots[slot] = all->active[index];
+            all->active[index]->slots_count++;
+        }
+    }
+}
+
+void shuffle_shares_assign(struct shuffle_streams *st, struct shuffle_sink *sink, size_t count)
+{
+    struct shuffle_workers *all = sink->workers;
+
+    all->active_count = 0;
+    for (struct shuffle_worker *w = all->first; w != NULL; w = w->next) {
+        bool was_active = w->is_active;
+
+        w->is_active = all->active_count < count;
+        if (w->is_active) {
+            all->active[all->active_count++] = w;
+        }
+        if (w->is_active && !was_active) {
+            send_header(st, all, w);
+        }
+    }
+    assert(count > 0 && all->active_count == count);
+    balance_slots(all);
+    shuffle_sink_set_limits(
+            sink, credit_limit(all, sink->output.delivered_bytes), record_max(sink));
+}
+
+void shuffle_shares_begin(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    sink->workers->acked_records = sink->output.acked_records;
+    shuffle_shares_assign(st, sink, 1);
+    add_to_span(sink->workers, sink->output.delivered_records, 0);
+}
+
+/* True if the records that wait have their keys. */
+static bool have_keys(const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL && (in->waiting.head == NULL || in->delivered_records >= in->keyed_at)) {
+        in = in->next;
+    }
+    return in == NULL;
+}
+
+/* How many workers should have a share. */
+static size_t shares_due(const struct shuffle_sink *sink)
+{
+    return sink->keyless_count > 0 ? 1 : sink->workers->count;
+}
+
+/* True if keys move as soon as the sink is at rest. */
+static bool is_move_due(const struct shuffle_sink *sink)
+{
+    return sink->workers != NULL && sink->workers->active_count != shares_due(sink) &&
+           (shares_due(sink) == 1 || have_keys(sink));
+}
+
+void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (is_move_due(sink) && shuffle_shares_are_at_rest(sink)) {
+        shuffle_shares_assign(st, sink, shares_due(sink));
+    }
+}
+
+bool shuffle_shares_hold(const struct shuffle_sink *sink)
+{
+    return (!sink->mode->moves_keys_between_epochs || sink->cut.outcomes.count > 0) &&
+           is_move_due(sink);
+}
+
+/* ---- records ---- */
+
+static void send_part(struct shuffle_streams *st, struct shuffle_worker *worker)
+{
+    struct block *part = worker->part;
+    uint64_t first = worker->delivered_records;
+
+    if (part != NULL) {
+        worker->part = NULL;
+        worker->delivered_records += part->records;
+        worker->delivered_bytes += part->size;
+        shuffle_notify_records(st, worker->program.client, first, part);
+    }
+}
+
+/* `share_bytes` is the usual size of a part. */
+static void add_record(struct shuffle_streams *st, struct shuffle_worker *worker, struct bytes body,
+        size_t share_bytes)
+{
+    size_t size = SHUFFLE_WHOLE_HEAD_BYTES + body.size;
+    struct writer w;
+
+    if (worker->part != NULL && block_room(worker->part) < size) {
+        send_part(st, worker);
+    }
+    if (worker->part == NULL) {
+        worker->part =
+                shuffle_allocated(block_new(&st->windows, size > share_bytes ? size : share_bytes));
+    }
+    w = writer_of(block_end(worker->part), block_room(worker->part));
+    shuffle_record_put_whole(&w, body);
+    assert(!w.failed);
+    block_grow(worker->part, w.size);
+    worker->part->records++;
+}
+
+static struct shuffle_worker *owner_of(const struct shuffle_workers *all, uint64_t hash)
+{
+    return all->slots[hash >> (64 - SHUFFLE_WORKER_SLOT_BITS)];
+}
+
+/* A CSV header has a vnode instead of a hash. Each plain worker gets it. Committing ones have it
+ * from HEADER, if the stream has one. */
+static void add_hashed(struct shuffle_streams *st, const struct shuffle_instream *in,
+        const struct shuffle_record *record, size_t share_bytes)
+{
+    const struct shuffle_workers *all = in->sink->workers;
+    struct reader key = reader_of(record->key);
+    uint64_t hash = reader_u64le(&key);
+    bool is_header =
+            hash < st->options.vnodes &&
+            (!in->sink->mode->sends_header_apart ||
+                    (in->header != NULL &&
+                            bytes_equal(record->body, bytes_of(in->header, in->header_bytes))));
+
+    if (!is_header) {
+        add_record(st, owner_of(all, hash), record->body, share_bytes);
+    } else if (!in->sink->mode->sends_header_apart) {
+        for (size_t i = 0; i < all->active_count; i++) {
+            add_record(st, all->active[i], record->body, share_bytes);
+        }
+    }
+}
+
+static void divide(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, const struct block *block)
+{
+    const struct shuffle_workers *all = sink->workers;
+    uint8_t format = shuffle_window_first_format(in);
+    struct shuffle_records records =
+            shuffle_records_of(block_bytes(block), format, SHUFFLE_RECORD_MAX);
+    size_t share_bytes = block->size / all->active_count + PART_SPARE_BYTES;
+    struct shuffle_record record;
+
+    while (shuffle_records_next(&records, &record)) {
+        if (format == SHUFFLE_FORMAT_HASHED) {
+            add_hashed(st, in, &record, share_bytes);
+        } else {
+            add_record(st, owner_of(all, hash_xxh3(record.key)), record.body, share_bytes);
+        }
+    }
+    assert(!records.failed);
+}
+
+size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, struct block *block)
+{
+    struct shuffle_workers *all = sink->workers;
+    uint64_t end = sink->output.delivered_records + block->records;
+    size_t bytes = 0;
+
+    if (all->active_count == 1 && shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE) {
+        all->active[0]->part = block;
+    } else {
+        divide(st, sink, in, block);
+        block_free(block);
+    }
+    for (size_t i = 0; i < all->active_count; i++) {
+        uint64_t before = all->active[i]->delivered_bytes;
+
+        send_part(st, all->active[i]);
+        bytes += (size_t)(all->active[i]->delivered_bytes - before);
+    }
+    add_to_span(all, end, bytes);
+    shuffle_sink_set_limits(
+            sink, credit_limit(all, sink->output.delivered_bytes + bytes), sink->output.record_max);
+    return bytes;
+}

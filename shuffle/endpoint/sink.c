@@ -1,0 +1,478 @@
+#include "shuffle/endpoint/sink.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "shuffle/endpoint/shares.h"
+#include "shuffle/endpoint/workers.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/sink_streams.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    /* Until STATE 1 says that sources run without the sink: usually a checkpoint gives it
+     * its share before. */
+    LATE_NOTIFY_MS = 2000,
+    BACK_MS = 60000, /* that a sink which was left out has to attach again */
+};
+
+static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PUBLISH_SINKS};
+
+    if (sink->format != SHUFFLE_FORMAT_LAMINAR) {
+        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    }
+}
+
+/* ---- attaching and waiting ---- */
+
+struct shuffle_sink_id shuffle_sink_id(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    return (struct shuffle_sink_id){st->options.id, st->options.generation, sink->number};
+}
+
+bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
+{
+    struct shuffle_sink_id id = shuffle_sink_id(st, sink);
+
+    return shuffle_wire_has_sink(sinks, &id);
+}
+
+/* The sink takes records when all its workers have attached. */
+static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->state == SHUFFLE_SINK_GATHERING && shuffle_workers_missing(sink) == 0) {
+        sink->state = SHUFFLE_SINK_RUNNING;
+        publish_sinks(st, sink);
+        st->has_facts = true;
+    }
+}
+
+/* Checkpoints may place the stage without the sink meanwhile, which must not end it. */
+void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (!shuffle_sink_is_run_over(sink)) {
+        publish_sinks(st, sink);
+        sink->state = SHUFFLE_SINK_GATHERING;
+        shuffle_sink_unplace(sink);
+    }
+}
+
+/* Another sink of the stage on this node. */
+static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
+        const struct shuffle_wire_attach *attach)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+    const char *why = shuffle_workers_objection(st, sink, attach, text, sizeof(text));
+
+    if (why != NULL) {
+        shuffle_notify_refused(st, client, why);
+        return;
+    }
+    if (sink->workers == NULL) {
+        shuffle_workers_share(st, sink);
+    }
+    shuffle_workers_add(st, sink, client, attach);
+    sink->status.next_ms = 0; /* the new worker has not been told why the sink waits */
+    start_if_gathered(st, sink);
+    shuffle_sink_update(st, sink);
+}
+
+/* The sources that have ended for a sink which was left out, or has detached, and attaches again. */
+static uint64_t ended_before(const struct shuffle_streams *st, struct shuffle_stage *stage,
+        const struct shuffle_wire_attach *attach)
+{
+    bool is_same = shuffle_role_commits(attach->role) && stage->left_ms != 0 &&
+                   attach->want == stage->left_want && st->now_ms < stage->left_ms + BACK_MS;
+    uint64_t reported = 0;
+
+    stage->left_ms = 0;
+    (void)bytes_to_u64(shuffle_attach_parts(attach).ended, &reported);
+    return is_same && stage->left_ended > reported ? stage->left_ended : reported;
+}
+
+void shuffle_sink_attach(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_stage *stage = shuffle_stage_of(st, attach->stage);
+    bool commits = shuffle_role_commits(attach->role);
+    bool is_shared = attach->role == SHUFFLE_ROLE_WORKER || shuffle_attach_workers(attach) > 1;
+    struct shuffle_sink *sink = stage->sink;
+
+    if (sink != NULL) {
+        join_sink(st, sink, client, attach);
+        return;
+    }
+    if (commits && !st->options.can_commit) {
+        shuffle_notify_refused(st, client,
+                "exactly-once delivery needs a data directory, and this node has none; set "
+                "node.data_dir");
+        return;
+    }
+    sink = shuffle_allocated(calloc(1, sizeof(*sink)));
+    sink->stage = stage;
+
+    sink->number = ++st->last_sink_number;
+    sink->want = attach->want;
+    sink->format = attach->format;
+    sink->mode = commits ? st->exactly_once : st->at_most_once;
+    shuffle_sink_count_ended(sink, ended_before(st, stage, attach));
+    shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
+    sink->next = st->sinks;
+    st->sinks = sink;
+    stage->sink = sink;
+    if (sink->workers != NULL) {
+        shuffle_workers_add(st, sink, client, attach);
+    }
+    start_if_gathered(st, sink);
+    sink->status.is_waiting = true; /* until STATE 0 is sent */
+    shuffle_sink_update(st, sink);
+}
+
+/* What the sink waits for, or NULL; `text` is memory for it. */
+static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sink *sink,
+        char text[static SHUFFLE_MESSAGE_BYTES])
+{
+    if (sink->mode->is_placed_by_epochs) {
+        return sink->status.had_source && !shuffle_stage_is_long_stalled(st, sink->stage)
+                       ? NULL
+                       : shuffle_stage_why_no_epochs(st, sink->stage, text);
+    }
+    if (shuffle_workers_why_waiting(st, sink, text)) {
+        return text;
+    }
+    if (sink->state != SHUFFLE_SINK_RUNNING || !shuffle_sink_is_late(st, sink)) {
+        sink->status.late_ms = 0;
+        return NULL;
+    }
+    if (sink->status.late_ms == 0) {
+        sink->status.late_ms = st->now_ms;
+    }
+    if (st->options.asks_for_placement && st->now_ms < sink->status.late_ms + LATE_NOTIFY_MS) {
+        shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
+        return NULL;
+    }
+    (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+            "waiting for the next checkpoint (weft barrier), or for the running sources of stage "
+            "%s to finish: they started before this sink",
+            sink->stage->name);
+    return text;
+}
+
+void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+    const char *why = why_sink_waits(st, sink, text);
+
+    if (why == NULL && sink->status.is_waiting) {
+        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_ATTACHED, "");
+    }
+    if (why != NULL && (!sink->status.is_waiting || st->now_ms >= sink->status.next_ms)) {
+        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_WAITING, why);
+        sink->status.next_ms = st->now_ms + SHUFFLE_STATUS_MS;
+    }
+    sink->status.is_waiting = why != NULL;
+    if (sink->status.is_waiting) {
+        shuffle_streams_arm(st, sink->status.next_ms);
+    }
+}
+
+void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    struct shuffle_sink *sink = in->sink;
+
+    if (sink->workers != NULL && sink->workers->needs_keys) {
+        shuffle_window_keep_keys(in);
+    }
+    if (!sink->status.had_source || sink->status.is_waiting) {
+        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_ATTACHED,
+                sink->status.had_source ? "" : "the first source has come");
+        sink->status.had_source = true;
+        sink->status.is_waiting = false;
+    }
+}
+
+/* ---- the end ---- */
+
+static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    assert(sink->streams == NULL);
+    if (sink->state == SHUFFLE_SINK_RUNNING) {
+        publish_sinks(st, sink);
+    }
+    st->has_facts = true;
+    shuffle_sink_close(st, sink);
+}
+
+/* Sends each stream's source how it ended, but for lost ones. */
+static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
+        enum shuffle_instream_state state, enum shuffle_fail_code code)
+{
+    while (sink->streams != NULL) {
+        if (sink->streams->state == SHUFFLE_IN_LOST) {
+            shuffle_instream_free(st, sink->streams);
+        } else {
+            shuffle_instream_end(st, sink->streams, state, code);
+        }
+    }
+}
+
+bool shuffle_sink_done(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_done *done)
+{
+    if (sink->state != SHUFFLE_SINK_END_SENT || done->taken != sink->output.delivered_records) {
+        return false;
+    }
+    (void)shuffle_sink_acked(st, sink, done->taken);
+    end_streams(st, sink, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
+    shuffle_notify_close(st, sink->program.client);
+    detach_sink(st, sink);
+    return true;
+}
+
+void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    sink->mode->sink_left(st, sink);
+    end_streams(st, sink, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+    detach_sink(st, sink);
+}
+
+static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        enum shuffle_fail_code code, const char *text)
+{
+    shuffle_notify_fail(st, sink->program.client, sink->output.acked_records, code, text);
+    shuffle_notify_close(st, sink->program.client);
+    sink->mode->sink_left(st, sink);
+    end_streams(st, sink, SHUFFLE_IN_FAILED, code);
+    detach_sink(st, sink);
+}
+
+static void fail_for_leaving(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "node %llu is shutting down, which stops its sink of %s",
+            (unsigned long long)st->options.id, sink->stage->name);
+    fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
+}
+
+void shuffle_sink_leave_out(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
+            (unsigned long long)st->options.id, why);
+    sink->stage->left_ended =
+            sink->ended.count - (sink->ended.counts_names ? sink->ended.named_count : 0);
+    sink->stage->left_want = sink->want;
+    sink->stage->left_ms = st->now_ms + 1;
+    fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
+}
+
+void shuffle_sink_declared_dead(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const char *fate)
+{
+    char acked[SHUFFLE_COUNT_BYTES];
+    char got[SHUFFLE_COUNT_BYTES];
+    char text[2 * SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text),
+            "node %llu %s: its sink received %s records of %s and confirmed %s",
+            (unsigned long long)st->options.id, fate,
+            shuffle_count_text(sink->output.delivered_records, got), sink->stage->name,
+            shuffle_count_text(sink->output.acked_records, acked));
+    fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
+}
+
+void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over)
+{
+    bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
+                   sink->output.acked_records == sink->output.delivered_records &&
+                   sink->cut.state == SHUFFLE_SINK_CUT_NONE && shuffle_sink_is_clean(sink);
+
+    if (is_over || is_idle) {
+        fail_for_leaving(st, sink);
+    }
+}
+
+/* Reports a lost source to the client, behind the source's last record. `why` ends the
+ * sentence. */
+static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, const char *why)
+{
+    char count[SHUFFLE_COUNT_BYTES];
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "source %u of node %llu was lost after %s %s%s",
+            in->source.number, (unsigned long long)in->source.node,
+            shuffle_count_text(in->received_records, count),
+            shuffle_records_word(in->received_records), why);
+    if (!shuffle_source_has_name(&in->source)) { /* else another one continues */
+        shuffle_notify_fail(
+                st, sink->program.client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
+    }
+}
+
+void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_LOST) {
+            notify_lost(st, sink, in, "");
+        }
+    }
+    shuffle_sink_leave_out(st, sink, "rolled back to the last commit, because a source was lost");
+}
+
+void shuffle_sink_fail_streams(
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_for_open)
+{
+    struct shuffle_instream *next;
+
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
+        bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
+
+        next = in->next;
+        if (in->acked_records == in->delivered_records && !(is_for_open && has_more)) {
+            continue;
+        }
+        if (in->link != 0) {
+            shuffle_send_fail(st, in->link, in->number, in->acked_records, SHUFFLE_FAIL_SINK_LEFT,
+                    shuffle_fail_text(SHUFFLE_FAIL_SINK_LEFT));
+        }
+        shuffle_window_drop(in);
+        shuffle_instream_lose(st, in);
+        notify_lost(st, sink, in, ", because another sink on this node has exited");
+        shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+    }
+}
+
+/* Sends due GRANTs, and ends streams that are lost, or acked. */
+static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *next;
+
+    for (struct shuffle_instream *in = sink->due; in != NULL; in = next) {
+        next = in->next_due;
+        shuffle_instream_flush(st, in);
+        if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
+            if (sink->mode->is_loss_settled(in)) {
+                notify_lost(st, sink, in, "");
+                shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
+            }
+        } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next) {
+            sink->mode->stream_drained(st, in);
+        } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
+            shuffle_sink_remove_due(sink, in);
+        }
+    }
+}
+
+bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->waiting.head != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
+{
+    bool is_enough = sink->want > 0 && sink->ended.count >= sink->want;
+
+    return (is_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
+}
+
+static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&
+            shuffle_sink_is_clean(sink)) {
+        publish_sinks(st, sink);
+        sink->state = SHUFFLE_SINK_ENDING;
+    }
+    if (sink->state == SHUFFLE_SINK_ENDING && sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
+            shuffle_sink_has_delivered_all(sink)) {
+        sink->state = SHUFFLE_SINK_END_SENT;
+        shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
+                &(struct shuffle_wire_mark){
+                        .next = sink->output.delivered_records, .flags = SHUFFLE_FLAG_DRAIN});
+    }
+}
+
+void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    shuffle_shares_settle(st, sink);
+    shuffle_sink_deliver(st, sink);
+    settle_streams(st, sink);
+    end_run(st, sink);
+    if (st->drain_at_ms != 0) {
+        shuffle_sink_drain(st, sink, false);
+    }
+}
+
+void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_sink **at = &st->sinks;
+
+    while (sink->streams != NULL) {
+        shuffle_instream_free(st, sink->streams);
+    }
+    while (*at != sink) {
+        at = &(*at)->next;
+    }
+    *at = sink->next;
+    shuffle_workers_close(st, sink);
+    shuffle_programs_remove_sink(st, sink);
+    sink->stage->sink = NULL;
+    free(sink->placement.packed);
+    free(sink);
+}
+
+void shuffle_sink_check(const struct shuffle_sink *sink)
+{
+    uint64_t unconfirmed = 0;
+
+    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+        assert(sink->streams == NULL && sink->deliveries.count == 0);
+        return;
+    }
+    for (size_t i = 0; i < sink->deliveries.count; i++) {
+        size_t slot = (sink->deliveries.head + i) % SHUFFLE_DELIVERIES_MAX;
+
+        unconfirmed += sink->deliveries.items[slot].records;
+    }
+    assert(sink->output.acked_records + unconfirmed == sink->output.delivered_records);
+    assert(sink->output.delivered_bytes <= sink->output.credit_limit ||
+            sink->output.acked_records < sink->output.delivered_records);
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        assert(in->sink == sink);
+        assert(in->due_at != NULL ||
+                (in->waiting.head == NULL && !in->is_grant_due && in->state != SHUFFLE_IN_LOST));
+        shuffle_instream_check(in);
+    }
+
+    shuffle_workers_check(sink);
+}

@@ -1,0 +1,208 @@
+/* Delivery of records to a sink's client, and its acks. */
+#include "shuffle/endpoint/laminar.h"
+#include "shuffle/endpoint/shares.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/sink_streams.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/wire/record.h"
+
+/* ---- delivery ---- */
+
+static void count_delivered(struct shuffle_sink *sink, uint64_t records, size_t bytes)
+{
+    sink->output.delivered_records += records;
+    sink->output.delivered_bytes += bytes;
+    sink->stage->records_out += records;
+    sink->stage->bytes_out += bytes;
+}
+
+/* Moves the records that credit and marks allow to a new block; NULL when there
+ * are none. */
+static struct block *split_block(struct shuffle_streams *st, const struct shuffle_instream *in,
+        struct block *block, uint64_t credit, uint64_t records_max)
+{
+    uint32_t count;
+    size_t bytes = shuffle_records_prefix(
+            block_bytes(block), shuffle_window_first_format(in), records_max, credit, &count);
+    struct block *front = bytes == 0 ? NULL : block_new(&st->windows, bytes);
+
+    if (front == NULL) {
+        return NULL;
+    }
+    block_append(front, bytes_of(block_bytes(block).data, bytes));
+    front->records = count;
+    block_skip(block, bytes);
+    block->records -= count;
+    return front;
+}
+
+static uint64_t credit_of(const struct shuffle_sink *sink)
+{
+    return sink->output.credit_limit > sink->output.delivered_bytes
+                   ? sink->output.credit_limit - sink->output.delivered_bytes
+                   : 0;
+}
+
+/* A large record is delivered without credit when all before it are acked. */
+static bool is_large(const struct block *block)
+{
+    return block->records == 1 && block->size > SHUFFLE_RECORD_COMMON_MAX;
+}
+
+/* Returns the bytes that the client gets. HEADER comes first if these records have another one
+ * than those before. */
+static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, struct block *block)
+{
+    size_t bytes = block->size;
+
+    if (sink->output.header_hash != in->header_hash) {
+        sink->output.header_hash = in->header_hash;
+        shuffle_notify(st, sink->program.client, SHUFFLE_TAG_HEADER,
+                &(struct shuffle_wire_header){bytes_of(in->header, in->header_bytes)});
+    }
+    if (sink->workers != NULL) {
+        return shuffle_shares_deliver(st, sink, in, block);
+    }
+    shuffle_notify_records(st, sink->program.client, sink->output.delivered_records, block);
+    return bytes;
+}
+
+/* Delivers one block of the stream; false when there is none, or no credit for
+ * it. */
+static bool deliver(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    uint64_t credit = credit_of(sink);
+    uint64_t unparked = in->park_at - in->delivered_records;
+    struct block *block = in->waiting.head;
+    size_t bytes;
+    size_t handed_bytes;
+    uint32_t records;
+
+    if (block == NULL || !shuffle_sink_can_deliver(sink, in)) {
+        return false;
+    }
+    if (is_large(block) && sink->output.acked_records == sink->output.delivered_records) {
+        credit = block->size;
+    }
+    if (block->size > credit || block->records > unparked) {
+        block = split_block(st, in, block, credit, unparked);
+        if (block == NULL) {
+            return false;
+        }
+    } else {
+        (void)block_list_pop(&in->waiting);
+    }
+    bytes = block->size;
+    records = block->records;
+    in->waiting_bytes -= bytes;
+    handed_bytes = hand_over(st, sink, in, block);
+    shuffle_sink_add_delivery(sink, in, records, bytes + shuffle_window_extra_bytes(in, records));
+    count_delivered(sink, records, handed_bytes);
+    if (handed_bytes == 0) {
+        shuffle_shares_grant(st, sink); /* a header alone, which no worker acks */
+    }
+    return true;
+}
+
+/* One block of each stream, beginning where the last round ended. */
+static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *first = sink->turn != NULL ? sink->turn : sink->due;
+    struct shuffle_instream *in = first;
+    bool is_any = false;
+
+    if (in == NULL) {
+        return false;
+    }
+    do {
+        struct shuffle_instream *next = in->next_due != NULL ? in->next_due : sink->due;
+
+        if (deliver(st, sink, in)) {
+            shuffle_sink_set_turn(sink, next);
+            is_any = true;
+        }
+        in = next;
+    } while (in != first);
+    return is_any;
+}
+
+/* Delivers a record of the stage `laminar`, which has no streams. One above any credit
+ * is delivered when all before it are acked. */
+static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct block *block = st->laminar->waiting.head;
+    bool is_all_acked = sink->output.acked_records == sink->output.delivered_records;
+    size_t bytes;
+
+    if (block == NULL || sink->output.credit_limit == 0 ||
+            (!is_all_acked &&
+                    sink->output.delivered_bytes + block->size > sink->output.credit_limit)) {
+        return false;
+    }
+    bytes = block->size;
+    shuffle_notify_records(st, sink->program.client, sink->output.delivered_records,
+            block_list_pop(&st->laminar->waiting));
+    st->laminar->waiting_bytes -= bytes;
+    count_delivered(sink, 1, bytes);
+    return true;
+}
+
+void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    bool is_laminar = sink->format == SHUFFLE_FORMAT_LAMINAR;
+
+    if (st->is_fenced) {
+        return;
+    }
+    do {
+        while (!shuffle_shares_hold(sink) &&
+                (is_laminar ? deliver_laminar(st, sink) : deliver_round(st, sink))) {
+        }
+    } while (sink->cut.state == SHUFFLE_SINK_CUT_PENDING && sink->mode->mark_sink(st, sink));
+}
+
+/* ---- acks ---- */
+
+bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records)
+{
+    uint64_t more = records - sink->output.acked_records;
+
+    if (records > sink->output.delivered_records) {
+        return false;
+    }
+    if (records <= sink->output.acked_records) {
+        return true; /* repeated */
+    }
+    sink->output.acked_records = records;
+    sink->output.progress_ms = st->now_ms;
+    shuffle_sink_ack_deliveries(st, sink, more);
+    return true;
+}
+
+bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_grant *grant)
+{
+    if (grant->limit > sink->output.credit_limit) {
+        sink->output.credit_limit = grant->limit;
+    }
+    sink->output.record_max = grant->record_max;
+    return shuffle_sink_acked(st, sink, grant->taken);
+}
+
+bool shuffle_sink_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    return sink->mode->sink_echoed(st, sink, mark) && shuffle_sink_acked(st, sink, mark->next);
+}
+
+void shuffle_sink_set_limits(struct shuffle_sink *sink, uint64_t credit_limit, uint32_t record_max)
+{
+    sink->output.credit_limit = credit_limit;
+    sink->output.record_max = record_max;
+}

@@ -1,0 +1,145 @@
+/* The placement in force at a sink: all its streams name the same one. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "shuffle/endpoint/open_send.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+
+static const struct shuffle_instream *any_open(const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL && in->state == SHUFFLE_IN_LOST) {
+        in = in->next;
+    }
+    return in;
+}
+
+void shuffle_sink_place(
+        struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
+{
+    uint8_t *packed = shuffle_allocated(malloc(sinks->packed.size));
+
+    memcpy(packed, sinks->packed.data, sinks->packed.size);
+    free(sink->placement.packed);
+    sink->placement.packed = packed;
+    sink->placement.packed_bytes = sinks->packed.size;
+    sink->placement.epoch = sinks->epoch;
+    sink->placement.id = placement_id;
+}
+
+/* True if the other placement is that of the sink without sinks of dead nodes. */
+static bool is_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *other)
+{
+    const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
+    size_t kept = 0;
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&all); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(&all, i);
+
+        if (shuffle_wire_has_sink(other, &id)) {
+            kept++;
+        } else if (id.node == st->options.id ||
+                   !shuffle_members_is_dead(&st->members, id.node, id.generation)) {
+            return false;
+        }
+    }
+    return kept == shuffle_wire_sinks_count(other) && other->epoch == sink->placement.epoch;
+}
+
+struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink)
+{
+    return any_open(sink) != NULL || sink->placement.adopted_epoch != 0
+                   ? shuffle_sink_placement(sink)
+                   : (struct shuffle_wire_sinks){0};
+}
+
+bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
+{
+    if (any_open(sink) != NULL) {
+        if (sink->placement.id == open->placement_id) {
+            return true;
+        }
+        if (!is_rest(st, sink, &open->sinks)) {
+            return false;
+        }
+    }
+    if (open->sinks.epoch < sink->placement.adopted_epoch) {
+        return false; /* OPENs with the adopted placement will follow */
+    }
+    shuffle_sink_place(sink, &open->sinks, open->placement_id);
+    return true;
+}
+
+/* True if the placement has a former sink of our node: it was decided before
+ * this one attached. */
+static bool names_former(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
+
+        if (id.node == st->options.id) {
+            return id.generation < st->options.generation || id.number < sink->number;
+        }
+    }
+    return false;
+}
+
+void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks, bool is_in_time)
+{
+    const struct shuffle_wire_sinks before = shuffle_sink_placement(sink);
+    bool was_in = sink->placement.packed != NULL && shuffle_sink_is_in(st, sink, &before);
+    bool is_in = shuffle_sink_is_in(st, sink, sinks);
+
+    if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
+        return; /* applied already */
+    }
+    if (names_former(st, sink, sinks)) {
+        return;
+    }
+    shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+    sink->placement.is_removed = was_in && !is_in;
+    sink->placement.adopted_epoch = is_in ? sinks->epoch : 0;
+    st->has_facts = true;
+}
+
+struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink)
+{
+    return (struct shuffle_wire_sinks){.epoch = sink->placement.epoch,
+            .packed = bytes_of(sink->placement.packed, sink->placement.packed_bytes)};
+}
+
+bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_wire_sinks latest = {0};
+
+    if (sink->streams != NULL || sink->placement.is_removed) {
+        return false;
+    }
+    shuffle_open_send_latest(st, sink->stage, NULL, &latest);
+    if (latest.packed.size == 0) {
+        sink->placement.adopted_epoch = 0; /* no source uses that placement any more */
+        return false;
+    }
+    return latest.epoch >= sink->placement.adopted_epoch && !shuffle_sink_is_in(st, sink, &latest);
+}
+
+void shuffle_sink_unplace(struct shuffle_sink *sink)
+{
+    sink->placement.adopted_epoch = 0;
+    sink->placement.packed_bytes = 0;
+}
+
+void shuffle_sink_retire(struct shuffle_sink *sink)
+{
+    sink->placement.is_removed = true;
+}

@@ -1,0 +1,609 @@
+#include "shuffle/endpoint/source.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/open_send.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/route.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    SHOWN_MS = 3000, /* that sinks have to show the last records */
+    ALONE_MAX = 256, /* committing sources whose programs have ended */
+};
+
+/* ---- attaching and detaching ---- */
+
+void shuffle_source_attach(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_source *source = shuffle_allocated(calloc(1, sizeof(*source)));
+
+    source->stage = shuffle_stage_of(st, attach->stage);
+
+    source->number = ++st->last_source_number;
+    if (attach->name.size > 0) {
+        source->number |= 1U << 31; /* shuffle_source_has_name */
+        shuffle_named_init(source, attach->name);
+    }
+    source->want = attach->want == 0 ? 1 : attach->want;
+    source->format = attach->format;
+    shuffle_programs_add_source(st, source, client);
+    source->next = st->sources;
+    st->sources = source;
+    source->next_of_stage = source->stage->sources;
+    source->stage->sources = source;
+    source->stage->sources_count++;
+    st->has_facts = true;
+    shuffle_notify_read(st, client, false);
+    shuffle_open_send_start(st, source);
+}
+
+void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_source **at = &st->sources;
+    struct shuffle_source **at_stage = &source->stage->sources;
+
+    while (*at != source) {
+        at = &(*at)->next;
+    }
+    *at = source->next;
+    while (*at_stage != source) {
+        at_stage = &(*at_stage)->next_of_stage;
+    }
+    *at_stage = source->next_of_stage;
+    shuffle_programs_remove_source(st, source);
+    shuffle_open_send_close(st, source);
+    shuffle_route_close(source);
+    free(source->opening.hint);
+
+    source->stage->sources_count--;
+    free(source);
+}
+
+/* Frees the source, and publishes the stage without it. */
+static void detach_source(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_stage *stage = source->stage;
+    bool was_established = shuffle_source_is_established(source);
+
+    shuffle_source_close(st, source);
+    if (was_established) {
+        stage->established_count--;
+        shuffle_open_send_publish(st, stage);
+    }
+    st->has_facts = true;
+}
+
+/* ---- failing ---- */
+
+/* What the sink has acked, or committed. */
+static uint64_t confirmed_records(const struct shuffle_outstream *out)
+{
+    return out->source->mode->retains_records ? out->committed_records : out->acked_records;
+}
+
+/* After a rotation a node may have several streams: the summary has one row a
+ * node. */
+static void notify_summary(struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_CLIENT_SUMMARY, .client = source->program.client};
+    struct shuffle_summary_row *rows = (void *)st->scratch;
+
+    if (source->program.client == 0) {
+        return;
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+        size_t at = 0;
+
+        while (at < action.rows_count && rows[at].node != out->sink.node) {
+            at++;
+        }
+        if (at == action.rows_count) {
+            action.rows_count++;
+            assert(action.rows_count * sizeof(*rows) <= st->scratch_capacity);
+            rows[at] = (struct shuffle_summary_row){.node = out->sink.node};
+        }
+        rows[at].records += out->routed_records;
+        rows[at].confirmed += confirmed_records(out);
+        rows[at].bytes +=
+                out->routed_bytes - out->routed_records * shuffle_record_head_bytes(out->format);
+    }
+    shuffle_actions_push(&st->actions, &action, bytes_of(rows, action.rows_count * sizeof(*rows)));
+}
+
+static uint64_t acked_records(const struct shuffle_source *source)
+{
+    uint64_t acked = 0;
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        acked += confirmed_records(source->streams[i]);
+    }
+    return acked;
+}
+
+/* Sends FAIL to every stream but `culprit`, and the summary and FAIL to the
+ * client. Frees the source. */
+static void end_failed(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, enum shuffle_fail_code code, const char *text)
+{
+    enum shuffle_fail_code to_sinks = code == SHUFFLE_FAIL_DRAINING && culprit == NULL
+                                              ? SHUFFLE_FAIL_DRAINING
+                                              : SHUFFLE_FAIL_SOURCE_LOST;
+
+    source->mode->source_failed(st, source, culprit, text);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i] != culprit) {
+            shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
+        }
+    }
+    source->stage->lost_records += source->input.records - acked_records(source);
+    notify_summary(st, source);
+    shuffle_notify_fail(st, source->program.client, acked_records(source), code, text);
+    shuffle_notify_close(st, source->program.client);
+    detach_source(st, source);
+}
+
+/* The client gets DONE. Frees the source. */
+static void complete(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    notify_summary(st, source);
+    shuffle_notify_done(st, source->program.client, source->input.records);
+    detach_source(st, source);
+}
+
+/* Fails the source because of one stream, or of none (NULL). The text has `reason`
+ * and how many of `records` are lost. A source without records to lose ends well. */
+static void fail_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, enum shuffle_fail_code code, const char *reason,
+        uint64_t records)
+{
+    bool is_all = culprit == NULL;
+    uint64_t acked = is_all ? acked_records(source) : confirmed_records(culprit);
+    char lost[SHUFFLE_COUNT_BYTES];
+    char all[SHUFFLE_COUNT_BYTES];
+    char text[2 * SHUFFLE_MESSAGE_BYTES];
+
+    if (shuffle_source_is_lingering(source)) {
+        complete(st, source);
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "%s: %s of %s %s%s%s not confirmed", reason,
+            shuffle_count_text(records - acked, lost), shuffle_count_text(records, all),
+            shuffle_records_word(records), is_all ? " of " : "", is_all ? source->stage->name : "");
+    end_failed(st, source, culprit, code, text);
+}
+
+void shuffle_source_fail(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *reason)
+{
+    fail_source(st, source, NULL, SHUFFLE_FAIL_NODE_LOST, reason, source->input.records);
+}
+
+void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(reason, sizeof(reason),
+            "node %llu, which has a sink of %s, was excluded from a checkpoint",
+            (unsigned long long)out->sink.node, out->source->stage->name);
+    /* The node may only be paused, and should not wait for more records. */
+    shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, reason);
+    fail_source(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason, out->cut_next);
+}
+
+static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    if (out->source->mode->sink_lost(st, out)) {
+        return;
+    }
+    (void)snprintf(reason, sizeof(reason), "the sink of %s on node %llu exited",
+            out->source->stage->name, (unsigned long long)out->sink.node);
+    fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason, out->routed_records);
+}
+
+/* `how` completes "node 2, with a sink of words, …". */
+static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
+        enum shuffle_fail_code code, const char *how)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    if (code == SHUFFLE_FAIL_SOURCE_LOST) {
+        code = SHUFFLE_FAIL_NODE_LOST;
+    } else if (out->source->mode->sink_lost(st, out)) {
+        return;
+    }
+    (void)snprintf(reason, sizeof(reason), "node %llu, which has a sink of %s, %s",
+            (unsigned long long)out->sink.node, out->source->stage->name, how);
+    fail_source(st, out->source, out, code, reason, out->routed_records);
+}
+
+/* The node commits what it has read, and fails the source then. */
+static void give_up(struct shuffle_streams *st, struct shuffle_source *source, const char *why)
+{
+    if (!shuffle_source_has_read_all(source)) {
+        shuffle_route_abandon(source, why);
+        source->mode->input_abandoned(st);
+        shuffle_streams_unsettle(st);
+    }
+}
+
+/* From now on the source has no program. */
+static void go_on_alone(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_programs_remove_source(st, source);
+    shuffle_programs_add_source(st, source, 0);
+}
+
+static bool can_go_on_alone(const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    size_t count = 0;
+
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        count += s->program.client == 0 ? 1 : 0;
+    }
+    return source->mode->ends_with_commit && shuffle_source_is_established(source) &&
+           count < ALONE_MAX;
+}
+
+void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    static const char why[] = "its program exited";
+    enum shuffle_fail_code code = shuffle_source_is_established(source) ? SHUFFLE_FAIL_SOURCE_LOST
+                                                                        : SHUFFLE_FAIL_NOT_STARTED;
+
+    if (can_go_on_alone(st, source)) {
+        go_on_alone(st, source);
+        give_up(st, source, why);
+        return;
+    }
+    source->mode->source_failed(st, source, NULL, why);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_fail(st, source->streams[i], code, why);
+    }
+    detach_source(st, source);
+}
+
+void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    static const char why[] = "its program reported a failure";
+
+    if (source->mode->ends_with_commit && shuffle_source_is_established(source)) {
+        give_up(st, source, why);
+        return;
+    }
+    if (shuffle_source_is_established(source)) {
+        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, why);
+        return;
+    }
+    shuffle_notify_close(st, source->program.client);
+    shuffle_source_abandon(st, source);
+}
+
+void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *source, bool is_over)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    if (!shuffle_source_is_established(source)) {
+        shuffle_notify_refused(st, source->program.client, "the node is shutting down");
+        shuffle_source_abandon(st, source);
+        return;
+    }
+    if (is_over) {
+        (void)snprintf(reason, sizeof(reason), "node %llu is shutting down",
+                (unsigned long long)st->options.id);
+        fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason, source->input.records);
+    }
+}
+
+/* ---- links and members ---- */
+
+void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    shuffle_outstream_unlink(st, out);
+    if (!shuffle_source_is_established(out->source)) {
+        shuffle_open_send_withdraw(st, out->source, "the connection to node %llu was lost",
+                (unsigned long long)out->sink.node);
+        return;
+    }
+    shuffle_open_send_deadline(st, out);
+    shuffle_outstream_open(st, out);
+}
+
+void shuffle_source_unreachable(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *why)
+{
+    if (out->state == SHUFFLE_OUT_WANTED && !shuffle_source_is_established(out->source)) {
+        shuffle_open_send_withdraw(st, out->source, "node %llu cannot be reached: %s",
+                (unsigned long long)out->sink.node, why);
+    }
+}
+
+static bool has_restarted(const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    return shuffle_members_has_restarted(&st->members, out->sink.node, out->sink.generation);
+}
+
+static bool has_timed_out(struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    if (out->state != SHUFFLE_OUT_WANTED) {
+        return false;
+    }
+    if (st->now_ms >= out->connect_deadline_ms) {
+        return true;
+    }
+    shuffle_streams_arm(st, out->connect_deadline_ms);
+    return false;
+}
+
+static bool has_ended(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i]->state != SHUFFLE_OUT_DONE) {
+            return false;
+        }
+    }
+    return source->state == SHUFFLE_SOURCE_DRAINING;
+}
+
+bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct shuffle_source *source = out->source;
+
+    shuffle_outstream_finish(st, out);
+    if (!has_ended(source)) {
+        return false;
+    }
+    complete(st, source);
+    return true;
+}
+
+void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    if (source->input.state == SHUFFLE_INPUT_ABANDONED) {
+        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->input.abandon_reason);
+        return;
+    }
+    shuffle_source_enter(source, SHUFFLE_SOURCE_DRAINING);
+    source->linger_until_ms = st->now_ms + SHOWN_MS;
+    for (size_t i = 0; i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (out->is_done || out->state == SHUFFLE_OUT_LOST) {
+            shuffle_outstream_finish(st, out);
+        }
+    }
+    if (has_ended(source)) {
+        complete(st, source);
+    } else {
+        shuffle_streams_arm(st, source->linger_until_ms);
+    }
+}
+
+/* True if nothing is lost when the sink's node is: all records are acked, and
+ * no more will follow. */
+static bool is_complete(const struct shuffle_outstream *out)
+{
+    return (out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING) &&
+           out->acked_records == out->routed_records;
+}
+
+static bool is_stream_lost(struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    return has_timed_out(st, out) || has_restarted(st, out) ||
+           shuffle_streams_has_lost_node(st, out->sink.node);
+}
+
+/* True if the stream's node is lost: the source has failed, ended, or withdrawn
+ * its OPENs. */
+static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    bool is_established = shuffle_source_is_established(out->source);
+
+    if (out->state == SHUFFLE_OUT_DONE || out->state == SHUFFLE_OUT_LOST ||
+            out->sink.node == st->options.id) {
+        return false;
+    }
+    if (is_complete(out)) {
+        return is_stream_lost(st, out) && shuffle_source_finish_stream(st, out);
+    }
+    if (has_timed_out(st, out)) {
+        if (is_established) {
+            fail_node(st, out, SHUFFLE_FAIL_NODE_LOST,
+                    out->retry_ms == 0 ? "cannot be reached" : "has no memory for another source");
+        } else {
+            shuffle_open_send_withdraw(st, out->source, "node %llu cannot be reached",
+                    (unsigned long long)out->sink.node);
+        }
+        return true;
+    }
+    if (!is_established && !out->source->mode->is_placed_by_epochs &&
+            shuffle_members_is_dead(&st->members, out->sink.node, out->sink.generation)) {
+        shuffle_open_send_withdraw(
+                st, out->source, "node %llu is dead", (unsigned long long)out->sink.node);
+        return true;
+    }
+    if (is_established && has_restarted(st, out)) {
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "has restarted");
+        return true;
+    }
+    if (is_established && shuffle_streams_has_lost_node(st, out->sink.node)) {
+        /* The node may only be paused, and should not wait for more records. */
+        shuffle_outstream_fail(
+                st, out, SHUFFLE_FAIL_SOURCE_LOST, "its node declared this node dead");
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "is dead");
+        return true;
+    }
+    return false;
+}
+
+/* Its program knows the limit of the sinks with which it began. */
+static void fail_too_large(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(reason, sizeof(reason),
+            "a record is too large for the new sink on node %llu of stage %s",
+            (unsigned long long)source->input.too_large->sink.node, source->stage->name);
+    shuffle_source_fail(st, source, reason);
+}
+
+bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    if (shuffle_source_is_lingering(source) &&
+            (has_ended(source) || st->now_ms >= source->linger_until_ms)) {
+        complete(st, source);
+        return true;
+    }
+    if (source->input.too_large != NULL) {
+        fail_too_large(st, source);
+        return true;
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (check_stream(st, source->streams[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- frames of sink nodes ---- */
+
+/* OPENED of a stream that was open on an earlier link. */
+static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
+{
+    if (opened->code != SHUFFLE_OPENED_OK && is_complete(out)) {
+        (void)shuffle_source_finish_stream(st, out);
+        return;
+    }
+    if (opened->code == SHUFFLE_OPENED_NO_SINK) {
+        shuffle_outstream_unlink(st, out);
+        fail_sink_left(st, out);
+        return;
+    }
+    if (opened->code != SHUFFLE_OPENED_OK || !shuffle_outstream_resume(st, out, opened->next)) {
+        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NODE_LOST, "its records cannot be sent again");
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "was disconnected");
+        return;
+    }
+    out->state = SHUFFLE_OUT_OPEN;
+    if (opened->limit > out->credit_limit) {
+        out->credit_limit = opened->limit;
+    }
+    shuffle_outstream_send_header(st, out);
+    shuffle_outstream_mark_cut(st, out);
+    if (out->source->state == SHUFFLE_SOURCE_DRAINING || out->is_leaving) {
+        shuffle_outstream_mark_end(st, out);
+    }
+    shuffle_route_resume(st, out->source);
+}
+
+bool shuffle_source_opened(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
+{
+    if (out->state != SHUFFLE_OUT_OPENING) {
+        return true; /* repeated */
+    }
+    if (out->was_open) {
+        reopened(st, out, opened);
+        return true;
+    }
+    return shuffle_open_send_answered(st, out, opened);
+}
+
+bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_grant *grant)
+{
+    if (!shuffle_outstream_acked(st, out, grant->taken)) {
+        return false;
+    }
+    if (grant->limit > out->credit_limit) {
+        out->credit_limit = grant->limit;
+    }
+    out->record_max = grant->record_max;
+    out->is_paused = grant->is_paused != 0;
+    if (out->is_paused) {
+        shuffle_route_pause(out->source);
+    }
+    shuffle_outstream_pump(st, out);
+    shuffle_route_resume(st, out->source);
+    return true;
+}
+
+bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_fail *fail)
+{
+    if (!shuffle_outstream_acked(st, out, fail->taken)) {
+        return false;
+    }
+    if (!shuffle_source_is_established(out->source)) {
+        shuffle_outstream_unlink(st, out);
+        shuffle_open_send_withdraw(st, out->source, "node %llu no longer has a sink for the stage",
+                (unsigned long long)out->sink.node);
+        return true;
+    }
+    if (is_complete(out)) {
+        (void)shuffle_source_finish_stream(st, out);
+        return true;
+    }
+    switch ((enum shuffle_fail_code)fail->code) {
+    case SHUFFLE_FAIL_SINK_LEFT:
+        fail_sink_left(st, out);
+        break;
+    case SHUFFLE_FAIL_DRAINING:
+        fail_node(st, out, SHUFFLE_FAIL_DRAINING, "is shutting down");
+        break;
+    case SHUFFLE_FAIL_NOT_STARTED:
+    case SHUFFLE_FAIL_NODE_LOST:
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "had already declared this source lost");
+        break;
+    case SHUFFLE_FAIL_SOURCE_LOST: /* a committing sink that goes on without it */
+        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
+        break;
+    }
+    return true;
+}
+
+void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    uint64_t routed = 0;
+
+    assert((source->placement.sinks_count > 0) == (source->state != SHUFFLE_SOURCE_WAITING));
+    assert(source->spill.routed_bytes <= shuffle_route_end(source));
+    assert(source->spill.block == NULL ||
+            (source->spill.block->size > source->spill.routed_bytes &&
+                    shuffle_route_end(source) <= source->spill.block->size));
+
+    assert(source->streams_count >= source->placement.sinks_count);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+
+        assert(out->source == source);
+        assert(out->is_leaving == (i >= source->placement.sinks_count));
+
+        assert(!source->spill.is_held || !out->has_cut_mark ||
+                out->routed_records <= out->cut_next);
+        assert(shuffle_outstream_find(st, out->link, out->number) == out);
+        routed += out->routed_records;
+        shuffle_outstream_check(out);
+    }
+    assert(routed <= source->input.records);
+    assert(shuffle_route_is_spilled(source) || source->spill.replay.head != NULL ||
+            !shuffle_source_is_established(source) || routed == source->input.records);
+    assert(!source->input.is_reading || !shuffle_route_is_stuck(source));
+}

@@ -1,0 +1,501 @@
+#include "shuffle/endpoint/workers.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "shuffle/endpoint/shares.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/compat.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/marks.h"
+#include "shuffle/state/members.h"
+#include "shuffle/wire/record.h"
+
+/* ---- attaching ---- */
+
+uint32_t shuffle_workers_open(struct shuffle_sink *sink)
+{
+    sink->workers = shuffle_allocated(calloc(1, sizeof(*sink->workers)));
+    return SHUFFLE_CLIENT_SHARED + (uint32_t)(sink->number % SHUFFLE_CLIENT_SHARED);
+}
+
+static struct shuffle_worker *new_worker(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client, uint32_t number)
+{
+    struct shuffle_worker **at = &sink->workers->first;
+    struct shuffle_worker *worker = shuffle_allocated(calloc(1, sizeof(*worker)));
+
+    worker->number = number;
+    worker->sink = sink;
+    worker->program = (struct shuffle_program){.client = client, .worker = worker};
+    shuffle_program_add(st, &worker->program);
+    while (*at != NULL) {
+        at = &(*at)->next;
+    }
+    *at = worker;
+    sink->workers->count++;
+    return worker;
+}
+
+/* The caller divides the keys again if the worker had a share. */
+static void free_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
+{
+    struct shuffle_workers *all = worker->sink->workers;
+    struct shuffle_worker **at = &all->first;
+
+    while (*at != worker) {
+        at = &(*at)->next;
+    }
+    *at = worker->next;
+    all->count--;
+    for (size_t slot = 0; slot < SHUFFLE_WORKER_SLOTS; slot++) {
+        if (all->slots[slot] == worker) {
+            all->slots[slot] = NULL;
+        }
+    }
+    shuffle_program_remove(st, &worker->program);
+    free(worker);
+}
+
+void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint32_t client = sink->program.client;
+    struct shuffle_worker *worker;
+
+    shuffle_programs_remove_sink(st, sink);
+    shuffle_programs_add_sink(st, sink, shuffle_workers_open(sink));
+    worker = new_worker(st, sink, client, 1);
+    worker->delivered_records = sink->output.delivered_records;
+    worker->delivered_bytes = sink->output.delivered_bytes;
+    worker->acked_records = sink->output.acked_records;
+    worker->credit_limit = sink->output.credit_limit;
+    worker->record_max = sink->output.record_max;
+    worker->echoes = sink->cut.echoes;
+    shuffle_shares_begin(st, sink);
+}
+
+void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->workers == NULL) {
+        return;
+    }
+    while (sink->workers->first != NULL) {
+        free_worker(st, sink->workers->first);
+    }
+    free(sink->workers->header);
+    free(sink->workers);
+    sink->workers = NULL;
+}
+
+static size_t expected_of(const struct shuffle_sink *sink)
+{
+    return sink->workers == NULL ? 1 : sink->workers->expected;
+}
+
+static size_t count_max(const struct shuffle_sink *sink)
+{
+    return expected_of(sink) > 1 ? expected_of(sink) : SHUFFLE_WORKERS_MAX;
+}
+
+const char *shuffle_workers_objection(const struct shuffle_streams *st,
+        const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
+        size_t text_bytes)
+{
+    unsigned long long node = st->options.id;
+    const char *stage = sink->stage->name;
+
+    if ((sink->mode == st->exactly_once) != shuffle_role_commits(attach->role)) {
+        (void)snprintf(text, text_bytes,
+                "node %llu already has a sink of %s, which is %s; the sinks of a stage must all "
+                "use the same delivery mode",
+                node, stage, sink->mode->name);
+    } else if (!shuffle_compat_can_share(sink, attach)) {
+        (void)snprintf(text, text_bytes, "node %llu already has a sink of %s", node, stage);
+    } else if (!sink->mode->admits_late_workers && shuffle_sink_is_ending(sink)) {
+        (void)snprintf(text, text_bytes,
+                "node %llu already has a sink of %s, which is writing its last records", node,
+                stage);
+    } else if (shuffle_attach_workers(attach) != expected_of(sink)) {
+        (void)snprintf(text, text_bytes,
+                "the other sinks of %s on node %llu expect a different number of workers; use the "
+                "same for all",
+                stage, node);
+    } else if (attach->want != sink->want) {
+        (void)snprintf(text, text_bytes,
+                "the other sinks of %s on node %llu expect a different number of sources; use the "
+                "same for all",
+                stage, node);
+    } else if (sink->workers != NULL && sink->workers->count == count_max(sink)) {
+        (void)snprintf(text, text_bytes, "node %llu is at its limit of %zu sinks of %s", node,
+                count_max(sink), stage);
+    } else {
+        return NULL;
+    }
+    return text;
+}
+
+static bool has_number(const struct shuffle_workers *all, uint32_t number)
+{
+    const struct shuffle_worker *w = all->first;
+
+    while (w != NULL && w->number != number) {
+        w = w->next;
+    }
+    return w != NULL;
+}
+
+/* The one that the worker had before, or the least that is free. */
+static uint32_t choose_number(const struct shuffle_workers *all, struct bytes former)
+{
+    uint32_t number = 1;
+    uint64_t before;
+
+    if (bytes_to_u64(former, &before) && before > 0 && before <= UINT32_MAX &&
+            !has_number(all, (uint32_t)before)) {
+        return (uint32_t)before;
+    }
+    while (has_number(all, number)) {
+        number++;
+    }
+    return number;
+}
+
+/* A new worker has missed what the sink has reported before. */
+static void greet(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_worker *worker)
+{
+    uint32_t client = worker->program.client;
+
+    if (sink->mode->numbers_workers) {
+        shuffle_notify(
+                st, client, SHUFFLE_TAG_WORKER, &(struct shuffle_wire_worker){worker->number});
+    }
+    if (sink->workers->count == 1) {
+        return; /* it gets the reports of the new sink */
+    }
+    shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
+    if (sink->status.had_source) {
+        shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "the first source has come");
+    }
+    if (sink->state == SHUFFLE_SINK_END_SENT) {
+        shuffle_notify(st, client, SHUFFLE_TAG_MARK,
+                &(struct shuffle_wire_mark){.flags = SHUFFLE_FLAG_DRAIN});
+    }
+}
+
+static void keep_keys(struct shuffle_sink *sink)
+{
+    sink->workers->needs_keys = true;
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        shuffle_window_keep_keys(in);
+    }
+}
+
+void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
+        const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_workers *all = sink->workers;
+    const struct shuffle_worker *worker =
+            new_worker(st, sink, client, choose_number(all, shuffle_attach_parts(attach).number));
+
+    all->expected = (size_t)shuffle_attach_workers(attach);
+    if (all->active_count == 0) {
+        shuffle_shares_begin(st, sink);
+    } else if (!all->needs_keys) {
+        keep_keys(sink);
+    }
+    greet(st, sink, worker);
+    shuffle_programs_wake_sink(st, sink);
+}
+
+size_t shuffle_workers_missing(const struct shuffle_sink *sink)
+{
+    const struct shuffle_workers *all = sink->workers;
+
+    return all != NULL && all->count < all->expected ? all->expected - all->count : 0;
+}
+
+bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        char text[static SHUFFLE_MESSAGE_BYTES])
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    if (sink->state == SHUFFLE_SINK_GATHERING) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "waiting for %zu more of the %zu workers of stage %s on node %llu",
+                shuffle_workers_missing(sink), sink->workers->expected, sink->stage->name,
+                (unsigned long long)st->options.id);
+        return true;
+    }
+    if (sink->keyless_count == 0 || sink->workers == NULL || sink->workers->count == 1) {
+        return false;
+    }
+    while (!in->may_lack_keys) {
+        in = in->next;
+    }
+    (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+            "the first sink of %s on this node receives all records, because node %llu sends them "
+            "with an older version of Weft",
+            sink->stage->name, (unsigned long long)in->source.node);
+    return true;
+}
+
+/* ---- frames to the workers ---- */
+
+static void keep_header(struct shuffle_workers *all, struct bytes text)
+{
+    free(all->header);
+    all->header = shuffle_allocated(malloc(text.size + 1));
+    all->header_bytes = text.size;
+    if (text.size > 0) {
+        memcpy(all->header, text.data, text.size);
+    }
+}
+
+/* Each has got another number of records before the mark. */
+static void notify_mark(struct shuffle_streams *st, struct shuffle_worker *worker,
+        const struct shuffle_wire_mark *mark)
+{
+    struct shuffle_wire_mark own = *mark;
+
+    own.next = worker->delivered_records;
+    if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+        shuffle_pending_echoes_add(&worker->echoes, &own);
+    }
+    shuffle_notify(st, worker->program.client, SHUFFLE_TAG_MARK, &own);
+}
+
+static void notify_fail(struct shuffle_streams *st, const struct shuffle_worker *worker,
+        const struct shuffle_wire_fail *fail)
+{
+    struct shuffle_wire_fail own = *fail;
+
+    if (fail->code != SHUFFLE_FAIL_SOURCE_LOST) {
+        own.taken = worker->acked_records;
+    }
+    shuffle_notify(st, worker->program.client, SHUFFLE_TAG_FAIL, &own);
+}
+
+/* True if the frame is for those with a share only. */
+static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag, const void *frame)
+{
+    const struct shuffle_wire_mark *mark = frame;
+    const struct shuffle_wire_fail *fail = frame;
+
+    switch (tag) {
+    case SHUFFLE_TAG_HEADER:
+    case SHUFFLE_TAG_OUTCOME:
+        /* a plain worker may lose its share behind the mark */
+        return sink->mode->moves_keys_between_epochs;
+    case SHUFFLE_TAG_MARK:
+        return (mark->flags & SHUFFLE_FLAG_DRAIN) == 0;
+    case SHUFFLE_TAG_FAIL:
+        return fail->code == SHUFFLE_FAIL_SOURCE_LOST;
+    default:
+        return false;
+    }
+}
+
+void shuffle_workers_notify(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame)
+{
+    const struct shuffle_sink *sink = shuffle_sink_find(st, client);
+    struct shuffle_workers *all = sink->workers;
+    const struct shuffle_wire_header *header = frame;
+
+    if (tag == SHUFFLE_TAG_HEADER) {
+        keep_header(all, header->text);
+    }
+    for (struct shuffle_worker *w = all->first; w != NULL; w = w->next) {
+        if (!w->is_active && is_for_active(sink, tag, frame)) {
+            continue;
+        }
+        if (tag == SHUFFLE_TAG_MARK) {
+            notify_mark(st, w, frame);
+        } else if (tag == SHUFFLE_TAG_FAIL) {
+            notify_fail(st, w, frame);
+        } else {
+            shuffle_notify(st, w->program.client, tag, frame);
+        }
+    }
+}
+
+void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client)
+{
+    const struct shuffle_sink *sink = shuffle_sink_find(st, client);
+
+    for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
+        shuffle_notify_close(st, w->program.client);
+    }
+}
+
+/* ---- frames from the workers ---- */
+
+/* False: the worker did not get so many. */
+static bool acked(struct shuffle_worker *worker, uint64_t records)
+{
+    if (records > worker->delivered_records) {
+        return false;
+    }
+    if (records > worker->acked_records) {
+        worker->acked_records = records;
+    }
+    return true;
+}
+
+static bool granted(struct shuffle_streams *st, struct shuffle_worker *worker,
+        const struct shuffle_wire_grant *grant)
+{
+    if (grant->limit > worker->credit_limit) {
+        worker->credit_limit = grant->limit;
+    }
+    if (!acked(worker, grant->taken)) {
+        return false;
+    }
+    worker->record_max = grant->record_max;
+    shuffle_shares_grant(st, worker->sink);
+    return true;
+}
+
+/* True if each worker has returned the oldest mark that the sink waits for. */
+static bool is_mark_returned(const struct shuffle_sink *sink)
+{
+    const struct shuffle_workers *all = sink->workers;
+
+    for (size_t i = 0; i < all->active_count; i++) {
+        if (all->active[i]->echoes.count >= sink->cut.echoes.count) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Reports to the sink the marks that all workers have returned. */
+static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    while (is_mark_returned(sink)) {
+        const struct shuffle_wire_mark first = sink->cut.echoes.marks[0];
+
+        (void)shuffle_sink_echoed(st, sink, &first);
+    }
+}
+
+static bool echoed(struct shuffle_streams *st, struct shuffle_worker *worker,
+        const struct shuffle_wire_mark *mark)
+{
+    if (!shuffle_pending_echoes_match(&worker->echoes, mark) || !acked(worker, mark->next)) {
+        return false;
+    }
+    shuffle_shares_grant(st, worker->sink);
+    pass_on_echoes(st, worker->sink);
+    return true;
+}
+
+/* The last worker ends the sink. */
+static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const struct shuffle_wire_done done = {.taken = sink->output.delivered_records};
+
+    if (sink->workers->done_count == 0 || !shuffle_sink_done(st, sink, &done)) {
+        shuffle_sink_abandon(st, sink);
+    }
+}
+
+/* The others get the worker's keys, and the sink no longer waits for it. */
+static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
+{
+    struct shuffle_sink *sink = worker->sink;
+    size_t shares = sink->workers->active_count - (worker->is_active ? 1 : 0);
+    bool has_unacked = worker->acked_records < worker->delivered_records;
+    bool is_fixed = expected_of(sink) > 1 && sink->state != SHUFFLE_SINK_END_SENT;
+
+    free_worker(st, worker);
+    if (!sink->mode->retains_records && (has_unacked || is_fixed)) {
+        shuffle_sink_fail_streams(st, sink, is_fixed);
+    }
+    if (is_fixed) {
+        shuffle_sink_gather(st, sink);
+    }
+    if (sink->workers->first == NULL) {
+        end_sink(st, sink);
+        return;
+    }
+    shuffle_shares_assign(st, sink, shares > 0 ? shares : 1);
+    shuffle_shares_grant(st, sink);
+    pass_on_echoes(st, sink);
+    st->has_facts = true;
+}
+
+static bool done(struct shuffle_streams *st, struct shuffle_worker *worker,
+        const struct shuffle_wire_done *frame)
+{
+    if (worker->sink->state != SHUFFLE_SINK_END_SENT || frame->taken != worker->delivered_records) {
+        return false;
+    }
+    shuffle_notify_close(st, worker->program.client);
+    worker->acked_records = frame->taken;
+    worker->sink->workers->done_count++;
+    remove_worker(st, worker);
+    return true;
+}
+
+bool shuffle_worker_receive(struct shuffle_streams *st, struct shuffle_worker *worker, uint8_t tag,
+        const union shuffle_wire_frame *frame)
+{
+    uint32_t client = worker->program.client;
+
+    shuffle_programs_wake_sink(st, worker->sink);
+    switch (tag) {
+    case SHUFFLE_TAG_GRANT:
+        return granted(st, worker, &frame->grant);
+    case SHUFFLE_TAG_MARK:
+        return echoed(st, worker, &frame->mark);
+    case SHUFFLE_TAG_DONE:
+        return done(st, worker, &frame->done);
+    case SHUFFLE_TAG_FAIL:
+        shuffle_worker_gone(st, worker);
+        shuffle_notify_close(st, client);
+        return true;
+    default:
+        return false;
+    }
+}
+
+void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *worker)
+{
+    struct shuffle_sink *sink = worker->sink;
+
+    if (!sink->mode->worker_lost(st, worker)) {
+        free_worker(st, worker);
+        shuffle_sink_leave_out(st, sink, "was detached, because one of its workers exited");
+        return;
+    }
+
+    remove_worker(st, worker);
+}
+
+void shuffle_workers_check(const struct shuffle_sink *sink)
+{
+    const struct shuffle_workers *all = sink->workers;
+    size_t active = 0;
+
+    if (all == NULL) {
+        return;
+    }
+    for (const struct shuffle_worker *w = all->first; w != NULL; w = w->next) {
+        assert(w->sink == sink && w->part == NULL);
+        assert(w->acked_records <= w->delivered_records);
+        assert(w->is_active || w->acked_records == w->delivered_records);
+        assert(w->is_active == (w->slots_count > 0));
+        active += w->is_active ? 1 : 0;
+    }
+    assert(active == all->active_count && active > 0);
+    assert(all->acked_records <= sink->output.delivered_records);
+}

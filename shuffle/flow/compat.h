@@ -1,0 +1,31 @@
+/* What the streams do only for the sake of nodes and clients of earlier releases. */
+#pragma once
+
+#include "shuffle/flow/context.h"
+
+/* True if the node runs release 0.1 or 0.2 and the mode had no hashed records then. Such a node
+ * rejects hashed records at its sinks, and removes the hashes at its sources. The release of a node
+ * is known once there is a link to it. */
+static inline bool shuffle_compat_lacks_hashes(
+        const struct shuffle_streams *st, const struct shuffle_mode *mode, uint64_t node)
+{
+    return mode->had_no_hashes && shuffle_members_is_earlier(&st->members, node);
+}
+
+/* True if the node understands a MARK that carries a CSV header. Releases 0.1 and 0.2 would mistake
+ * it for the MARK of a cut. */
+static inline bool shuffle_compat_accepts_header(const struct shuffle_streams *st, uint64_t node)
+{
+    return !shuffle_members_is_earlier(&st->members, node);
+}
+
+/* True if the attaching client can share the sink. An exactly-once client that does not attach with
+ * the role of a worker, such as one that predates that role, must be the only one on its node. */
+static inline bool shuffle_compat_can_share(
+        const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
+{
+    if (sink->mode->numbers_workers) {
+        return sink->workers != NULL && attach->role == SHUFFLE_ROLE_WORKER;
+    }
+    return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
+}

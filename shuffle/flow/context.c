@@ -1,0 +1,51 @@
+#include "shuffle/flow/context.h"
+
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+
+void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms)
+{
+    st->now_ms = now_ms;
+    shuffle_programs_make_due(st);
+}
+
+void shuffle_streams_unsettle(struct shuffle_streams *st)
+{
+    st->is_unsettled = true;
+    shuffle_programs_make_due(st);
+}
+
+void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
+{
+    if (at_ms < st->deadline_ms) {
+        st->deadline_ms = at_ms;
+    }
+}
+
+void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LINK_USED, .link = link, .on = is_used};
+
+    if (link != 0 && link < SHUFFLE_LINK_SELF_BACK) {
+        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    }
+}
+
+bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
+    uint64_t at_ms;
+
+    if (entry != NULL && entry->is_member && entry->facts.live) {
+        return false;
+    }
+    at_ms = entry == NULL ? 0 : entry->received_ms + 3 * st->options.connect_timeout_ms;
+    if (st->now_ms >= at_ms) {
+        return true;
+    }
+    shuffle_streams_arm(st, at_ms);
+    return false;
+}

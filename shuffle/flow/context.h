@@ -1,0 +1,134 @@
+/* The state that all layers of the streams share: the clock, the queue of actions, the members, the
+ * memory budgets, and the tables of stages, sources, sinks and streams.
+ *
+ * The state of the higher layers is reached through pointers to types that are incomplete here, so
+ * the lower layers cannot read it. shuffle/stream/streams.h describes the layers. */
+#pragma once
+
+#include "base/block.h"
+#include "base/prng.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/waits.h"
+
+enum {
+    SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
+    SHUFFLE_DRAIN_MS = 6000, /* from SIGTERM until the remaining clients are failed */
+    SHUFFLE_STATUS_MS = 10000, /* between two reports of why a client waits */
+    SHUFFLE_CONNECTING_MS = 1000, /* until a pending connection is reported to a client */
+    SHUFFLE_BUCKETS = 1024,
+    SHUFFLE_ENDED_MAX = 256, /* how many ended streams are remembered */
+};
+
+struct shuffle_streams_options {
+    uint64_t id; /* of this node; not 0 */
+    uint64_t generation;
+    uint32_t vnodes;
+    size_t window_bytes; /* at least SHUFFLE_FIRST_WINDOW_BYTES */
+    size_t max_frame_bytes;
+    uint64_t connect_timeout_ms;
+    uint64_t peer_timeout_ms; /* until a silent connection is closed */
+    uint64_t align_timeout_ms; /* how long the marks of an unannounced cut are kept */
+    uint32_t streams_max; /* the limit on incoming streams */
+    bool can_commit; /* the node takes part in commits */
+    bool asks_for_placement; /* sources ask the node for a placement instead of choosing one */
+    struct block_pool *blocks; /* for the frames of sources; must outlive the streams */
+    struct budget *budget; /* the node's shared budget; must outlive the streams */
+    uint64_t seed;
+};
+
+/* Passes frames for a shared sink on to its workers. */
+struct shuffle_fanout {
+    void (*notify)(
+            struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
+    void (*close)(struct shuffle_streams *st, uint32_t client);
+};
+
+/* OPEN frames that wait for the outcome of a checkpoint, in the order of their arrival. */
+struct shuffle_deferred_opens {
+    struct shuffle_deferred_open *items;
+    size_t count;
+};
+
+struct shuffle_streams {
+    struct shuffle_streams_options options;
+    struct prng prng;
+    struct actions actions;
+    struct shuffle_members members;
+
+    /* The only ways in which a lower layer calls a higher one. */
+    const struct shuffle_mode *at_most_once;
+    const struct shuffle_mode *exactly_once;
+    struct shuffle_fanout fanout;
+
+    /* Time, and work that is due. */
+    uint64_t now_ms; /* as passed to the latest call */
+    uint64_t deadline_ms; /* of the next tick, which may come earlier than necessary */
+    uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
+    bool has_facts; /* the next turn must check all sources and sinks against the members */
+    bool is_unsettled; /* another turn must run before the node waits for input */
+    bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
+
+    /* Stages and their clients. */
+    struct shuffle_stage *stages; /* in the order of their creation; `laminar` is always last */
+    struct shuffle_stage *stage_buckets[SHUFFLE_STAGE_BUCKETS]; /* by name */
+    struct shuffle_source *sources;
+    struct shuffle_sink *sinks;
+    struct shuffle_programs programs;
+    uint32_t last_source_number;
+    uint64_t last_sink_number;
+    struct shuffle_waits waits; /* stages that are stalled, with the reason */
+    struct shuffle_waits without_epochs; /* exactly-once stages that get no epochs at present */
+
+    /* Streams. */
+    uint32_t last_stream_number; /* of outgoing streams */
+    uint32_t instreams_count;
+    struct shuffle_outstream *out_buckets[SHUFFLE_BUCKETS]; /* by number */
+    struct shuffle_instream *in_buckets[SHUFFLE_BUCKETS]; /* by link and number */
+    struct shuffle_instream *source_buckets[SHUFFLE_BUCKETS]; /* by source; includes `ended` */
+    struct shuffle_instream *ended; /* remembered incoming streams, the latest first */
+    struct shuffle_deferred_opens deferred;
+
+    /* Blocks that the shared budget does not count: those of windows, whose memory is already
+     * reserved in that budget, and those without which a source could not make progress. */
+    struct block_pool windows;
+    struct budget window_budget;
+    /* Blocks for large incoming records, whose memory was reserved when their credit was granted. */
+    struct block_pool granted;
+    struct budget granted_budget;
+    /* Reserves for when the shared budget is exhausted. See window.h. */
+    struct budget commit_budget; /* for the first windows of urgent streams */
+    struct budget record_budget; /* for one large record */
+    uint32_t record_max; /* the largest record that local sinks accept, including its header */
+    size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
+
+    uint8_t *scratch; /* holds a placement or a frame while it is built */
+    uint8_t *inner; /* holds a frame from this node to itself while it is read */
+    size_t scratch_capacity; /* the size of each of these buffers */
+
+    /* The state of the higher layers. */
+    struct shuffle_place *places;
+    struct shuffle_laminar *laminar;
+    struct shuffle_barriers *barriers;
+    struct shuffle_commit *commit;
+};
+
+/* Starts a call from the node that may affect any source or sink: sets the clock, and makes all
+ * programs due. */
+void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms);
+
+/* Requests another turn, in which all programs are due, before the node waits for input. */
+void shuffle_streams_unsettle(struct shuffle_streams *st);
+
+/* Requests a tick no later than `at_ms`. */
+void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
+
+/* True if the node is dead and has been silent for three times `connect_timeout`, which is the time
+ * allowed for replacing a connection. If that time is still running, requests a tick at its end. */
+bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
+
+/* Tells the node that a stream has started or stopped using the link. Link 0 and the pseudo-links
+ * are ignored. */
+void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used);

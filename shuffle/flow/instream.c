@@ -1,0 +1,474 @@
+#include "shuffle/flow/instream.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/sink_streams.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/members.h"
+
+/* ---- links and buckets ---- */
+
+static struct shuffle_instream **instream_bucket(
+        struct shuffle_streams *st, uint32_t link, uint32_t number)
+{
+    return &st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
+}
+
+static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    struct shuffle_instream **at = instream_bucket(st, in->link, in->number);
+    uint32_t link = in->link;
+
+    if (link == 0) {
+        return;
+    }
+    while (*at != in) {
+        at = &(*at)->next_in_bucket;
+    }
+    *at = in->next_in_bucket;
+    in->link = 0;
+    shuffle_streams_use_link(st, link, false);
+}
+
+void shuffle_instream_bind(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint32_t link, uint32_t number)
+{
+    struct shuffle_instream **first = instream_bucket(st, link, number);
+
+    unbind(st, in);
+    in->link = link;
+    in->number = number;
+    in->next_in_bucket = *first;
+    *first = in;
+    shuffle_streams_use_link(st, link, true);
+}
+
+struct shuffle_instream *shuffle_instream_find(
+        const struct shuffle_streams *st, uint32_t link, uint32_t number)
+{
+    struct shuffle_instream *in = st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
+
+    while (in != NULL && !(in->link == link && in->number == number)) {
+        in = in->next_in_bucket;
+    }
+    return in;
+}
+
+static size_t source_bucket(const struct shuffle_source_id *source)
+{
+    return (source->node * 31 + source->number) % SHUFFLE_BUCKETS;
+}
+
+struct shuffle_instream *shuffle_instream_of_source(
+        const struct shuffle_streams *st, const struct shuffle_source_id *source)
+{
+    return st->source_buckets[source_bucket(source)];
+}
+
+/* The stream is in no list any more. */
+static void free_instream(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    struct shuffle_instream **at = &st->source_buckets[source_bucket(&in->source)];
+
+    while (*at != in) {
+        at = &(*at)->next_of_source;
+    }
+    *at = in->next_of_source;
+    free(in);
+}
+
+struct shuffle_instream *shuffle_instream_next(
+        const struct shuffle_streams *st, const struct shuffle_instream *after)
+{
+    const struct shuffle_sink *sink = after == NULL ? st->sinks : after->sink->next;
+
+    if (after != NULL && after->next != NULL) {
+        return after->next;
+    }
+    while (sink != NULL && sink->streams == NULL) {
+        sink = sink->next;
+    }
+    return sink == NULL ? NULL : sink->streams;
+}
+
+struct shuffle_instream *shuffle_instream_new(
+        struct shuffle_streams *st, const struct shuffle_wire_open *open, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *in;
+
+    if (st->instreams_count >= st->options.streams_max) {
+        return NULL;
+    }
+    in = calloc(1, sizeof(*in));
+    if (in == NULL ||
+            !shuffle_window_open(st, in, sink->mode->retains_records || sink->streams == NULL)) {
+        free(in);
+        return NULL;
+    }
+    in->source = open->source;
+    in->placement_id = open->placement_id;
+    in->format = open->format;
+    in->credit_limit = in->window_bytes;
+    in->expires_ms = UINT64_MAX;
+    in->park_at = UINT64_MAX;
+    memcpy(in->stage, open->stage.data, open->stage.size);
+    in->next_of_source = shuffle_instream_of_source(st, &in->source);
+    st->source_buckets[source_bucket(&in->source)] = in;
+    st->instreams_count++;
+    shuffle_sink_add(st, sink, in);
+
+    return in;
+}
+
+/* ---- records ---- */
+
+void shuffle_instream_settle(struct shuffle_instream *in)
+{
+    shuffle_sink_serve(in);
+    if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->end_next) {
+        in->state = SHUFFLE_IN_DRAINED;
+        in->expires_ms = UINT64_MAX;
+        if (!in->sink->ended.counts_names || !shuffle_source_has_name(&in->source)) {
+            shuffle_sink_count_ended(in->sink, 1);
+        }
+    }
+}
+
+static bool is_allowed(const struct shuffle_instream *in, size_t bytes)
+{
+    return in->state == SHUFFLE_IN_OPEN && bytes <= in->credit_limit - in->received_bytes;
+}
+
+bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_data *data)
+{
+    struct shuffle_window_intake t;
+    size_t length = data->records.size + SHUFFLE_DATA_HEAD_BYTES + 1;
+
+    if (data->first != in->received_records || data->records.size == 0 ||
+            !is_allowed(in, data->records.size)) {
+        return false;
+    }
+    if (in->received_records == 0) {
+        in->sink->mode->first_records(st, in);
+    }
+    shuffle_window_copy(st, in, data->records, &t);
+    /* Records in front of a malformed one count. */
+    in->received_records += t.count;
+    in->received_bytes += t.bytes;
+    in->got_data = true;
+    if (in->has_end && in->received_records > in->end_next) {
+        in->has_end = false; /* MARK DRAIN had counted fewer records */
+        shuffle_instream_lose(st, in);
+        return false;
+    }
+    shuffle_instream_settle(in);
+    return !t.records.failed && !t.is_out_of_memory &&
+           (t.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
+}
+
+void shuffle_instream_block(
+        struct shuffle_streams *st, struct shuffle_instream *in, struct block *block)
+{
+    const struct shuffle_wire_data data = {
+            .stream = in->number, .first = in->received_records, .records = block_bytes(block)};
+    bool is_fine;
+
+    if (in->format != shuffle_window_format(in) || block->owners > 1) {
+        is_fine = shuffle_instream_data(st, in, &data);
+        assert(is_fine);
+        (void)is_fine;
+        block_free(block);
+        return;
+    }
+    assert(is_allowed(in, block->size));
+    in->received_records += block->records;
+    in->received_bytes += block->size;
+    in->waiting_bytes += block->size;
+    in->got_data = true;
+    block_charge(block, &st->window_budget);
+    shuffle_window_push(in, block);
+    shuffle_instream_settle(in);
+}
+
+bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_need *need)
+{
+    if (in->state != SHUFFLE_IN_OPEN || need->limit < in->received_bytes ||
+            need->limit - in->received_bytes >
+                    in->window_bytes + shuffle_window_record_max(st, in->sink)) {
+        return false;
+    }
+    in->needed_limit = need->limit;
+    shuffle_sink_serve(in);
+    shuffle_window_extend(st, in);
+    return true;
+}
+
+/* ---- acks and credit ---- */
+
+void shuffle_instream_report(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link)
+{
+    const struct shuffle_wire_grant grant = {.stream = in->number,
+            .taken = in->acked_records,
+            .limit = in->credit_limit,
+            .is_paused = in->sink != NULL && shuffle_sink_pauses_sources(in->sink),
+            .record_max = shuffle_window_record_max(st, in->sink)};
+
+    shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
+}
+
+static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    uint64_t limit;
+
+    shuffle_window_grow(st, in);
+    limit = in->acked_bytes + in->window_bytes;
+    if (limit > in->credit_limit) {
+        in->credit_limit = limit;
+    }
+    in->is_grant_due = false;
+    shuffle_instream_report(st, in, in->link);
+}
+
+void shuffle_instream_acked(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t records, uint64_t bytes)
+{
+    in->acked_records += records;
+    in->acked_bytes += bytes;
+    assert(in->acked_records <= in->received_records);
+    assert(in->acked_bytes <= in->received_bytes);
+    in->is_grant_due = true;
+    if (in->extra_bytes > 0) {
+        shuffle_window_shrink(st, in);
+    }
+    shuffle_sink_serve(in);
+    if (in->link != 0 &&
+            in->acked_bytes + in->window_bytes - in->credit_limit >= in->window_bytes / 4) {
+        grant(st, in);
+    }
+}
+
+/* While data arrives, one GRANT can serve several turns. It must not wait if
+ * the source may have a record above its credit. */
+static bool may_wait(const struct shuffle_instream *in)
+{
+    return in->got_data && !in->is_grant_delayed &&
+           in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
+}
+
+void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->needed_limit != 0) {
+        shuffle_window_extend(st, in);
+    }
+    if (in->is_grant_due && in->link != 0 && !may_wait(in)) {
+        grant(st, in);
+    }
+    in->is_grant_delayed = in->is_grant_due;
+    in->got_data = false;
+}
+
+/* ---- the end ---- */
+
+/* A source without a name sends its header as a record too. Committing workers do not get that
+ * one, which shuffle/endpoint/shares.c knows by its hash. */
+void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
+{
+    if (in->header != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
+        return;
+    }
+    in->header = shuffle_allocated(malloc(header.size));
+    in->header_bytes = header.size;
+    in->header_hash = hash_xxh3(header);
+    memcpy(in->header, header.data, header.size);
+    if (in->sink->mode->sends_header_apart && in->sink->workers != NULL &&
+            !shuffle_source_has_name(&in->source)) {
+        shuffle_window_keep_keys(in);
+    }
+}
+
+void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records)
+{
+    in->has_end = true;
+    in->end_next = records;
+    shuffle_instream_settle(in);
+}
+
+void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_fail *fail)
+{
+    if (fail->code == SHUFFLE_FAIL_NOT_STARTED && in->received_records == 0 &&
+            in->state == SHUFFLE_IN_OPEN) {
+        shuffle_instream_free(st, in);
+        return;
+    }
+    shuffle_instream_lose(st, in);
+}
+
+void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->state == SHUFFLE_IN_OPEN && !shuffle_source_has_name(&in->source)) {
+        shuffle_sink_count_ended(in->sink, 1);
+    }
+    in->sink->mode->source_lost(st, in);
+    unbind(st, in);
+    in->state = SHUFFLE_IN_LOST;
+    shuffle_sink_serve(in);
+    in->fail_code = in->sink->mode->lost_source_code;
+    in->expires_ms = UINT64_MAX;
+    in->is_grant_due = false;
+}
+
+void shuffle_instream_abort(
+        struct shuffle_streams *st, struct shuffle_instream *in, const char *text)
+{
+    uint32_t link = in->link;
+
+    shuffle_instream_lose(st, in);
+    if (link != 0) {
+        shuffle_send_fail(st, link, in->number, in->acked_records, in->fail_code, text);
+    }
+}
+
+/* Without a link, the source has time to make another. A link may be up though the
+ * node is dead: then the node must have been silent as well. If gossip has removed
+ * the node, only the end of the link counts. */
+static bool is_node_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, in->source.node);
+
+    if (in->link != 0) {
+        return entry != NULL && entry->is_member &&
+               shuffle_streams_has_lost_node(st, in->source.node);
+    }
+    return st->now_ms >= in->expires_ms;
+}
+
+void shuffle_instream_check_node(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->state != SHUFFLE_IN_OPEN || in->source.node == st->options.id) {
+        return;
+    }
+    if (shuffle_members_has_restarted(&st->members, in->source.node, in->source.generation) ||
+            is_node_lost(st, in)) {
+        shuffle_instream_abort(st, in, shuffle_fail_text(SHUFFLE_FAIL_NODE_LOST));
+        return;
+    }
+    shuffle_streams_arm(st, in->expires_ms);
+}
+
+void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    unbind(st, in);
+    if (in->state != SHUFFLE_IN_OPEN) {
+        return;
+    }
+    in->expires_ms = st->now_ms + 3 * st->options.connect_timeout_ms + 1000;
+    st->has_facts = true;
+    shuffle_streams_arm(st, in->expires_ms);
+}
+
+/* The source may notice only after `peer_timeout` that our connection has
+ * ended, and then tries to connect again. */
+static uint64_t remember_until(const struct shuffle_streams *st)
+{
+    return st->now_ms + st->options.peer_timeout_ms + 3 * st->options.connect_timeout_ms + 1000;
+}
+
+/* Removes the stream from its link and its sink. */
+static void detach_instream(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    unbind(st, in);
+    shuffle_window_release(st, in);
+    free(in->header);
+    in->header = NULL;
+    shuffle_sink_remove(in->sink, in);
+    st->instreams_count--;
+}
+
+void shuffle_instream_report_end(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link)
+{
+    const struct shuffle_wire_done done = {in->number, in->acked_records};
+
+    if (in->state == SHUFFLE_IN_DONE) {
+        shuffle_send(st, link, SHUFFLE_TAG_DONE, &done);
+    } else {
+        shuffle_send_fail(st, link, in->number, in->acked_records, in->fail_code,
+                shuffle_fail_text(in->fail_code));
+    }
+}
+
+void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *in,
+        enum shuffle_instream_state state, enum shuffle_fail_code code)
+{
+    assert(state == SHUFFLE_IN_DONE || state == SHUFFLE_IN_FAILED);
+    in->state = state;
+    in->fail_code = code;
+    if (in->link != 0) {
+        shuffle_instream_report_end(st, in, in->link);
+    }
+    detach_instream(st, in);
+    in->sink = NULL;
+    in->expires_ms = remember_until(st);
+    shuffle_streams_arm(st, in->expires_ms);
+    in->next = st->ended;
+    st->ended = in;
+    (void)shuffle_instream_expire(st, SHUFFLE_ENDED_MAX);
+}
+
+void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    detach_instream(st, in);
+    free_instream(st, in);
+}
+
+/* The latest are the first in the list, and expire last. */
+uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max)
+{
+    struct shuffle_instream **at = &st->ended;
+    uint64_t next_ms = UINT64_MAX;
+
+    while (*at != NULL && max > 0 && (*at)->expires_ms > st->now_ms) {
+        next_ms = (*at)->expires_ms;
+        at = &(*at)->next;
+        max--;
+    }
+    while (*at != NULL) {
+        struct shuffle_instream *in = *at;
+
+        *at = in->next;
+        free_instream(st, in);
+    }
+    return next_ms;
+}
+
+void shuffle_instream_check(const struct shuffle_instream *in)
+{
+    uint64_t bytes = 0;
+    uint64_t records = 0;
+
+    for (const struct block *b = in->waiting.head; b != NULL; b = b->next) {
+        assert(b->records > 0);
+        bytes += b->size;
+        records += b->records;
+    }
+    assert(bytes == in->waiting_bytes);
+    assert(in->acked_records <= in->delivered_records);
+    assert(in->delivered_records + records == in->received_records);
+    assert(in->delivered_records <= in->park_at);
+    assert(in->received_bytes <= in->credit_limit);
+    assert(in->credit_limit <= in->acked_bytes + in->window_bytes + in->extra_bytes);
+    assert(in->reserved_bytes >= 2 * in->window_bytes);
+    assert(!in->has_end || in->received_records <= in->end_next);
+    assert(in->state != SHUFFLE_IN_DRAINED || in->received_records == in->end_next);
+    assert(in->state != SHUFFLE_IN_LOST || in->link == 0);
+}

@@ -1,0 +1,671 @@
+#include "shuffle/flow/outstream.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/frame.h"
+#include "shuffle/flow/compat.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    COPY_MAX_BYTES = 16 << 10, /* of a frame that is sent in a smaller block */
+    SPARE_MAX_BYTES = 4 << 20, /* that kept blocks leave to others */
+    /* before the records */
+    FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
+};
+
+static struct shuffle_outstream **outstream_bucket(struct shuffle_streams *st, uint32_t number)
+{
+    return &st->out_buckets[number % SHUFFLE_BUCKETS];
+}
+
+struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
+        struct shuffle_source *source, const struct shuffle_sink_id *sink)
+{
+    struct shuffle_outstream *out = shuffle_allocated(malloc(sizeof(*out)));
+    struct shuffle_outstream **first;
+
+    *out = (struct shuffle_outstream){.source = source,
+            .format = source->format,
+            .state = SHUFFLE_OUT_WANTED,
+            .number = ++st->last_stream_number,
+            .sink = *sink};
+    first = outstream_bucket(st, out->number);
+    out->next_in_bucket = *first;
+    *first = out;
+    return out;
+}
+
+static void remove_from_bucket(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct shuffle_outstream **at = outstream_bucket(st, out->number);
+
+    while (*at != out) {
+        at = &(*at)->next_in_bucket;
+    }
+    *at = out->next_in_bucket;
+}
+
+static void set_link(struct shuffle_streams *st, struct shuffle_outstream *out, uint32_t link,
+        enum shuffle_outstream_state state)
+{
+    uint32_t before = out->link;
+
+    out->link = link;
+    out->state = state;
+    if (before != link) {
+        shuffle_streams_use_link(st, before, false);
+        shuffle_streams_use_link(st, link, true);
+    }
+}
+
+static size_t filling_bytes(const struct shuffle_outstream *out)
+{
+    return out->filling == NULL ? 0 : (size_t)(out->at - block_end(out->filling));
+}
+
+/* Finishes the filling block, which can then be sent or wait as the full
+ * one. */
+static struct block *seal_block(struct shuffle_outstream *out)
+{
+    struct block *block = out->filling;
+    size_t bytes = filling_bytes(out);
+
+    block_grow(block, bytes);
+    block->records = out->filling_records;
+    out->filling = NULL;
+    out->filling_records = 0;
+    out->at = NULL;
+    out->end = NULL;
+    return block;
+}
+
+/* ---- streams with something to send ---- */
+
+static void add_unsent(struct shuffle_outstream *out)
+{
+    struct shuffle_outstream **first = &out->source->unsent;
+
+    if (out->unsent_at != NULL) {
+        return;
+    }
+    out->next_unsent = *first;
+    out->unsent_at = first;
+    *first = out;
+    if (out->next_unsent != NULL) {
+        out->next_unsent->unsent_at = &out->next_unsent;
+    }
+}
+
+static void remove_unsent(struct shuffle_outstream *out)
+{
+    if (out->unsent_at == NULL) {
+        return;
+    }
+    *out->unsent_at = out->next_unsent;
+    if (out->next_unsent != NULL) {
+        out->next_unsent->unsent_at = out->unsent_at;
+    }
+    out->unsent_at = NULL;
+}
+
+/* ---- blocks that are kept until they are acked, or committed ---- */
+
+static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
+        struct block *block, uint64_t first)
+{
+    block->owners++;
+    block->next_kept = NULL;
+    block->first_record = first;
+    block->frame_start = block->start;
+    block->frame_size = block->size;
+    if (out->kept == NULL) {
+        out->kept = block;
+    } else {
+        out->last_kept->next_kept = block;
+    }
+    out->last_kept = block;
+    st->kept_bytes += block->capacity;
+    out->source->stage->kept_bytes += block->capacity;
+}
+
+/* Drops the blocks whose records are all below `end`. */
+static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t end)
+{
+    struct block *block = out->kept;
+
+    while (block != NULL && block->first_record + block->records <= end) {
+        out->kept = block->next_kept;
+        st->kept_bytes -= block->capacity;
+        out->source->stage->kept_bytes -= block->capacity;
+        block_free(block);
+        block = out->kept;
+    }
+}
+
+/* The bytes of a kept block from `start` on, for another owner: the block itself, unless
+ * its former connection still writes it before it closes: then a copy. NULL without
+ * memory. */
+static struct block *share(
+        struct shuffle_streams *st, struct block *block, size_t start, size_t size)
+{
+    struct block *copy;
+
+    if (block->owners == 1) {
+        block->start = start;
+        block->size = size;
+        block->owners++;
+        return block;
+    }
+    copy = block_new(st->options.blocks, size);
+    if (copy == NULL) { /* the source would fail */
+        copy = block_new(&st->windows, size);
+    }
+    if (copy != NULL) {
+        block_append(copy, bytes_of(block->memory + start, size));
+        copy->frames = 1;
+        copy->records = block->records;
+    }
+    return copy;
+}
+
+bool shuffle_outstream_resume(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t next)
+{
+    struct block *block = out->kept;
+
+    while (block != NULL && block->first_record < next) {
+        block = block->next_kept;
+    }
+    if (next != (block == NULL ? out->sent_records : block->first_record)) {
+        return false;
+    }
+    for (; block != NULL; block = block->next_kept) {
+        struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
+                .link = out->link,
+                .count = out->number,
+                .block = share(st, block, block->frame_start, block->frame_size)};
+
+        if (action.block == NULL) {
+            return false;
+        }
+        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    }
+    return true;
+}
+
+void shuffle_outstream_committed(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
+{
+    out->committed_records = records;
+    drop_kept(st, out, records);
+}
+
+bool shuffle_outstream_take_back(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block_list *to)
+{
+    while (out->kept != NULL) {
+        uint64_t first = out->kept->first_record;
+        size_t end = out->kept->frame_start + out->kept->frame_size;
+        size_t start =
+                out->kept->frame_start + (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
+        struct block *block = share(st, out->kept, start, end - start);
+
+        if (block == NULL) {
+            return false;
+        }
+        drop_kept(st, out, first + block->records);
+        if (first < out->committed_records) {
+            uint32_t count;
+            size_t bytes = shuffle_records_prefix(block_bytes(block), out->source->format,
+                    out->committed_records - first, SIZE_MAX, &count);
+
+            block_skip(block, bytes);
+            block->records -= count;
+        }
+        out->routed_bytes -= block->size;
+        block_list_push(to, block);
+    }
+    while (out->full != NULL || out->filling != NULL) {
+        struct block *block = out->full != NULL ? out->full : seal_block(out);
+
+        out->full = NULL;
+        out->routed_bytes -= block->size;
+        block_list_push(to, block);
+    }
+    out->routed_records = out->committed_records;
+    out->sent_records = out->committed_records;
+    out->acked_records = out->committed_records;
+    out->sent_bytes = out->routed_bytes;
+    out->has_cut_mark = false;
+    out->is_cut_mark_sent = false;
+    set_link(st, out, 0, SHUFFLE_OUT_DONE);
+    return true;
+}
+
+void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    drop_kept(st, out, UINT64_MAX);
+    set_link(st, out, 0, SHUFFLE_OUT_DONE);
+    remove_from_bucket(st, out);
+    remove_unsent(out);
+    block_free(out->filling);
+    block_free(out->full);
+    free(out);
+}
+
+struct shuffle_outstream *shuffle_outstream_find(
+        const struct shuffle_streams *st, uint32_t link, uint32_t number)
+{
+    struct shuffle_outstream *out = st->out_buckets[number % SHUFFLE_BUCKETS];
+
+    while (out != NULL && !(out->number == number && out->link == link)) {
+        out = out->next_in_bucket;
+    }
+    return out;
+}
+
+/* Fixes the format of the stream when its first OPEN is sent. */
+static void choose_format(const struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED &&
+            shuffle_compat_lacks_hashes(st, out->source->mode, out->sink.node)) {
+        out->format = SHUFFLE_FORMAT_WHOLE;
+    }
+    out->is_format_sent = true;
+}
+
+static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+    struct shuffle_wire_open open = {
+            .stream = out->number,
+            .source = {st->options.id, st->options.generation, source->number},
+            .placement_id = source->placement.id,
+            .format = out->format,
+            .stage = bytes_text(source->stage->name),
+            .sinks = shuffle_placement_sinks(&source->placement),
+    };
+
+    shuffle_send(st, out->link, SHUFFLE_TAG_OPEN, &open);
+}
+
+static uint32_t link_to(const struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_member_entry *entry;
+
+    if (node == st->options.id) {
+        return SHUFFLE_LINK_SELF;
+    }
+    entry = shuffle_members_find(&st->members, node);
+    return entry == NULL ? 0 : entry->link;
+}
+
+void shuffle_outstream_open(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    uint32_t link = link_to(st, out->sink.node);
+    struct shuffle_streams_action want = {.type = SHUFFLE_STREAMS_WANT, .peer = out->sink.node};
+
+    assert(out->state == SHUFFLE_OUT_WANTED);
+    if (link == 0) {
+        shuffle_actions_push(&st->actions, &want, bytes_of(NULL, 0));
+        return;
+    }
+    set_link(st, out, link, SHUFFLE_OUT_OPENING);
+    choose_format(st, out);
+    send_open(st, out);
+}
+
+void shuffle_outstream_unlink(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    assert(out->state != SHUFFLE_OUT_DONE);
+    set_link(st, out, 0, SHUFFLE_OUT_WANTED);
+    out->is_end_sent = false;
+    out->is_cut_mark_sent = false;
+    out->needed_limit = 0;
+}
+
+void shuffle_outstream_finish(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    drop_kept(st, out, UINT64_MAX);
+    set_link(st, out, 0, SHUFFLE_OUT_DONE);
+}
+
+bool shuffle_outstream_acked(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
+{
+    if (records > out->sent_records) {
+        return false;
+    }
+    if (records > out->acked_records) {
+        out->acked_records = records;
+        out->progress_ms = st->now_ms;
+    }
+    if (out->acked_records >= out->next_known_records) {
+        out->known_bytes = out->next_known_bytes;
+        out->next_known_records = out->sent_records;
+        out->next_known_bytes = out->sent_bytes;
+    }
+    if (out->acked_records == out->sent_records) {
+        out->known_bytes = out->sent_bytes;
+    }
+    if (!out->source->mode->retains_records) {
+        drop_kept(st, out, out->acked_records);
+    }
+    return true;
+}
+
+static size_t kept_max(const struct shuffle_streams *st)
+{
+    const struct budget *budget = st->options.budget;
+    size_t rest = budget->max_bytes - budget->used_bytes + st->kept_bytes;
+    size_t spare = rest / 3 * 2;
+    size_t most = rest - (spare < SPARE_MAX_BYTES ? spare : SPARE_MAX_BYTES);
+
+    return most < budget->max_bytes / 2 ? most : budget->max_bytes / 2;
+}
+
+size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    size_t most = kept_max(st);
+    size_t others = st->kept_bytes - stage->kept_bytes;
+
+    return most > others ? most - others : 0;
+}
+
+/* Records before a mark, and those of lost sinks, are sent at once: the outcome that frees
+ * the others waits for them. */
+static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    const struct shuffle_stage *stage = out->source->stage;
+
+    return out->kept == NULL || out->source->spill.replay.head != NULL ||
+           (out->has_cut_mark && out->sent_records < out->cut_next) ||
+           stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
+}
+
+/* A correct sink node grants one window beyond what it has acked, and
+ * `known_bytes` is less than one window behind that. */
+static bool has_credit(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
+{
+    size_t counted = bytes > SHUFFLE_RECORD_COMMON_MAX ? 0 : bytes;
+
+    return out->state == SHUFFLE_OUT_OPEN && bytes <= out->credit_limit - out->sent_bytes &&
+           out->sent_bytes + counted - out->known_bytes <= 2 * st->options.window_bytes;
+}
+
+/* Asks for the credit that a large record lacks. */
+static void ask_for_credit(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const struct block *block)
+{
+    struct shuffle_wire_need need = {.stream = out->number, .limit = out->sent_bytes + block->size};
+
+    if (block->size > SHUFFLE_RECORD_COMMON_MAX && out->state == SHUFFLE_OUT_OPEN &&
+            need.limit > out->credit_limit && need.limit != out->needed_limit) {
+        out->needed_limit = need.limit;
+        shuffle_send(st, out->link, SHUFFLE_TAG_NEED, &need);
+    }
+}
+
+static bool may_send(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
+{
+    return has_credit(st, out, bytes) && may_keep(st, out);
+}
+
+bool shuffle_outstream_lacks_memory(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    size_t bytes = out->full != NULL ? out->full->size : filling_bytes(out);
+
+    return has_credit(st, out, bytes) && !may_keep(st, out);
+}
+
+static void send_records(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_BLOCK, .link = out->link, .count = out->number, .block = block};
+    uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
+    struct writer w = writer_of(head, sizeof(head));
+    uint64_t first = out->sent_records;
+
+    out->sent_records += block->records;
+    out->sent_bytes += block->size;
+    if (out->link != SHUFFLE_LINK_SELF) {
+        shuffle_wire_encode_data_head(&w, out->number, first);
+        block_prepend(block, writer_bytes(&w));
+        block_frame(block, SHUFFLE_TAG_DATA);
+    }
+    if (out->link != SHUFFLE_LINK_SELF || out->source->mode->retains_records) {
+        keep_sent(st, out, block, first);
+    }
+    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+}
+
+void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct block *block = out->full;
+    struct shuffle_stage *stage = out->source->stage;
+
+    if (block == NULL) {
+        return;
+    }
+    if (!may_send(st, out, block->size)) {
+        ask_for_credit(st, out, block);
+        if (out->no_credit_ms == 0) {
+            /* 0 means that it does not wait */
+            out->no_credit_ms = st->now_ms + 1;
+        }
+        return;
+    }
+    if (out->no_credit_ms != 0) {
+        uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
+
+        stage->without_credit_ms += for_ms;
+        if (for_ms > stage->longest_without_credit_ms) {
+            stage->longest_without_credit_ms = for_ms;
+        }
+        out->no_credit_ms = 0;
+    }
+    out->full = NULL;
+    send_records(st, out, block);
+}
+
+/* True if nothing of the source is on its way, whose acks would free memory. */
+static bool has_no_block(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+
+        if (out->filling != NULL || out->full != NULL || out->kept != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* When the budget is exhausted, perhaps for long, a source still gets one block at a time,
+ * and all that it needs for the records of lost sinks. */
+static struct block *new_block(
+        struct shuffle_streams *st, const struct shuffle_source *source, size_t capacity)
+{
+    struct block *block = block_new(st->options.blocks, capacity);
+
+    if (block == NULL && (source->spill.replay.head != NULL || has_no_block(source))) {
+        block = block_new(&st->windows, capacity);
+    }
+    return block;
+}
+
+bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->filling != NULL && out->full == NULL) {
+        out->full = seal_block(out);
+        shuffle_outstream_pump(st, out);
+    }
+    return out->filling == NULL && out->full == NULL;
+}
+
+bool shuffle_outstream_make_room(
+        struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    size_t capacity = bytes > SHUFFLE_PACK_BYTES ? bytes : SHUFFLE_PACK_BYTES;
+
+    if (bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        return false;
+    }
+    if (out->filling != NULL) {
+        if (out->full != NULL) {
+            return false;
+        }
+        (void)shuffle_outstream_finish_filling(st, out);
+    }
+    out->filling = new_block(st, out->source, capacity);
+    if (out->filling == NULL) {
+        return false;
+    }
+    out->at = block_end(out->filling);
+    out->end = out->at + capacity;
+    out->filling_ms = st->now_ms;
+    add_unsent(out);
+    return true;
+}
+
+void shuffle_outstream_add_large(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
+{
+    assert(out->filling == NULL && out->full == NULL);
+    block->records = 1;
+    out->full = block;
+    out->routed_records++;
+    out->routed_bytes += block->size;
+    add_unsent(out);
+    shuffle_outstream_pump(st, out);
+}
+
+void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    size_t bytes = filling_bytes(out);
+
+    shuffle_outstream_pump(st, out);
+    if (bytes == 0 || out->full != NULL || !may_send(st, out, bytes)) {
+        return;
+    }
+    /* A slow source would otherwise hold 64 KiB for each of its frames. */
+    send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
+}
+
+/* A turn brings each of many sinks only a few KiB. Whole frames save a copy, and most of the
+ * work for each frame at both ends. */
+static bool goes_on_filling(const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+
+    return source->input.has_more && source->input.is_reading &&
+           source->placement.sinks_count > 1 && out->filling != NULL && !out->has_cut_mark &&
+           !out->is_leaving && st->now_ms < out->filling_ms + SHUFFLE_FILLING_MS;
+}
+
+void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_outstream *next;
+
+    for (struct shuffle_outstream *out = source->unsent; out != NULL; out = next) {
+        next = out->next_unsent;
+        if (goes_on_filling(st, out)) {
+            shuffle_streams_arm(st, out->filling_ms + SHUFFLE_FILLING_MS);
+            continue;
+        }
+        shuffle_outstream_flush(st, out);
+        if (out->filling == NULL && out->full == NULL) {
+            remove_unsent(out);
+        }
+    }
+}
+
+void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->state == SHUFFLE_OUT_OPEN && !out->is_end_sent) {
+        out->is_end_sent = true;
+        shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
+                &(struct shuffle_wire_mark){.stream = out->number,
+                        .next = out->routed_records,
+                        .flags = SHUFFLE_FLAG_DRAIN});
+    }
+}
+
+void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+
+    if (source->input.header != NULL && out->state == SHUFFLE_OUT_OPEN &&
+            shuffle_compat_accepts_header(st, out->sink.node)) {
+        shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
+                &(struct shuffle_wire_mark){.stream = out->number,
+                        .flags = SHUFFLE_FLAG_COMMIT,
+                        .header = bytes_of(source->input.header, source->input.header_bytes)});
+    }
+}
+
+void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark && !out->is_cut_mark_sent) {
+        struct shuffle_wire_mark mark = out->source->mode->stream_mark(st, out);
+
+        mark.stream = out->number;
+        out->is_cut_mark_sent = true;
+        shuffle_send(st, out->link, SHUFFLE_TAG_MARK, &mark);
+    }
+}
+
+bool shuffle_outstream_owes_mark(const struct shuffle_outstream *out)
+{
+    bool is_ending = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
+
+    return out->state != SHUFFLE_OUT_DONE &&
+           ((out->has_cut_mark && !out->is_cut_mark_sent) || (is_ending && !out->is_end_sent));
+}
+
+void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream *out,
+        enum shuffle_fail_code code, const char *text)
+{
+    if (out->state == SHUFFLE_OUT_OPEN) {
+        shuffle_outstream_flush(st, out);
+    }
+    if (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN) {
+        shuffle_send_fail(st, out->link, out->number, out->acked_records, code, text);
+    }
+}
+
+size_t shuffle_outstream_waiting_bytes(const struct shuffle_outstream *out)
+{
+    return filling_bytes(out) + (out->full == NULL ? 0 : out->full->size);
+}
+
+void shuffle_outstream_check(const struct shuffle_outstream *out)
+{
+    uint64_t unsent = out->filling_records;
+
+    if (out->full != NULL) {
+        unsent += out->full->records;
+        assert(out->full->records > 0);
+    }
+    assert(out->acked_records <= out->sent_records);
+    assert(out->sent_records + unsent == out->routed_records);
+    assert(out->sent_bytes + shuffle_outstream_waiting_bytes(out) == out->routed_bytes);
+    assert(out->sent_bytes <= out->credit_limit || out->sent_bytes == 0);
+    assert((out->link != 0) ==
+            (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN));
+    assert(out->at <= out->end);
+    assert(!out->is_cut_mark_sent || out->has_cut_mark);
+    assert(out->unsent_at != NULL || (out->filling == NULL && out->full == NULL));
+}

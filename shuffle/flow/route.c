@@ -1,0 +1,530 @@
+#include "shuffle/flow/route.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/reader.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    MEMORY_RETRY_MS = 50,
+};
+
+/* Makes room for a record in the frame that is filling for that sink. False: there is
+ * none. */
+static inline bool reserve_in_frame(
+        struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    return bytes <= (size_t)(out->end - out->at) || shuffle_outstream_make_room(st, out, bytes);
+}
+
+static inline void forward(struct shuffle_outstream *out, struct bytes records, uint32_t count)
+{
+    memcpy(out->at, records.data, records.size);
+    out->at += records.size;
+    out->filling_records += count;
+    out->routed_records += count;
+    out->routed_bytes += records.size;
+}
+
+/* A single sink owns all keys: copies as many records at a time as its frame takes. */
+static void route_to_one(
+        struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_records *records)
+{
+    struct shuffle_outstream *out = source->streams[0];
+    struct shuffle_records next = *records;
+    struct shuffle_record record;
+
+    while (shuffle_records_next_keyed(&next, &record) &&
+            reserve_in_frame(st, out, record.whole.size)) {
+        const uint8_t *start = records->at;
+        uint32_t count = shuffle_records_skip(records, UINT64_MAX, (size_t)(out->end - out->at));
+        struct bytes run = bytes_of(start, (size_t)(records->at - start));
+
+        forward(out, run, count);
+        source->stage->records_in += count;
+        source->stage->bytes_in += run.size;
+        next = *records;
+    }
+    records->failed = next.failed;
+}
+
+/* `is_hashed`: the record contains the hash instead of the key. */
+static inline uint64_t key_hash(const struct shuffle_record *record, bool is_hashed)
+{
+    struct reader key = reader_of(record->key);
+
+    return is_hashed ? reader_u64le(&key) : hash_xxh3(record->key);
+}
+
+/* The hot path: copies each record to its owner's frame, up to the first one without
+ * room. Inline, so that it is compiled for records that contain their key's hash and for
+ * others. */
+__attribute__((always_inline)) static inline void route_all(struct shuffle_streams *st,
+        struct shuffle_source *source, struct shuffle_records *records, const bool is_hashed)
+{
+    struct shuffle_record record;
+    uint64_t routed = 0;
+    uint64_t bytes = 0;
+    const uint8_t *at = records->at;
+
+    while (is_hashed ? shuffle_records_next(records, &record)
+                     : shuffle_records_next_keyed(records, &record)) {
+        struct shuffle_outstream *out = source->streams[shuffle_placement_owner(
+                &source->placement, key_hash(&record, is_hashed))];
+        struct bytes onward = is_hashed && out->format == SHUFFLE_FORMAT_HASHED
+                                      ? bytes_of(at, (size_t)(records->at - at))
+                                      : record.whole;
+
+        if (!reserve_in_frame(st, out, onward.size)) {
+            records->at = at; /* it is read again */
+            break;
+        }
+        forward(out, onward, 1);
+        routed++;
+        bytes += record.whole.size;
+        at = records->at;
+    }
+    source->stage->records_in += routed;
+    source->stage->bytes_in += bytes;
+}
+
+bool shuffle_route_header(
+        struct shuffle_streams *st, struct shuffle_source *source, struct bytes header)
+{
+    if (source->input.records > 0 || source->input.header != NULL) {
+        return false;
+    }
+    if (header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
+        return true;
+    }
+    source->input.header = shuffle_allocated(malloc(header.size));
+    source->input.header_bytes = header.size;
+    memcpy(source->input.header, header.data, header.size);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_send_header(st, source->streams[i]);
+    }
+    return true;
+}
+
+static void route(
+        struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_records *records)
+{
+    if (records->format == SHUFFLE_FORMAT_HASHED) {
+        route_all(st, source, records, true);
+    } else if (source->placement.sinks_count == 1) {
+        route_to_one(st, source, records);
+    } else {
+        route_all(st, source, records, false);
+    }
+}
+
+static struct shuffle_records records_of(const struct shuffle_source *source, struct bytes bytes)
+{
+    return shuffle_records_of(bytes, source->format, SHUFFLE_RECORD_MAX);
+}
+
+bool shuffle_route_is_spilled(const struct shuffle_source *source)
+{
+    return source->spill.block != NULL;
+}
+
+size_t shuffle_route_spilled_bytes(const struct shuffle_source *source)
+{
+    return source->spill.block == NULL ? 0 : source->spill.block->size - source->spill.routed_bytes;
+}
+
+size_t shuffle_route_end(const struct shuffle_source *source)
+{
+    if (source->opening.unanswered > 0) {
+        return source->spill.routed_bytes;
+    }
+    if (source->spill.is_held) {
+        return source->spill.hold_offset;
+    }
+    return source->spill.block == NULL ? 0 : source->spill.block->size;
+}
+
+/* Those that may be routed now. */
+static struct shuffle_records spilled_records(const struct shuffle_source *source)
+{
+    const uint8_t *start =
+            source->spill.block == NULL ? NULL : block_bytes(source->spill.block).data;
+
+    return records_of(source, bytes_of(start == NULL ? NULL : start + source->spill.routed_bytes,
+                                      shuffle_route_end(source) - source->spill.routed_bytes));
+}
+
+/* Adds the spill's records to the counts of their streams. */
+static void count_spill(struct shuffle_source *source)
+{
+    struct shuffle_records records = spilled_records(source);
+    const bool is_hashed = source->format == SHUFFLE_FORMAT_HASHED;
+    struct shuffle_record record;
+
+    while (shuffle_records_next(&records, &record)) {
+        size_t owner = shuffle_placement_owner(&source->placement, key_hash(&record, is_hashed));
+
+        source->streams[owner]->cut_next++;
+    }
+}
+
+uint64_t shuffle_route_cut(struct shuffle_source *source)
+{
+    uint64_t records = 0;
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        source->streams[i]->cut_next = source->streams[i]->routed_records;
+    }
+    if (source->state == SHUFFLE_SOURCE_RUNNING && source->mode->cut_includes_spill) {
+        count_spill(source);
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        records += source->streams[i]->cut_next;
+    }
+    return records;
+}
+
+bool shuffle_route_is_stuck(const struct shuffle_source *source)
+{
+    const struct shuffle_outstream *out = source->unsent;
+
+    while (out != NULL && out->full == NULL) {
+        out = out->next_unsent;
+    }
+    return out != NULL;
+}
+
+/* True while records must wait in the spill for the next placement. */
+static bool is_held(const struct shuffle_source *source)
+{
+    return source->spill.is_held || source->opening.unanswered > 0;
+}
+
+static bool find_paused(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i]->is_paused && source->streams[i]->state == SHUFFLE_OUT_OPEN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if a record that is read now can be routed at once. Otherwise it must join the spill, either
+ * to stay in order with older records or because the sinks must not receive it yet. */
+static bool can_route(const struct shuffle_source *source)
+{
+    bool has_backlog = source->spill.replay.head != NULL || shuffle_route_is_spilled(source);
+
+    return shuffle_source_is_established(source) && !has_backlog && !is_held(source) &&
+           !source->input.is_paused;
+}
+
+/* Backpressure: the client's socket is read only while more input is expected, that input could be
+ * routed, and no full frame is waiting for credit or memory. */
+static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    bool expects_input =
+            source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_has_read_all(source);
+    bool on = expects_input && can_route(source) && !shuffle_route_is_stuck(source);
+
+    if (on != source->input.is_reading) {
+        source->input.is_reading = on;
+        shuffle_notify_read(st, source->program.client, on);
+    }
+}
+
+/* Marks the end of all streams when the client has ended and everything is
+ * routed. The marks of a committing source's cuts do that. */
+static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    if (source->state != SHUFFLE_SOURCE_RUNNING || !shuffle_source_has_read_all(source) ||
+            source->mode->ends_with_commit || shuffle_route_is_spilled(source) || is_held(source)) {
+        return;
+    }
+    shuffle_source_enter(source, SHUFFLE_SOURCE_DRAINING);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_mark_end(st, source->streams[i]);
+    }
+}
+
+/* Memory for records that no stream takes yet. It may exceed the budget, since they were
+ * read already. */
+static struct block *new_spill(struct shuffle_streams *st, size_t bytes)
+{
+    size_t capacity = bytes + SHUFFLE_CLIENT_READ_MAX;
+    struct block *block = block_new(st->options.blocks, capacity);
+
+    return block != NULL ? block : shuffle_allocated(block_new(&st->windows, capacity));
+}
+
+/* The bytes that its hash adds to a record of this stream. */
+static size_t hash_bytes(const struct shuffle_outstream *out)
+{
+    return out->format == SHUFFLE_FORMAT_HASHED
+                   ? SHUFFLE_HASHED_HEAD_BYTES - SHUFFLE_WHOLE_HEAD_BYTES
+                   : 0;
+}
+
+/* The next record and its owner, if it is large and its owner has room for it. */
+static struct shuffle_outstream *find_large(struct shuffle_streams *st,
+        struct shuffle_source *source, struct shuffle_records records,
+        struct shuffle_record *record)
+{
+    struct shuffle_outstream *out;
+
+    if (!shuffle_records_next(&records, record)) {
+        return NULL;
+    }
+    out = source->streams[shuffle_placement_owner(
+            &source->placement, key_hash(record, records.format == SHUFFLE_FORMAT_HASHED))];
+    if (record->whole.size + hash_bytes(out) <= SHUFFLE_RECORD_COMMON_MAX) {
+        return NULL;
+    }
+    if (record->whole.size > out->record_max) {
+        source->input.too_large = out;
+        st->has_facts = true;
+        return NULL;
+    }
+    return shuffle_outstream_finish_filling(st, out) ? out : NULL;
+}
+
+/* A large record is not copied: its stream gets the block, without what lies around it. */
+static void move_large(struct shuffle_streams *st, struct shuffle_source *source,
+        struct shuffle_outstream *out, struct block *block, const struct shuffle_record *record)
+{
+    const uint8_t *start = block_bytes(block).data;
+    const uint8_t *end = record->whole.data + record->whole.size;
+
+    block->size = (size_t)(end - start);
+    block_skip(block, (size_t)(record->whole.data - start) - hash_bytes(out));
+    source->stage->records_in++;
+    source->stage->bytes_in += record->whole.size;
+    shuffle_outstream_add_large(st, out, block);
+}
+
+/* Routes a large record at the head of the spill. False: there is none, or no room. */
+static bool route_large(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct block *block = source->spill.block;
+    struct bytes all = block_bytes(block);
+    struct shuffle_record record;
+    struct shuffle_outstream *out = find_large(st, source, spilled_records(source), &record);
+    size_t end;
+
+    if (out == NULL) {
+        return false;
+    }
+    end = (size_t)(record.whole.data + record.whole.size - all.data);
+    source->spill.block = NULL;
+    if (end < all.size) {
+        source->spill.block = new_spill(st, all.size - end);
+        block_append(source->spill.block, bytes_skip(all, end));
+    }
+    source->spill.routed_bytes = 0;
+    source->spill.hold_offset = source->spill.is_held ? source->spill.hold_offset - end : 0;
+    move_large(st, source, out, block, &record);
+    return true;
+}
+
+static void route_spill(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    do {
+        struct shuffle_records records = spilled_records(source);
+
+        route(st, source, &records);
+        source->spill.routed_bytes = (size_t)(records.at - block_bytes(source->spill.block).data);
+        if (source->spill.routed_bytes == source->spill.block->size) {
+            block_free(source->spill.block);
+            source->spill.block = NULL;
+            source->spill.routed_bytes = 0;
+            source->spill.hold_offset = 0;
+            return;
+        }
+    } while (route_large(st, source) && source->spill.block != NULL);
+    if (source->spill.routed_bytes < shuffle_route_end(source)) {
+        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
+    }
+}
+
+/* Sends the records of lost sinks to those that replace them. They were counted when they
+ * were routed first. */
+static void route_replay(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_stage before = *source->stage;
+
+    while (source->spill.replay.head != NULL && !is_held(source)) {
+        struct block *block = source->spill.replay.head;
+        struct shuffle_records records = records_of(source, block_bytes(block));
+        struct shuffle_outstream *out;
+        struct shuffle_record record;
+
+        route(st, source, &records);
+        out = find_large(st, source, records, &record);
+        if (out != NULL) {
+            move_large(st, source, out, block_list_pop(&source->spill.replay), &record);
+            continue;
+        }
+        block_skip(block, (size_t)(records.at - block_bytes(block).data));
+        if (block->size > 0) {
+            shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
+            break;
+        }
+        block_free(block_list_pop(&source->spill.replay));
+    }
+    if (source->spill.replay.head == NULL) {
+        source->mode->replay_finished(st);
+    }
+    source->stage->records_in = before.records_in;
+    source->stage->bytes_in = before.bytes_in;
+}
+
+void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    if (!shuffle_source_is_established(source)) {
+        return;
+    }
+    if (source->spill.replay.head != NULL) {
+        route_replay(st, source);
+        if (source->spill.replay.head != NULL) {
+            set_read(st, source);
+            return;
+        }
+    }
+    source->input.is_paused = source->input.is_paused && find_paused(source);
+    if (!source->input.is_paused && source->spill.routed_bytes < shuffle_route_end(source)) {
+        route_spill(st, source);
+    }
+    mark_end(st, source);
+    set_read(st, source);
+}
+
+/* Keeps what could not be routed. `own` is the block that it ends, or NULL: then the spill
+ * may take it over. False: malformed. */
+static bool spill(struct shuffle_streams *st, struct shuffle_source *source, struct bytes rest,
+        struct block **own)
+{
+    struct block *before = source->spill.block;
+    size_t count;
+
+    if (rest.size == 0) {
+        return true;
+    }
+    if (!shuffle_records_count(rest, source->format, SHUFFLE_RECORD_MAX, &count)) {
+        return false;
+    }
+    source->input.records += count;
+    if (before == NULL && *own != NULL && (*own)->pool == st->options.blocks) {
+        source->spill.block = *own;
+        *own = NULL;
+        block_skip(source->spill.block, source->spill.block->size - rest.size);
+        return true;
+    }
+    if (before == NULL || rest.size > block_room(before)) {
+        source->spill.block = new_spill(st, rest.size + (before == NULL ? 0 : before->size));
+        if (before != NULL) {
+            block_append(source->spill.block, block_bytes(before));
+            block_free(before);
+        }
+    }
+    block_append(source->spill.block, rest);
+    return true;
+}
+
+/* Routes the records of a frame, or keeps them; counts them as read. */
+static bool accept(struct shuffle_streams *st, struct shuffle_source *source, struct bytes bytes,
+        struct block **own)
+{
+    struct shuffle_records records = records_of(source, bytes);
+    uint64_t before = source->stage->records_in;
+
+    if (can_route(source)) {
+        route(st, source, &records);
+        source->input.records += source->stage->records_in - before;
+    }
+    return !records.failed &&
+           spill(st, source, bytes_of(records.at, (size_t)(records.end - records.at)), own);
+}
+
+/* True if a frame of several records has no room for another one of their mean size. */
+static bool is_full(size_t bytes, uint64_t records)
+{
+    return records > 1 && bytes + bytes / records > SHUFFLE_PACK_BYTES;
+}
+
+bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_data *data, struct block **own)
+{
+    uint64_t before = source->input.records;
+
+    if (data->first != before || data->records.size == 0 || shuffle_source_has_read_all(source) ||
+            !accept(st, source, data->records, own)) {
+        return false;
+    }
+    source->input.has_more = is_full(data->records.size, source->input.records - before);
+    if (data->records.size > SHUFFLE_RECORD_COMMON_MAX) {
+        shuffle_route_resume(st, source);
+    } else {
+        set_read(st, source);
+    }
+    return source->input.records == before + 1 ||
+           data->records.size + SHUFFLE_DATA_HEAD_BYTES < SHUFFLE_DATA_FRAME_MAX;
+}
+
+bool shuffle_route_mark(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_mark *mark)
+{
+    if (mark->next != source->input.records || shuffle_source_has_read_all(source) ||
+            (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+        return false;
+    }
+    source->input.state = SHUFFLE_INPUT_COMPLETE;
+    shuffle_route_resume(st, source);
+    return true;
+}
+
+void shuffle_route_hold(struct shuffle_source *source, size_t offset)
+{
+    source->spill.hold_offset = offset;
+    source->spill.is_held = true;
+}
+
+void shuffle_route_release(struct shuffle_source *source)
+{
+    source->spill.is_held = false;
+}
+
+void shuffle_route_pause(struct shuffle_source *source)
+{
+    source->input.is_paused = true;
+}
+
+void shuffle_route_abandon(struct shuffle_source *source, const char *reason)
+{
+    assert(source->input.state == SHUFFLE_INPUT_OPEN);
+    source->input.state = SHUFFLE_INPUT_ABANDONED;
+    source->input.abandon_reason = reason;
+}
+
+void shuffle_route_replay(struct shuffle_source *source, struct block_list *records)
+{
+    block_list_move(records, &source->spill.replay);
+    block_list_move(&source->spill.replay, records);
+}
+
+void shuffle_route_close(struct shuffle_source *source)
+{
+    block_list_free(&source->spill.replay);
+    block_free(source->spill.block);
+    free(source->input.header);
+}

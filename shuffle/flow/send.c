@@ -1,0 +1,267 @@
+#include "shuffle/flow/send.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/state/actions.h"
+#include "shuffle/state/marks.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    NODES_NAMED_MAX = 6,
+};
+
+/* A source may have lost its program. */
+static void push_to_client(struct shuffle_streams *st, const struct shuffle_streams_action *action,
+        struct bytes copied)
+{
+    if (action->client != 0) {
+        shuffle_actions_push(&st->actions, action, copied);
+    }
+}
+
+static void push_frame(
+        struct shuffle_streams *st, const struct shuffle_streams_action *to, const void *frame)
+{
+    struct writer w = writer_of(st->scratch, st->scratch_capacity);
+
+    shuffle_wire_encode(&w, to->tag, frame);
+    assert(!w.failed);
+    if (to->type == SHUFFLE_STREAMS_CLIENT_FRAME) {
+        push_to_client(st, to, writer_bytes(&w));
+    } else {
+        shuffle_actions_push(&st->actions, to, writer_bytes(&w));
+    }
+}
+
+void shuffle_send(
+        struct shuffle_streams *st, uint32_t link, enum shuffle_tag tag, const void *frame)
+{
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_FRAME, .link = link, .tag = (uint8_t)tag};
+
+    assert(link != 0);
+    push_frame(st, &action, frame);
+}
+
+void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t stream, uint64_t acked,
+        enum shuffle_fail_code code, const char *text)
+{
+    const struct shuffle_wire_fail fail = {stream, acked, (uint8_t)code, bytes_text(text)};
+
+    shuffle_send(st, link, SHUFFLE_TAG_FAIL, &fail);
+}
+
+void shuffle_notify(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame)
+{
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_CLIENT_FRAME, .client = client, .tag = (uint8_t)tag};
+
+    if (client >= SHUFFLE_CLIENT_SHARED) {
+        st->fanout.notify(st, client, tag, frame);
+        return;
+    }
+    push_frame(st, &action, frame);
+}
+
+void shuffle_notify_state(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_state_code code, const char *text)
+{
+    const struct shuffle_wire_state state = {(uint8_t)code, bytes_text(text)};
+
+    shuffle_notify(st, client, SHUFFLE_TAG_STATE, &state);
+}
+
+/* The first vnode of each sink, in decimal digits. */
+static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
+{
+    bool is_named[SHUFFLE_SINKS_MAX] = {false};
+    char number[16];
+
+    for (uint32_t vnode = 0; vnode < place->vnodes; vnode++) {
+        uint16_t owner = place->owners[vnode];
+
+        if (!is_named[owner]) {
+            is_named[owner] = true;
+            (void)snprintf(number, sizeof(number), "%u ", vnode);
+            writer_put(w, bytes_text(number));
+        }
+    }
+}
+
+/* GRANT has the largest record that all its sinks take, and again the number of records that
+ * are committed under the source's name. It also shows that this node accepts HEADER. */
+static void notify_record_max(struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    struct shuffle_wire_grant grant = {
+            .taken = source->name.base_records, .record_max = st->record_max};
+
+    for (size_t i = 0; i < source->placement.sinks_count; i++) {
+        if (source->streams[i]->record_max < grant.record_max) {
+            grant.record_max = source->streams[i]->record_max;
+        }
+    }
+    if (grant.record_max > 0 || source->mode->always_grants) {
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
+    }
+}
+
+void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_FRAME,
+            .client = source->program.client,
+            .tag = SHUFFLE_TAG_STATE};
+    struct writer w = writer_of(st->scratch, st->scratch_capacity);
+
+    notify_record_max(st, source);
+    writer_u8(&w, SHUFFLE_STATE_ATTACHED);
+    if (source->format == SHUFFLE_FORMAT_HASHED) {
+        put_vnodes(&w, &source->placement);
+    }
+    assert(!w.failed);
+    push_to_client(st, &action, writer_bytes(&w));
+}
+
+void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,
+        struct shuffle_pending_outcomes *pending)
+{
+    shuffle_notify(st, client, SHUFFLE_TAG_MARK, &mark);
+    shuffle_pending_outcomes_add(pending, mark.checkpoint);
+}
+
+bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
+        struct shuffle_pending_outcomes *pending, const struct shuffle_wire_outcome *outcome,
+        bool is_for_all)
+{
+    bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
+    bool has_mark = shuffle_pending_outcomes_match(pending, outcome->checkpoint, is_final);
+
+    if (has_mark || is_for_all) {
+        shuffle_notify(st, client, SHUFFLE_TAG_OUTCOME, outcome);
+    }
+    return has_mark;
+}
+
+void shuffle_notify_done(struct shuffle_streams *st, uint32_t client, uint64_t acked)
+{
+    const struct shuffle_wire_done done = {0, acked};
+
+    shuffle_notify(st, client, SHUFFLE_TAG_DONE, &done);
+    shuffle_notify_close(st, client);
+}
+
+void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t acked,
+        enum shuffle_fail_code code, const char *text)
+{
+    const struct shuffle_wire_fail fail = {0, acked, (uint8_t)code, bytes_text(text)};
+
+    shuffle_notify(st, client, SHUFFLE_TAG_FAIL, &fail);
+}
+
+/* The unused part of a block is memory that no budget counts: a small rest is copied
+ * into a small block. */
+static struct block *right_size(struct block_pool *pool, struct block *block)
+{
+    return block->capacity <= BLOCK_CLASS_MIN_BYTES
+                   ? block
+                   : block_shrink(pool, block, block->capacity / 2);
+}
+
+void shuffle_notify_records(
+        struct shuffle_streams *st, uint32_t client, uint64_t first, struct block *block)
+{
+    uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
+    struct writer w = writer_of(head, sizeof(head));
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_BLOCK, .client = client};
+
+    block = right_size(&st->windows, block);
+    shuffle_wire_encode_data_head(&w, 0, first);
+    block_prepend(block, writer_bytes(&w));
+    block_frame(block, SHUFFLE_TAG_DATA);
+    action.block = block;
+    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+}
+
+void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_CLIENT_READ, .client = client, .on = on};
+
+    push_to_client(st, &action, bytes_of(NULL, 0));
+}
+
+void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_CLOSE, .client = client};
+
+    if (client >= SHUFFLE_CLIENT_SHARED) {
+        st->fanout.close(st, client);
+        return;
+    }
+    push_to_client(st, &action, bytes_of(NULL, 0));
+}
+
+void shuffle_notify_refused(struct shuffle_streams *st, uint32_t client, const char *text)
+{
+    shuffle_notify_state(st, client, SHUFFLE_STATE_REFUSED, text);
+    shuffle_notify_close(st, client);
+}
+
+const char *shuffle_fail_text(enum shuffle_fail_code code)
+{
+    static const char *const texts[] = {
+            [SHUFFLE_FAIL_NOT_STARTED] = "the source never started",
+            [SHUFFLE_FAIL_SINK_LEFT] = "the sink exited",
+            [SHUFFLE_FAIL_NODE_LOST] = "the source's node was lost",
+            [SHUFFLE_FAIL_DRAINING] = "the node is shutting down",
+            [SHUFFLE_FAIL_SOURCE_LOST] = "the source was lost",
+    };
+
+    return texts[code];
+}
+
+const char *shuffle_count_text(uint64_t count, char text[static SHUFFLE_COUNT_BYTES])
+{
+    char *at = text + SHUFFLE_COUNT_BYTES - 1;
+    unsigned digits = 0;
+
+    *at = '\0';
+    do {
+        if (digits > 0 && digits % 3 == 0) {
+            *--at = ',';
+        }
+        *--at = (char)('0' + count % 10);
+        count /= 10;
+        digits++;
+    } while (count > 0);
+    memmove(text, at, strlen(at) + 1);
+    return text;
+}
+
+const char *shuffle_records_word(uint64_t count)
+{
+    return count == 1 ? "record" : "records";
+}
+
+const char *shuffle_nodes_text(
+        const struct shuffle_wire_sinks *sinks, char text[static SHUFFLE_MESSAGE_BYTES])
+{
+    size_t count = shuffle_wire_sinks_count(sinks);
+    size_t named = count <= NODES_NAMED_MAX ? count : NODES_NAMED_MAX;
+    size_t at = (size_t)snprintf(text, SHUFFLE_MESSAGE_BYTES, "node%s ", count == 1 ? "" : "s");
+
+    for (size_t i = 0; i < named; i++) {
+        const char *glue = i == 0 ? "" : i + 1 == named && named == count ? " and " : ", ";
+
+        at += (size_t)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, "%s%llu", glue,
+                (unsigned long long)shuffle_wire_sink_at(sinks, i).node);
+    }
+    if (named < count) {
+        (void)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, " and %zu more", count - named);
+    }
+    return text;
+}

@@ -1,0 +1,51 @@
+#include "shuffle/flow/sink_state.h"
+
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/mode.h"
+#include "shuffle/flow/programs.h"
+
+struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client)
+{
+    const struct shuffle_program *program = shuffle_program_find(st, client);
+
+    return program == NULL ? NULL : program->sink;
+}
+
+struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, const struct shuffle_mode *mode)
+{
+    while (first != NULL && first->mode != mode) {
+        first = first->next;
+    }
+    return first;
+}
+
+void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources)
+{
+    sink->ended.count += sources;
+}
+
+void shuffle_sink_count_names_since(struct shuffle_sink *sink, uint64_t epoch)
+{
+    if (!sink->ended.counts_names) {
+        sink->ended.counts_names = true;
+        sink->ended.names_since = epoch;
+    }
+}
+
+bool shuffle_sink_count_named(struct shuffle_sink *sink, uint64_t sources)
+{
+    if (sources <= sink->ended.named_count) {
+        return false;
+    }
+    sink->ended.count += sources - sink->ended.named_count;
+    sink->ended.named_count = sources;
+    return true;
+}
+
+void shuffle_sink_forget_named(struct shuffle_sink *sink, uint64_t epoch)
+{
+    if (sink->ended.counts_names && sink->ended.named_count > 0 &&
+            epoch > sink->ended.names_since) {
+        sink->ended.named_count--;
+    }
+}

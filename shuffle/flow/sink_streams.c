@@ -1,0 +1,135 @@
+#include "shuffle/flow/sink_streams.h"
+
+#include <assert.h>
+
+#include "shuffle/flow/compat.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/state/members.h"
+
+/* Returns an unacknowledged delivery. The oldest has index 0. */
+static struct shuffle_delivery *delivery_at(struct shuffle_sink *sink, size_t index)
+{
+    return &sink->deliveries.items[(sink->deliveries.head + index) % SHUFFLE_DELIVERIES_MAX];
+}
+
+static struct shuffle_delivery *latest_of(struct shuffle_sink *sink)
+{
+    return delivery_at(sink, sink->deliveries.count - 1);
+}
+
+static bool joins(struct shuffle_sink *sink, const struct shuffle_instream *in)
+{
+    return sink->deliveries.count > 0 && latest_of(sink)->in == in &&
+           latest_of(sink)->bytes < SHUFFLE_DELIVERY_BYTES;
+}
+
+void shuffle_sink_add(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    in->sink = sink;
+    in->keyed_at = UINT64_MAX;
+    in->may_lack_keys = in->format == SHUFFLE_FORMAT_WHOLE &&
+                        shuffle_compat_lacks_hashes(st, sink->mode, in->source.node);
+    if (in->may_lack_keys) {
+        sink->keyless_count++;
+        st->has_facts = true;
+    }
+
+    in->next = sink->streams;
+    in->at = &sink->streams;
+    sink->streams = in;
+    if (in->next != NULL) {
+        in->next->at = &in->next;
+    }
+}
+
+void shuffle_sink_serve(struct shuffle_instream *in)
+{
+    struct shuffle_instream **first = &in->sink->due;
+
+    if (in->due_at != NULL) {
+        return;
+    }
+    in->next_due = *first;
+    in->due_at = first;
+    *first = in;
+    if (in->next_due != NULL) {
+        in->next_due->due_at = &in->next_due;
+    }
+}
+
+void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    if (in->due_at == NULL) {
+        return;
+    }
+    *in->due_at = in->next_due;
+    if (in->next_due != NULL) {
+        in->next_due->due_at = in->due_at;
+    }
+    in->due_at = NULL;
+    if (sink->turn == in) {
+        sink->turn = in->next_due;
+    }
+}
+
+/* Acks for the deliveries of a removed stream are dropped. */
+void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    shuffle_sink_remove_due(sink, in);
+    sink->keyless_count -= in->may_lack_keys ? 1 : 0;
+    *in->at = in->next;
+    if (in->next != NULL) {
+        in->next->at = in->at;
+    }
+    for (size_t i = 0; i < sink->deliveries.count; i++) {
+        if (delivery_at(sink, i)->in == in) {
+            delivery_at(sink, i)->in = NULL;
+        }
+    }
+}
+
+void shuffle_sink_set_turn(struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    sink->turn = in;
+}
+
+bool shuffle_sink_can_deliver(struct shuffle_sink *sink, const struct shuffle_instream *in)
+{
+    return sink->deliveries.count < SHUFFLE_DELIVERIES_MAX || joins(sink, in);
+}
+
+void shuffle_sink_add_delivery(
+        struct shuffle_sink *sink, struct shuffle_instream *in, uint64_t records, size_t bytes)
+{
+    if (!joins(sink, in)) {
+        assert(sink->deliveries.count < SHUFFLE_DELIVERIES_MAX);
+        sink->deliveries.count++;
+        *latest_of(sink) = (struct shuffle_delivery){.in = in};
+    }
+    in->delivered_records += records;
+    latest_of(sink)->records += records;
+    latest_of(sink)->bytes += bytes;
+}
+
+void shuffle_sink_ack_deliveries(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t more)
+{
+    while (more > 0 && sink->deliveries.count > 0) {
+        struct shuffle_delivery *d = &sink->deliveries.items[sink->deliveries.head];
+        uint64_t acked = d->records < more ? d->records : more;
+        bool is_whole = acked == d->records;
+
+        d->records -= acked;
+        more -= acked;
+        if (d->in != NULL) {
+            shuffle_instream_acked(st, d->in, acked, is_whole ? d->bytes : 0);
+        }
+        if (is_whole) {
+            sink->deliveries.head = (sink->deliveries.head + 1) % SHUFFLE_DELIVERIES_MAX;
+            sink->deliveries.count--;
+        }
+    }
+}

@@ -1,0 +1,179 @@
+/* The state of a source, which is a local client that writes records to a stage.
+ *
+ *   attach ─► WAITING ──enough sinks: OPEN to each──► OPENING
+ *                ▲                                       │ │ all OPENED 0
+ *                └────── refused: FAIL 1, 50–200 ms ─────┘ ▼
+ *                                                       RUNNING
+ *                                                          │ MARK DRAIN, or the final commit
+ *                                                          ▼
+ *              (gone) ◄── every stream DONE: DONE ──── DRAINING
+ *
+ * A source is *established* in RUNNING and DRAINING: its records are routed, and its placement is
+ * published. It can fail in any state.
+ *
+ * Any file may read a source, but each field is written by the one file that is named above it.
+ * tests/layers/owners.py enforces that. */
+#pragma once
+
+#include "shuffle/flow/mode.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/state/marks.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/state/positions.h"
+#include "shuffle/state/waits.h"
+
+enum shuffle_source_state {
+    SHUFFLE_SOURCE_WAITING,
+    SHUFFLE_SOURCE_OPENING,
+    SHUFFLE_SOURCE_RUNNING,
+    SHUFFLE_SOURCE_DRAINING,
+};
+
+enum shuffle_input_state {
+    SHUFFLE_INPUT_OPEN, /* the client may send more records */
+    SHUFFLE_INPUT_COMPLETE, /* the client has sent MARK DRAIN */
+    SHUFFLE_INPUT_ABANDONED, /* the client exited or failed before the end of its input */
+};
+
+/* What has been read from the client. */
+struct shuffle_source_input {
+    enum shuffle_input_state state;
+    const char *abandon_reason; /* NULL unless the state is ABANDONED */
+    uint64_t records; /* read so far */
+    bool is_reading; /* the node has been told to read the client's socket */
+    bool is_paused; /* a slow sink has asked the source to pause */
+    bool has_more; /* the latest frame was full, so more records probably follow */
+    uint8_t *header; /* the CSV header, or NULL */
+    size_t header_bytes;
+    /* A stream whose sink cannot accept the next record, which fails the source. Usually NULL. */
+    struct shuffle_outstream *too_large;
+};
+
+/* Records that have been read, but that no stream could accept yet. The spill may exceed the memory
+ * budget, so that no record is lost for lack of memory. The client's socket is not read until the
+ * spill is empty. */
+struct shuffle_source_spill {
+    struct block *block; /* NULL while the spill is empty */
+    size_t routed_bytes; /* the part of `block` that has been routed */
+    /* True while an undecided cut moves the stage to other sinks. The records after
+     * `hold_offset` must then wait for the new placement. */
+    bool is_held;
+    size_t hold_offset;
+    /* Uncommitted records of lost sinks, which are routed again before any others. */
+    struct block_list replay;
+};
+
+/* The progress of the OPEN handshake, and what the client has been told about it. */
+struct shuffle_source_opening {
+    size_t unanswered; /* sinks of the placement that have not accepted their stream yet */
+    uint64_t retry_ms; /* the earliest time of the next attempt */
+    uint64_t asked_ms; /* when the node was asked for a placement, plus 1; 0 if it was not */
+    uint8_t *hint; /* the memory of `hint_sinks` */
+    struct shuffle_wire_sinks hint_sinks; /* the placement that the latest refusal suggested */
+    char obstacle[192]; /* why the latest attempt failed; may be empty */
+    uint64_t connecting; /* the node whose pending connection is the obstacle, or 0 */
+    char waits_for[SHUFFLE_WAIT_BYTES]; /* the latest reason for waiting */
+    uint64_t next_status_ms; /* when the client is sent that reason again */
+};
+
+/* The name under which a source resumes after a restart. */
+struct shuffle_source_name {
+    char text[SHUFFLE_STAGE_MAX + 1]; /* empty if the source has no name */
+    bool is_granted; /* the nodes have agreed that this source holds the name */
+    uint64_t base_records; /* committed under the name by earlier sources */
+    /* Input positions that the client has reported. Their counts exclude `base_records`. */
+    struct shuffle_positions positions;
+    uint64_t request_ms; /* when the name is requested next */
+    uint64_t waiting_ms; /* when it was first requested, plus 1; 0 before that */
+};
+
+/* The source's part in checkpoints and epochs. */
+struct shuffle_source_cut {
+    uint64_t records; /* the number of records before the latest cut */
+    bool is_final; /* the input has ended, and all of it is before the latest cut */
+    struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
+    struct shuffle_pending_outcomes held_by; /* undecided checkpoints that have held the source */
+};
+
+/* A period in which an established source makes no progress. */
+struct shuffle_source_stall {
+    uint64_t since_ms; /* 0 if the source is not stalled */
+    uint64_t found_ms; /* when the source was last found to be stalled */
+    bool is_reported; /* the client has been told */
+};
+
+struct shuffle_source {
+    /* Written by source.c. */
+    struct shuffle_source *next;
+    struct shuffle_source *next_of_stage;
+    struct shuffle_stage *stage;
+    uint32_t number;
+    uint32_t want; /* how many sinks the source waits for */
+    uint8_t format;
+    /* Set when all records are committed: the time at which the source ends even if its sinks
+     * have not confirmed that they published the records. 0 before that. */
+    uint64_t linger_until_ms;
+
+    /* Written by source_state.c. */
+    enum shuffle_source_state state;
+
+    /* Written by programs.c. */
+    struct shuffle_program program; /* its `client` is 0 once the program has exited */
+
+    /* Written by open_send.c. */
+    const struct shuffle_mode *mode;
+    struct shuffle_placement placement; /* has no sinks while the source is WAITING */
+    /* One stream for each sink of `placement`, in the same order. They are followed by the streams
+     * of earlier placements, which are draining or are kept for the final summary. */
+    struct shuffle_outstream **streams;
+    size_t streams_count;
+    struct shuffle_source_opening opening;
+
+    /* Written by route.c. */
+    struct shuffle_source_input input;
+    struct shuffle_source_spill spill;
+
+    /* Written by outstream.c. */
+    struct shuffle_outstream *unsent; /* the list of streams that have records to send */
+
+    /* Written by named.c. */
+    struct shuffle_source_name name;
+
+    /* Written by cuts.c. */
+    struct shuffle_source_cut cut;
+
+    /* Written by commit.c. */
+    bool has_replayed; /* records of a lost sink were resent since the latest commit */
+
+    /* Written by stalled.c. */
+    struct shuffle_source_stall stall;
+};
+
+static inline bool shuffle_source_is_established(const struct shuffle_source *source)
+{
+    return source->state == SHUFFLE_SOURCE_RUNNING || source->state == SHUFFLE_SOURCE_DRAINING;
+}
+
+/* True if no more records will be read from the client. */
+static inline bool shuffle_source_has_read_all(const struct shuffle_source *source)
+{
+    return source->input.state != SHUFFLE_INPUT_OPEN;
+}
+
+/* True if all records are committed, and the source only waits for its sinks to publish them. */
+static inline bool shuffle_source_is_lingering(const struct shuffle_source *source)
+{
+    return source->linger_until_ms != 0;
+}
+
+/* Returns the source with that client number, or NULL. */
+struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
+
+/* Returns the first source with that delivery mode in the list that starts at `first`, or NULL. */
+struct shuffle_source *shuffle_source_from(
+        struct shuffle_source *first, const struct shuffle_mode *mode);
+
+/* Changes the state. An established source never returns to WAITING or OPENING. */
+void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_state state);

@@ -1,0 +1,131 @@
+#include "shuffle/flow/stage.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/state/members.h"
+#include "shuffle/state/placement.h"
+#include "shuffle/state/waits.h"
+
+static size_t stage_bucket(struct bytes name)
+{
+    return (size_t)hash_xxh3(name) % SHUFFLE_STAGE_BUCKETS;
+}
+
+struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struct bytes name)
+{
+    struct shuffle_stage *stage = st->stage_buckets[stage_bucket(name)];
+
+    while (stage != NULL && !bytes_equal_text(name, stage->name)) {
+        stage = stage->next_in_bucket;
+    }
+    return stage;
+}
+
+void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    size_t at = stage_bucket(bytes_text(stage->name));
+
+    stage->next_in_bucket = st->stage_buckets[at];
+    st->stage_buckets[at] = stage;
+}
+
+static void remove_idle_stage(struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    struct shuffle_stage **at = &st->stage_buckets[stage_bucket(bytes_text(stage->name))];
+
+    while (*at != stage) {
+        at = &(*at)->next_in_bucket;
+    }
+    *at = stage->next_in_bucket;
+}
+
+static bool is_unused(const struct shuffle_stage *stage)
+{
+    return stage->sink == NULL && stage->sources_count == 0;
+}
+
+/* At SHUFFLE_STAGES_MAX, frees the oldest stage without a client. */
+static void evict_stage(struct shuffle_streams *st)
+{
+    struct shuffle_stage **unused = NULL;
+    size_t count = 0;
+
+    /* the last one is the stage laminar, which stays */
+    assert(st->stages != NULL);
+    for (struct shuffle_stage **s = &st->stages; (*s)->next != NULL; s = &(*s)->next) {
+        count++;
+        if (unused == NULL && is_unused(*s)) {
+            unused = s;
+        }
+    }
+    if (count >= SHUFFLE_STAGES_MAX && unused != NULL) {
+        struct shuffle_stage *gone = *unused;
+
+        *unused = gone->next;
+        remove_idle_stage(st, gone);
+        free(gone);
+    }
+}
+
+struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, name);
+    struct shuffle_stage **at = &st->stages;
+
+    if (stage != NULL) {
+        return stage;
+    }
+    evict_stage(st);
+    stage = shuffle_allocated(calloc(1, sizeof(*stage)));
+    memcpy(stage->name, name.data, name.size);
+    shuffle_stage_add(st, stage);
+    while ((*at)->next != NULL) {
+        at = &(*at)->next;
+    }
+    stage->next = *at;
+    *at = stage;
+    return stage;
+}
+
+void shuffle_stage_close_all(struct shuffle_streams *st)
+{
+    /* The last stage is `laminar`, which is part of another struct. */
+    while (st->stages->next != NULL) {
+        struct shuffle_stage *stage = st->stages;
+
+        st->stages = stage->next;
+        free(stage);
+    }
+}
+
+/* ---- waiting ---- */
+
+const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES])
+{
+    const struct shuffle_wait *reason =
+            shuffle_waits_find(&st->without_epochs, bytes_text(stage->name));
+    int room;
+
+    if (reason == NULL) {
+        return NULL;
+    }
+    room = (int)(SHUFFLE_WAIT_BYTES - sizeof(" (stage )") - strlen(stage->name));
+    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "%.*s (stage %s)",
+            (int)reason->text.size < room ? (int)reason->text.size : room,
+            (const char *)reason->text.data, stage->name);
+    return text;
+}
+
+bool shuffle_stage_is_long_stalled(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct shuffle_wait *wait = shuffle_waits_find(&st->waits, bytes_text(stage->name));
+
+    return wait != NULL && st->now_ms >= wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
+}
