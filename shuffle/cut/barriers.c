@@ -129,7 +129,8 @@ static bool has_died(const struct shuffle_members *m, uint64_t id, uint64_t gene
            entry->facts.generation == generation && entry->last_live_generation == generation;
 }
 
-/* A node that was declared dead here as well is rightly not listed. */
+/* True if the order should have listed the node and does not. A node that this node has also
+ * declared dead is rightly missing. */
 static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_cut_order *order,
         uint64_t node, uint64_t generation)
 {
@@ -141,8 +142,8 @@ static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_c
     return !shuffle_barriers_lists(st, node) && !has_died(&st->members, node, generation);
 }
 
-/* A node with a linked stream here that the order neither lists nor excludes,
- * and that is not known to be dead; 0 when there is none. */
+/* Returns a node that has a connected stream here although the order neither lists nor excludes it,
+ * and that is not known to be dead. Returns 0 if there is none. */
 static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_cut_order *order)
 {
     const struct shuffle_instream *in = NULL;
@@ -223,7 +224,7 @@ static void find_blocked(struct shuffle_streams *st)
     }
 }
 
-/* Sends our Barrier to the peer, with the number by which its dialect knows the cut. */
+/* Sends our Barrier to the peer. LaminarDB peers know the cut by a different number. */
 static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
@@ -235,7 +236,7 @@ static void send_barrier(struct shuffle_streams *st, const struct shuffle_barrie
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
-/* Sends our Barriers, each behind the MARKs to the same node. */
+/* Sends our due Barriers. Each must follow all our MARKs to the same node. */
 static void send_barriers(struct shuffle_streams *st)
 {
     struct shuffle_barriers *b = st->barriers;
@@ -387,7 +388,7 @@ void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, u
         return;
     }
     shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
-    if (shuffle_cut_is_undecided(&st->barriers->cut)) { /* it was WRITTEN, and cannot fail */
+    if (shuffle_cut_is_undecided(&st->barriers->cut)) { /* it is WRITTEN, and can no longer fail */
         st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
         shuffle_barriers_link_down(st, peer);
     }
@@ -457,7 +458,8 @@ void shuffle_barriers_finish(struct shuffle_streams *st)
 
 /* ---- the outcome ---- */
 
-/* `is_for_all`: no client here has got a MARK of that cut. */
+/* Sends the outcome to the clients that have the cut's MARK, or to all of them if `is_for_all` is
+ * set. */
 static void notify_clients(
         struct shuffle_streams *st, const struct shuffle_wire_outcome *outcome, bool is_for_all)
 {
@@ -479,7 +481,7 @@ static void notify_clients(
     }
 }
 
-/* An outcome that comes before its Prepare, or again. */
+/* Records an outcome that arrives before its Prepare, or for a second time. */
 static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
     struct shuffle_barriers *b = st->barriers;

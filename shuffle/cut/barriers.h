@@ -1,15 +1,17 @@
-/* The cut of a checkpoint, through all plain stages (shuffle/state/cut.h has the protocol).
+/* The cut of a checkpoint, which goes through all at-most-once stages. shuffle/state/cut.h
+ * describes the protocol.
  *
- * ALIGNING lasts until each open stream at a local sink has its MARK, and each participant has
- * sent a Barrier. Ours to a node is sent when all streams to that node have their MARK. So no
- * mark can be missing, even of a stream that this node does not know yet.
+ * ALIGNING lasts until every open stream at a local sink has its MARK, and every participant has
+ * sent a Barrier. A node sends its Barrier to a peer only after the MARKs of all its streams to
+ * that peer. The Barrier therefore proves that no mark is missing, even of a stream that the
+ * peer does not know yet.
  *
- * FAILED lasts until the end of the turn, so that a function that finds the failure can go on
- * walking the streams. The cut fails when records that a MARK has counted are lost.
+ * The cut fails if records that a MARK has counted are lost. FAILED lasts until the next turn,
+ * so that the function that finds the failure can keep iterating over the streams.
  *
- * Early frames. MARKs and Barriers may arrive before Prepare. What a node has sent for one cut
- * is kept for `align_timeout`, or until the node begins another one. Then the earlier cut is
- * discarded, and fails when it is announced. */
+ * MARKs and Barriers may arrive before the leader's Prepare. Such an *early* cut is kept for
+ * `align_timeout`, or until the same node begins another cut. It is then discarded, and fails if
+ * it is announced later. */
 #pragma once
 
 #include "shuffle/cut/cuts.h"
@@ -34,22 +36,24 @@ struct shuffle_barriers_early {
 struct shuffle_barriers {
     struct shuffle_cut cut;
     bool is_marked; /* the event MARKED was emitted */
-    bool has_due; /* for at least one peer */
-    bool has_failed_source; /* since WRITTEN */
-    uint64_t retry_ms; /* of a Barrier that could not be sent */
+    bool has_due; /* our Barrier is due for at least one peer */
+    bool has_failed_source; /* a local source has failed since the cut was WRITTEN */
+    uint64_t retry_ms; /* when a Barrier that could not be sent is retried */
     struct shuffle_barriers_peer *peers; /* ascending ids */
     size_t peers_count;
-    struct shuffle_barriers_early *early; /* one for a node; the oldest first */
+    struct shuffle_barriers_early *early; /* at most one for each node, the oldest first */
     size_t early_count;
     uint64_t discarded; /* cuts that no Prepare announced in time */
-    uint64_t *blockers; /* backs the latest shuffle_cut_blockers */
+    uint64_t *blockers; /* memory for the result of shuffle_streams_cut_blockers */
 };
 
 void shuffle_barriers_close(struct shuffle_barriers *b);
 void shuffle_barriers_check(const struct shuffle_streams *st);
 
-/* True for our own node and for participants. */
+/* True if the node is this one or a participant of the cut. */
 bool shuffle_barriers_lists(const struct shuffle_streams *st, uint64_t node);
+
+/* Returns the participant with that id, or NULL. */
 struct shuffle_barriers_peer *shuffle_barriers_peer(
         const struct shuffle_streams *st, uint64_t node);
 
@@ -57,22 +61,27 @@ struct shuffle_barriers_peer *shuffle_barriers_peer(
 void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* Our link to the peer has ended: MARKs and Barrier on it may be lost. */
+/* Schedules our Barrier to be repeated, because it may have been lost with our link to the peer. */
 void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer);
 
-/* A source ends before its records are acked; `culprit` may be NULL. */
+/* Fails the cut because a source ends with unacknowledged records. `culprit` is the stream that
+ * caused that, or NULL. */
 void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
         const struct shuffle_outstream *culprit, const char *why);
 
-/* The steps of a turn: remove a failed cut; send due Barriers and check
- * alignment; and, after the sinks, check that all of them have written. */
+/* Removes a cut that has failed. This is the first step of a turn. */
 void shuffle_barriers_clear_failed(struct shuffle_streams *st);
+
+/* Sends the Barriers that are due, and enters WRITING if the node is aligned. */
 void shuffle_barriers_align(struct shuffle_streams *st);
+
+/* Enters WRITTEN if all sinks have written their part and all our Barriers are sent. */
 void shuffle_barriers_finish(struct shuffle_streams *st);
 
 /* --- marks at the sinks: shuffle/cut/barriers_marks.c --- */
 
-/* What the node has sent for a cut that is not announced. */
+/* Returns the record of what the node has sent for an unannounced cut, and creates it if necessary.
+ * Any other early cut of that node is discarded. */
 struct shuffle_barriers_early *shuffle_barriers_early(
         struct shuffle_streams *st, uint64_t checkpoint, uint64_t node);
 void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoint);
@@ -80,29 +89,36 @@ void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoi
 /* Discards early cuts after `align_timeout`, and arms the next tick. */
 void shuffle_barriers_expire(struct shuffle_streams *st);
 
-/* A MARK without DRAIN arrived. A stray one is for a stream that has ended
- * here: the records that it counts are lost. */
+/* Handles the MARK of a checkpoint. */
 void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark);
+
+/* Handles a MARK for a stream that has ended here. The cut fails if records that the MARK counts
+ * are lost. */
 void shuffle_barriers_stray_mark(
         struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark);
 
-/* The stream ends after `next` records. False: an earlier MARK counted more,
- * and the stream has failed. */
+/* Checks the end of a stream after `next` records against its mark. Returns false, and fails the
+ * stream, if the mark counted more records. */
 bool shuffle_barriers_stream_ends(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next);
 
-/* The first records of a stream arrive. */
+/* Called before the first records of a stream are stored. Parks them if their node's Barrier has
+ * already arrived. */
 void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* A stream begins at a plain sink, or is lost; or the sink ends before its run does. */
+/* Called for a new stream. Parks its records if the node has aligned without it. */
 void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in);
+
+/* Fails the running cut, and any early cut that has marked the stream. */
 void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
+
+/* Fails the running cut, because the sink leaves before the end of its run. */
 void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* --- for the node --- */
 
-/* Prepare: begins the cut, and cancels the one before it. CUT actions report
+/* Handles Prepare: cancels any earlier cut, and begins the new one. CUT actions report its
  * progress. */
 void shuffle_streams_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order);
@@ -111,17 +127,20 @@ void shuffle_streams_cut(
 void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
 
-/* The pool's result for a Barrier of ours: 0, or why it was not sent. */
+/* Reports whether the connection pool accepted our Barrier: `code` is 0, or an error with a
+ * `text`. */
 void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         uint64_t checkpoint, int code, const char *text);
 
-/* The outcome: parked records flow on, clients get OUTCOME. May be called twice
- * for one cut: with `unknown`, and later with the real one. An outcome of an
- * unknown cut goes to all clients. */
+/* Applies the outcome of a checkpoint: releases parked records, and sends OUTCOME to the clients.
+ * It may be called twice for one cut, first with `unknown` and later with the real outcome. The
+ * outcome of a cut that this node never saw is sent to all at-most-once clients. */
 void shuffle_streams_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 
-/* What the announced cut waits for, and the bytes parked behind all cuts. */
+/* Describes what the announced cut is waiting for. */
 void shuffle_streams_cut_blockers(
         struct shuffle_streams *st, struct shuffle_cut_blockers *blockers);
+
+/* Returns the bytes that are parked after the marks of checkpoints. */
 uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st);

@@ -21,11 +21,10 @@
 struct list {
     struct shuffle_streams *st;
     struct shuffle_cut_blockers *blockers;
-    size_t size; /* of their text */
+    size_t size; /* of the text so far */
 };
 
-/* Adds an item behind a semicolon. An item that does not fit is omitted
- * whole. */
+/* Appends an item, separated by a semicolon. An item that does not fit is omitted entirely. */
 static void add_blocker(struct list *a, const char *format, ...)
         __attribute__((format(printf, 2, 3)));
 
@@ -79,7 +78,7 @@ static void add_barriers(struct list *a)
     }
 }
 
-/* Our own Barriers, each of which waits for a stream to that node. */
+/* Adds our own unsent Barriers, each of which waits for a stream to that node. */
 static void add_due(struct list *a)
 {
     const struct shuffle_barriers *b = a->st->barriers;
@@ -128,8 +127,8 @@ static void count_stream(
     rest->bytes += shuffle_window_bytes_before(in, next - in->delivered_records);
 }
 
-/* Unacked deliveries before the client's MARK, or all of them if it has
- * none. */
+/* Counts the unacknowledged deliveries before the client's MARK, or all of them if it has no MARK
+ * yet. */
 static void count_deliveries(const struct shuffle_sink *sink, struct rest *rest)
 {
     uint64_t records = sink->output.delivered_records - sink->output.acked_records;

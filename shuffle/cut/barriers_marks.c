@@ -1,4 +1,5 @@
-/* Marks in plain streams, also those of cuts that are not announced yet. */
+/* The marks of checkpoints in incoming streams, including those of cuts that are not announced
+ * yet. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,7 +77,7 @@ struct shuffle_barriers_early *shuffle_barriers_early(
     return &b->early[b->early_count - 1];
 }
 
-/* Fails the cut of that number; an early one when it is announced. */
+/* Fails the cut with that number. An early cut remembers the failure until it is announced. */
 static void fail_checkpoint(
         struct shuffle_streams *st, uint64_t checkpoint, uint64_t peer, const char *text)
 {
@@ -87,7 +88,7 @@ static void fail_checkpoint(
         shuffle_barriers_fail(st, peer, "%s", text);
     } else if (shuffle_cut_find_finished(cut, checkpoint) == NULL) {
         early = shuffle_barriers_early(st, checkpoint, peer);
-        if (early->failure[0] == '\0') { /* else that is the cause of this */
+        if (early->failure[0] == '\0') { /* the first failure is the cause of later ones */
             (void)snprintf(early->failure, sizeof(early->failure), "%s", text);
         }
     }
@@ -115,7 +116,7 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
     return false;
 }
 
-/* False: the mark contradicts earlier frames, and the stream has failed. */
+/* Returns false, and fails the stream, if the mark contradicts earlier frames. */
 static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
@@ -133,7 +134,8 @@ static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
            reject_mark(st, in, checkpoint, mark->next, in->end_next, "were sent in total");
 }
 
-/* A mark that still parks records is needed: without it the announced cut fails. */
+/* A new mark replaces the stream's previous one. If the previous mark still parks records, its cut
+ * can no longer complete, and is failed or discarded. */
 void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
@@ -157,7 +159,7 @@ void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream
     shuffle_cut_park(in, mark);
 }
 
-/* True if the stream ended well: its DONE is in flight. */
+/* True if the stream ended normally, so that its DONE is on the way to the source. */
 static bool is_done(
         const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
 {
@@ -197,8 +199,7 @@ bool shuffle_barriers_stream_ends(
 
 void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    /* The node aligned without this stream: all its records are behind the
-     * cut. */
+    /* The node has aligned without this stream, so all its records are after the cut. */
     if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
         const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers->cut, 0);
 
@@ -206,8 +207,9 @@ void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_i
     }
 }
 
-/* A Barrier follows all marks of its node, so a stream that begins behind it is behind the cut.
- * It has no mark if that node has acked the checkpoint and then given up waiting. */
+/* A Barrier follows all marks of its node, so a stream that begins after the Barrier is entirely
+ * after the cut. It has no mark if that node acknowledged the checkpoint and then stopped waiting
+ * for the outcome. */
 void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;

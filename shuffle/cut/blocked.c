@@ -46,7 +46,7 @@ static bool takes_part(const struct shuffle_streams *st, uint64_t node)
     return node == st->options.id;
 }
 
-/* The streams between this node and another one. */
+/* Blocks the stage if its stream to or from the node cannot carry a mark. */
 static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *stage, uint64_t node,
         bool is_connected)
 {
@@ -107,7 +107,7 @@ static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *si
     }
 }
 
-/* A stream without a mark, or NULL: then the sink waits for its client alone. */
+/* Returns a stream that has no mark yet. NULL means that the sink waits only for its client. */
 static const struct shuffle_instream *find_unmarked(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
@@ -176,7 +176,8 @@ static void report_blocked(struct shuffle_streams *st)
             bytes_of(NULL, 0));
 }
 
-/* Also while a cut takes long: a stream may have lost its connection since. */
+/* The list is also rebuilt while a cut is running, because a stream may lose its connection during
+ * the cut. */
 void shuffle_blocked_flush(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = st->commit;

@@ -1,23 +1,24 @@
-/* Committing stages that cannot be cut on this node now, and why.
+/* Exactly-once stages that cannot be cut on this node at present, each with the reason.
  *
- * A cut needs all streams of a stage: their marks, and room in the sinks for what is before
- * them. A stage is blocked
+ * A cut needs the marks of all streams of a stage, and needs its sinks to accept the records
+ * before those marks. A stage is therefore blocked:
  *
- *   at its source  while a lost sink is not replaced, or its records are sent again;
- *   at its sink    while the client has not written its part of an earlier cut;
- *   at both        while a stream has no connection, or its other node takes no part.
+ *   at a source    until a lost sink has been replaced and its records have been resent;
+ *   at a sink      while the client has not written its part of an earlier cut;
+ *   at either end  while a stream has no connection, or its other node takes no part in commits.
  *
- * The node reports the list when a cut fails because of it, when it changes, and once a
- * second while it is not empty. */
+ * The node reports the list when it makes a cut fail, when it changes, and once a second while
+ * it is not empty. */
 #pragma once
 
 #include "shuffle/flow/context.h"
 
-/* Until the next search. Ignored if the stage is blocked already. */
+/* Adds a stage to the list until the list is next rebuilt. A stage that is already listed keeps its
+ * reason. */
 void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,
         const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Finds all blocked stages again. */
+/* Rebuilds the list of blocked stages. */
 void shuffle_blocked_find(struct shuffle_streams *st);
 
 /* Adds the stages of sinks that have not written their part of the running cut in time. */
@@ -26,5 +27,5 @@ void shuffle_blocked_add_late(struct shuffle_streams *st);
 /* True if the running cut includes a blocked stage. */
 bool shuffle_blocked_fails_cut(const struct shuffle_streams *st);
 
-/* End of a turn: leaves out sinks that are behind for too long, and reports the list. */
+/* Rebuilds and reports the list when that is due. Called at the end of each turn. */
 void shuffle_blocked_flush(struct shuffle_streams *st);

@@ -32,7 +32,7 @@
 #include "shuffle/state/waits.h"
 
 enum {
-    WANT_MIN_MS = 50, /* until an urgent request is repeated first */
+    WANT_MIN_MS = 50, /* until an urgent request is repeated for the first time */
 };
 
 /* ---- placements ---- */
@@ -50,8 +50,8 @@ void shuffle_commit_close(struct shuffle_commit *commit)
 
 /* ---- counts ---- */
 
-/* What a mark adds to the sum of all nodes. A stream without records adds nothing: one end
- * may not know it yet. */
+/* Returns what a mark contributes to the checksum. A stream without records contributes nothing,
+ * because one of its ends may not know it yet. */
 static uint64_t weight(
         const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
 {
@@ -63,7 +63,7 @@ static uint64_t weight(
 
 /* ---- the cut ---- */
 
-/* A cut that is not written has failed because of `blocked`. */
+/* Answers the running cut. If it is not written, `blocked` holds the reasons. */
 static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
@@ -83,7 +83,7 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
     return st->options.align_timeout_ms * 7 / 8;
 }
 
-/* When sinks have had their time. */
+/* Returns the time after which a sink is late for the running cut. */
 static uint64_t late_ms(const struct shuffle_streams *st)
 {
     return st->commit->begun_ms + st->commit->wait_ms;
@@ -94,7 +94,8 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
     return !out->is_leaving || out->routed_records > out->committed_records;
 }
 
-/* Adds the marks of our sources. Streams that open later have sent nothing before the cut. */
+/* Adds the marks of our sources to the checksum. Streams that open later have no records before the
+ * cut. */
 static void count_sources(struct shuffle_streams *st)
 {
     for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
@@ -209,7 +210,7 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
     if (shuffle_cut_find_finished(&st->commit->cut, mark->checkpoint) != NULL ||
             mark->epoch <= in->sink->placement.epoch || in->mark.checkpoint == mark->checkpoint ||
             mark->next < in->received_records) {
-        return; /* late, repeated, or behind what it should stop: the cut fails */
+        return; /* late, repeated, or overtaken by later records, which fails the cut */
     }
     shuffle_cut_park(in, mark);
 }
@@ -244,7 +245,8 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
 
 /* ---- lost sources ---- */
 
-/* The sink has counted the stream's last records, so the cut may still include them. */
+/* True if the stream's mark is already part of the checksum, so that the cut may still commit its
+ * records. */
 static bool is_counted(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     return shuffle_cut_is_undecided(&st->commit->cut) &&
@@ -327,8 +329,9 @@ void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, st
     }
 }
 
-/* A sink that is left out with all its records committed ends by itself. One that is lost
- * and still placed may commit what it has: it has to be reported again. */
+/* True if the stream's uncommitted records must be resent to other sinks. A dropped sink whose
+ * records are all committed ends by itself. A lost sink that is still in the placement may yet
+ * commit what it has, so its loss is reported again instead. */
 static bool must_take_back(
         const struct shuffle_outstream *out, const struct shuffle_wire_sinks *sinks)
 {
@@ -336,8 +339,8 @@ static bool must_take_back(
            (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records);
 }
 
-/* Streams to sinks outside the new placement end; what they have not committed is sent
- * again, before what still waits to be: that is newer. */
+/* Switches a source to a new placement. Streams to dropped sinks end, and their uncommitted records
+ * are queued ahead of any others that wait to be resent, which are newer. */
 static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks)
 {
@@ -373,9 +376,9 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
     }
 }
 
-/* A mark may belong to a cut of which this node gets neither Prepare nor outcome. Usually the
- * next mark replaces it. But after a new placement the stage is not cut before the records of
- * lost sinks have been sent again, and these would wait behind the mark. */
+/* A mark may belong to a cut for which this node receives neither Prepare nor an outcome. Usually
+ * the next mark replaces it. After a new placement, however, the stage is not cut until the records
+ * of lost sinks have been resent, and those would be parked by the stale mark forever. */
 static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
@@ -386,8 +389,8 @@ static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink
     }
 }
 
-/* A sink that is left out gives its records up, unless its node is leaving: then all of
- * them are committed. */
+/* Switches a sink to a new placement. A sink that was dropped is evicted, unless its node is
+ * leaving and all its records are committed, in which case it ends its run normally. */
 static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks)
 {
@@ -429,7 +432,8 @@ static void place(struct shuffle_streams *st, const struct shuffle_cut_placement
 
 /* ---- the outcome ---- */
 
-/* It was opened behind the last cut of its source, and gets no records. */
+/* Withdraws a stream that was opened after its source's final cut, and will never carry a
+ * record. */
 static void withdraw(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NOT_STARTED, "the source has ended");
@@ -503,7 +507,7 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
         }
     }
     shuffle_cut_end(st, cut, outcome->code == SHUFFLE_OUTCOME_COMMITTED);
-    /* what waited for the outcome is settled now */
+    /* Lost streams that were waiting for this outcome must be checked again. */
     st->commit->has_lost_source = true;
 }
 
@@ -518,7 +522,7 @@ void shuffle_streams_commit_outcome(
     if (outcome->checkpoint != 0) {
         end_cut(st, outcome);
         if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
-            /* all nodes need the next one later */
+            /* This epoch served all nodes, so the interval until the next one starts now. */
             st->commit->wanted_ms = now_ms;
         }
     }
@@ -625,10 +629,10 @@ void shuffle_streams_commit_waiting(
 enum need {
     NONE,
     SOON, /* some records are not committed */
-    NOW, /* something waits */
+    NOW, /* a program is waiting for the next epoch */
 };
 
-/* An epoch would not include the stage. */
+/* True if the stage cannot be cut, so that requesting an epoch for it would be useless. */
 static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
     return shuffle_waits_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
@@ -655,8 +659,8 @@ static enum need need_of_source(
         return NONE;
     }
     if (!shuffle_source_is_established(source)) {
-        /* A sink that has refused it, or this node, may lack the latest epoch: nodes learn
-         * of what they have missed when the next one begins. */
+        /* The source may have been refused because this node or the sink's node has missed an
+         * epoch. Nodes learn what they have missed when the next epoch begins. */
         return source->opening.retry_ms == 0 ? NONE : SOON;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -674,7 +678,7 @@ static enum need need_of_source(
     return shuffle_source_has_read_all(source) && !shuffle_route_is_spilled(source) ? NOW : need;
 }
 
-/* The node of an open stream's source asks itself. */
+/* A sink with an open stream requests nothing, because the source's node does so. */
 static enum need need_of_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_clean(sink) ||
@@ -699,7 +703,8 @@ static enum need unless_left_out(
                    : need;
 }
 
-/* A program that needs an epoch stays due. */
+/* Returns the most urgent need. Only due programs are searched, because a program that needs an
+ * epoch stays due. */
 static enum need find_need(struct shuffle_streams *st)
 {
     enum need need = NONE;
@@ -783,7 +788,7 @@ static void ask_for_epoch(struct shuffle_streams *st)
 
 /* ---- turns ---- */
 
-/* A stage that is blocked, or late, fails the cut: the next one leaves it out. */
+/* Fails the cut if a stage is blocked or late, so that the next cut can skip that stage. */
 static void wait_for_sinks(struct shuffle_streams *st)
 {
     bool is_late = st->now_ms >= late_ms(st);

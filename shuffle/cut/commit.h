@@ -1,36 +1,40 @@
-/* Committing stages: streams whose records count when their epoch is decided.
+/* The cut of an epoch, which goes through exactly-once stages. Their records take effect only
+ * when their epoch is committed.
  *
- * The node decides epochs (node/commit/commit.h), and passes cuts and outcomes on:
+ * The node decides epochs (node/commit/commit.h), and passes cuts and outcomes to the streams:
  *
- *   cut      Every source marks its streams: MARK carries the number of records before
- *            the cut. A sink gets MARK from its node when it has all records before the
- *            marks of its streams, syncs them, and echoes it. Then the node answers with
- *            the difference between what its sources have sent and its sinks have
- *            received. Over all nodes these add up to 0, or some records are missing.
- *   outcome  Committed: the sink shows the records, and sources drop their copies.
- *            Aborted: they belong to the next cut.
+ *   cut      Each source sends a MARK on its streams, with the number of records before the cut.
+ *            When a sink has been sent all records before the marks of its streams, it is sent a
+ *            MARK too, syncs the records to disk, and echoes the MARK.
+ *   outcome  If the epoch is committed, the sinks publish the records and the sources drop their
+ *            copies. If it is aborted, the records belong to the next cut.
  *
- * Blocked stages. A stage that cannot be cut now, since a connection is broken or a sink
- * is slow, is reported with the reason (shuffle/cut/blocked.h). The leader leaves it
- * out of the next cuts, and its records belong to a later epoch.
+ * Checksum. When its sinks have echoed, a node answers the leader with a checksum. For each
+ * mark, the source's node adds a hash of the source, the sink and the record count, and the
+ * sink's node subtracts the same hash. The sum over all nodes is therefore 0 if every mark was
+ * received, and almost certainly not 0 if one is missing.
  *
- * Lost sinks. A source does not fail with its sink: it keeps the records that are not
- * committed, and reports the loss until the stage is placed on other sinks. Then it sends
- * them there, before anything newer. A lost sink that is still attached, because only the
- * network had failed, is detached, and its program attaches as a new sink.
+ * Blocked stages. A stage that cannot be cut now, for example because a connection is broken or
+ * a sink is slow, is reported with the reason (blocked.h). The leader skips it in the next cuts,
+ * so its records belong to a later epoch.
  *
- * Lost sources. Only the beginning of a source is ever committed: what was before a cut. When
- * its node is lost, each sink that has more of it is left out. Its program drops what is not
- * committed and attaches again, and the other sources send their part once more.
+ * Lost sinks. A source does not fail with its sink. It keeps its uncommitted records, and
+ * reports the loss until the stage has a new placement. It then resends those records before any
+ * newer ones. If the lost sink is still attached, because only the network had failed, it is
+ * evicted, and its program attaches as a new sink.
  *
- * The end. A source has ended when the last of its records is committed. Its last mark
- * says so to the sinks.
+ * Lost sources. Only the records before a cut are ever committed. When the node of a source is
+ * lost, each sink that has received later records of that source is rolled back: its program
+ * drops what is not committed and attaches again, and the other sources resend their part.
  *
- * Memory. The uncommitted records of a stage have the room that `shuffle_outstream_room` returns.
- * When they fill half of it, the node asks for an epoch. At three quarters the stage's sources
- * wait, so that a stage that cannot commit leaves memory for the others. An outcome frees this
- * memory, and must not wait for it: records in the spill of a source are after the cut, and those
- * before the cut are sent whatever they take. */
+ * The end. A source has ended when its last record is committed. Its final mark tells the sinks
+ * so.
+ *
+ * Memory. `shuffle_outstream_room` limits the uncommitted records of a stage. At half of that
+ * room, the node requests an epoch. At three quarters, the stage's sources wait, so that a stage
+ * that cannot commit leaves memory for the others. Only an outcome frees this memory, so a cut
+ * must never wait for memory: records in a source's spill are after the cut, and records before
+ * the cut are sent regardless of the limit. */
 #pragma once
 
 #include "shuffle/cut/cuts.h"
@@ -38,29 +42,29 @@
 
 enum {
     SHUFFLE_COMMIT_MS = 1000, /* between epochs while records flow */
-    SHUFFLE_COMMIT_SINKS_MAX = 256, /* of one node: an epoch lists all stages */
+    SHUFFLE_COMMIT_SINKS_MAX = 256, /* on one node, because an epoch lists all stages */
 };
 
 struct shuffle_commit {
     struct shuffle_cut cut;
     uint64_t begun_ms;
-    uint64_t wait_ms; /* for sinks to write their part */
-    uint64_t difference; /* of its marks, sent minus received */
-    bool is_split; /* the leader leaves out blocked stages */
-    uint64_t *members; /* of the latest cut */
+    uint64_t wait_ms; /* how long sinks may take to write their part */
+    uint64_t difference; /* hashes of the marks sent, minus those received */
+    bool is_split; /* the leader can skip blocked stages; release 0.2 cannot */
+    uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
-    uint64_t wanted_ms; /* when an epoch was asked for last */
-    uint64_t repeat_ms; /* between urgent requests; 0 = none was sent */
+    uint64_t wanted_ms; /* when an epoch was last requested or committed */
+    uint64_t repeat_ms; /* the interval between urgent requests; 0 before the first */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
     struct shuffle_waits left_out;
     struct shuffle_waits blocked; /* stages that cannot be cut here */
     bool has_slow_sink;
-    uint64_t checked_ms; /* when these were found last */
-    uint64_t reported_ms;
-    /* of sources, with their records before the cut */
+    uint64_t checked_ms; /* when `blocked` was last rebuilt */
+    uint64_t reported_ms; /* when `blocked` was last reported */
+    /* The names of local sources, each with its record count at the cut. */
     struct shuffle_names names;
-    bool has_lost_source; /* a sink may have records of it that it must drop */
+    bool has_lost_source; /* a sink may have to be rolled back because of a lost source */
 };
 
 /* What a cut asks of the streams. Everything is copied. */
@@ -73,7 +77,7 @@ struct shuffle_commit_order {
     size_t moving_count;
     const struct shuffle_wait *without; /* stages that are not cut */
     size_t without_count;
-    uint64_t wait_ms; /* for sinks; 0: the leader leaves out no stage */
+    uint64_t wait_ms; /* how long sinks may take; 0 if the leader cannot skip stages */
 };
 
 void shuffle_commit_close(struct shuffle_commit *commit);
@@ -83,16 +87,18 @@ void shuffle_commit_check(const struct shuffle_streams *st);
 
 /* --- for the node --- */
 
-/* Begins a cut. COMMIT_WRITTEN reports the result. */
+/* Begins the cut of an epoch. The previous cut must have had its outcome. COMMIT_WRITTEN reports
+ * the result. */
 void shuffle_streams_commit(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order);
 
-/* The outcome of a cut, unless `checkpoint` is 0; and new placements. */
+/* Applies the outcome of the current cut, unless `outcome->checkpoint` is 0, and then installs the
+ * new placements. */
 void shuffle_streams_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 
-/* Epochs were decided without this node: its part in committing stages ends, but for those
- * that were not cut meanwhile. */
+/* Reports that epochs were decided without this node. Its exactly-once sources fail and its sinks
+ * are evicted, except in the `spared` stages, which those epochs did not cut. */
 void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *spared, size_t spared_count);
 
@@ -105,44 +111,46 @@ void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, st
 void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *stages, size_t count, const char *why);
 
-/* The nodes that take part in the next cut. */
+/* Sets the nodes that take part in the next cut. Ignored while a cut is in progress. */
 void shuffle_streams_commit_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count);
 
-/* Replaces the list of stages that get no epochs now. Their programs get the reason. */
+/* Replaces the list of stages that get no epochs at present. Their programs are told the reason. */
 void shuffle_streams_commit_waiting(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting);
 
 /* --- for the other files of this folder --- */
 
-/* The longest time that a sink has for its part of a cut: a little less than
+/* Returns the longest time that a sink may take for its part of a cut, which is a little less than
  * `align_timeout`. */
 uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st);
 
-/* False: the stream is ending, and all its records are committed. */
+/* True unless the stream has left the placement and all its records are committed. */
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out);
 
-/* The stream's sink is lost. False: the source is not a committing one that can wait for
- * another sink. */
+/* Handles the loss of the stream's sink. Returns true if the source survives it, which an
+ * established source does. */
 bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* The stream's source is lost. */
+/* Drops the undelivered records of a lost source, and schedules the check for sinks that must roll
+ * back. */
 void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* False: the next outcome decides whether the sink keeps what it has of a lost source, or it
- * has to drop that. */
+/* True if all delivered records of a lost source are committed. Otherwise the sink must either wait
+ * for the next outcome or roll back. */
 bool shuffle_commit_is_source_settled(const struct shuffle_instream *in);
 
-/* MARK of a cut from a source. */
+/* Handles the MARK of an epoch from a source. */
 void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark);
 
-/* The sink has all records before the cut and gets its MARK: adds them to the counts of
- * the cut. False: the cut has failed, and the sink gets none. */
+/* Subtracts the marks of the sink's streams from the checksum, just before the sink is sent its own
+ * MARK. Returns false if the cut has failed, so that no MARK must be sent. */
 bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* The sink ends. What it has not echoed is not on disk, and never will be. */
+/* Fails the running cut if the sink leaves before it has echoed the MARK. */
 void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* End of a turn: answers a cut that is written, and asks for epochs. */
+/* Rolls back sinks, answers a cut that is written or blocked, and requests epochs. Called at the
+ * end of each turn. */
 void shuffle_commit_flush(struct shuffle_streams *st);

@@ -132,8 +132,8 @@ static void hold(struct shuffle_streams *st, struct shuffle_source *source, size
     }
 }
 
-/* Records in the spill of a committing source are behind the cut. A source that is not
- * established has sent nothing, but some of its streams may be open. */
+/* Marks the source's streams, and tells its client about the cut. A source that is not established
+ * has sent nothing, but some of its streams may already be open. */
 static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
     source->cut.records = shuffle_route_cut(source);
@@ -245,7 +245,8 @@ bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_
     return in->state != SHUFFLE_IN_OPEN || in->has_end || in->mark.checkpoint == cut->checkpoint;
 }
 
-/* The client has its MARK, or will get none: what the cut has parked flows on. */
+/* Releases the records that the cut has parked, because the client has its MARK or will get
+ * none. */
 static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_cut *cut = sink->mode->cut(st);
@@ -261,8 +262,9 @@ static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-/* A client that has MARK DRAIN already gets no other mark: its DONE counts as the echo. That
- * of a committing sink has all its records committed, and nothing to echo. */
+/* A client that already has MARK DRAIN is sent no other mark. For an at-most-once sink, its DONE
+ * counts as the echo. An exactly-once sink has nothing to echo, because all its records are
+ * committed. */
 void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *cut)
 {
     assert(shuffle_cut_is_running(cut));
@@ -277,7 +279,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
     }
 }
 
-/* The client has all records before the cut. */
+/* True if all of the stream's records before the cut have been delivered. */
 static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_instream *in)
 {
     return in->mark.checkpoint == cut->checkpoint

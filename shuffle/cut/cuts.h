@@ -1,25 +1,24 @@
-/* Aligned barrier snapshot, inside the streams: what plain and committing stages share.
+/* Aligned barrier snapshots: the part that checkpoints and epochs have in common.
  *
- * A node has two cuts at most: one through all plain stages, for a checkpoint
- * (shuffle/cut/barriers.h), and one through committing stages, for an epoch
- * (shuffle/cut/commit.h). They differ in how the nodes find out that no mark is missing:
- * by a Barrier from each member, or by counts.
+ * A node has at most two cuts at a time. One goes through all at-most-once stages, for a
+ * checkpoint (barriers.h), and the other through exactly-once stages, for an epoch (commit.h).
+ * They differ in how the nodes establish that no mark is missing: a checkpoint waits for a
+ * Barrier from each member, and an epoch compares checksums, so it skips ALIGNING.
  *
  *   NONE ──begin──► ALIGNING ──► WRITING ──► WRITTEN ──outcome──► NONE
- *            │          │      ▲     │
- *            └ commits ─┼──────┘     │
- *                       └────────────┴── failed ──► FAILED ─────► NONE
+ *                      │            │
+ *                      └── failed ──┴──► FAILED ──► NONE
  *
- * Sources. Each stream gets a MARK with the number of its records before the cut. If the cut
- * gives the stage another placement, the source is held: what it reads from then on waits for
+ * At a source, each stream is sent a MARK with the number of its records before the cut. If the
+ * cut moves the stage to other sinks, the source is held: what it reads from then on waits for
  * the outcome.
  *
- * Sinks. Records behind a mark are parked in the stream's window. When the sink has all
- * records before the cut it gets a MARK too, and the parked ones flow on behind that. The sink
- * echoes it when everything before it is written.
+ * At a sink, the records after a mark are parked in the stream's window. When the sink has been
+ * sent all records before the cut, it is sent a MARK too, and the parked records follow. The
+ * client echoes the MARK when it has written everything before it.
  *
- * A stream has one mark: a later one replaces it, since its source's node has given up the
- * cut before. */
+ * A stream has at most one mark. A later mark replaces it, because it proves that the source's
+ * node has given up the earlier cut. */
 #pragma once
 
 #include "shuffle/cut/modes.h"
@@ -44,40 +43,42 @@ struct shuffle_cut_finished {
 struct shuffle_cut {
     const struct shuffle_mode *mode; /* of the stages that it cuts */
     enum shuffle_cut_phase phase;
-    uint64_t checkpoint; /* the number in its marks; 0 = none */
-    uint64_t announced; /* the one for LaminarDB members */
-    uint64_t epoch; /* this, and what follows: of the latest cut */
+    uint64_t checkpoint; /* identifies the cut in its marks; 0 if there is no cut */
+    uint64_t announced; /* the number by which LaminarDB members know the cut */
+    uint64_t epoch; /* this field and the next two remain set after the cut has ended */
     struct shuffle_waits moving; /* stages that get another placement */
     struct shuffle_waits without; /* stages that are not cut */
     struct shuffle_cut_finished finished[SHUFFLE_CUT_FINISHED_MAX]; /* a ring */
-    size_t finished_count; /* since the start */
+    size_t finished_count; /* the number of cuts that have ever finished */
 };
 
 void shuffle_cut_close(struct shuffle_cut *cut);
 
-/* The cut has begun, and has that number. */
+/* True if the cut has begun and has that number. */
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint);
 
-/* ALIGNING or WRITING: the cut can still fail. */
+/* True in ALIGNING and WRITING, while the cut can still fail. */
 bool shuffle_cut_is_running(const struct shuffle_cut *cut);
 
-/* Running or WRITTEN: the outcome is unknown. */
+/* True while the cut is running or WRITTEN, so that its outcome is still open. */
 bool shuffle_cut_is_undecided(const struct shuffle_cut *cut);
 
-/* True if the stage is cut; and if it gets another placement. */
+/* True if the cut has begun and does not skip the stage. */
 bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage);
+
+/* True if the cut has begun and gives the stage another placement. */
 bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage *stage);
 
-/* Its mark behind `next` records. */
+/* Returns the cut's mark for a position after `next` records. */
 struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next);
 
-/* NULL when the cut is not among the finished ones. */
+/* Returns the record of a recently finished cut, or NULL. */
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
         const struct shuffle_cut *cut, uint64_t checkpoint);
 void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_finished *finished);
 
-/* Removes all marks, and remembers the outcome. Held sources stay so until they have their
- * new placements: then _release_sources. */
+/* Removes all marks, and remembers the outcome. Held sources stay held, so that they can be given
+ * their new placements before `shuffle_cut_release_sources` is called. */
 void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool is_committed);
 
 /* --- at the sources --- */
@@ -86,7 +87,8 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
 
-/* A stream opened for the first time, or a source was established. */
+/* Marks a stream that has just been opened, if a cut is undecided. All its records are after the
+ * cut. */
 void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the client of a source that was just established the MARK of the undecided cut, if any. */
@@ -97,28 +99,33 @@ void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_sour
 
 /* --- at the sinks --- */
 
-/* The next stream at sinks of the cut's kind; NULL behind the last. */
+/* Iterates over the incoming streams of the cut's delivery mode. Pass NULL to get the first.
+ * Returns NULL after the last. */
 struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *st,
         const struct shuffle_cut *cut, const struct shuffle_instream *after);
 
-/* Parks the stream's records behind the mark, which replaces the one before. */
+/* Sets the stream's mark, replacing any earlier one, and parks the records after it. */
 void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
 
-/* Removes the stream's mark, or all of that number: what they parked flows on. */
+/* Removes the stream's mark, which releases its parked records. */
 void shuffle_cut_remove_mark(struct shuffle_instream *in);
+
+/* Removes the marks with that number from all streams of the cut's delivery mode. */
 void shuffle_cut_unmark(
         struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t checkpoint);
 
 /* True if the stream has the cut's mark, or needs none. */
 bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in);
 
-/* From now on the sinks get MARK when they have all records before the cut. */
+/* Enters WRITING. Each sink will be sent its MARK once it has all records before the cut. */
 void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *cut);
 
-/* Sends the sink its MARK if that is due. True: parked records may be delivered now. */
+/* Sends the sink its MARK if that is due. Returns true if it did, so that parked records may be
+ * delivered. */
 bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* True if the mark is the cut's, and the sink has written its part. */
+/* Handles an echo. Returns true if it belongs to the current cut, whose part the sink has then
+ * written. */
 bool shuffle_cut_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
 

@@ -21,7 +21,7 @@ static uint64_t bytes_in(const struct block_list *list)
     return bytes;
 }
 
-/* Moves the link's records behind its barrier to the common queue. */
+/* Moves the records that arrived after the link's barrier to the common queue. */
 static void move_behind(struct shuffle_laminar *l, struct shuffle_laminar_link *link)
 {
     l->held_bytes -= bytes_in(&link->behind);
@@ -51,8 +51,8 @@ static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct
     return link->has_barrier && link->checkpoint == cut->announced && link->epoch == cut->epoch;
 }
 
-/* Records behind the announced cut's barrier stay with the link until the node
- * is aligned. */
+/* If the link holds records after the announced cut's barrier, its entry stays until the node is
+ * aligned. */
 void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;

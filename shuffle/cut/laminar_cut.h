@@ -15,27 +15,31 @@
 
 #include "shuffle/endpoint/laminar.h"
 
+/* Handles a Barrier from a LaminarDB peer, and holds its link unless the Barrier is late. */
 void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_barrier *barrier);
+
+/* Handles the end of an incoming link. */
 void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link);
 
 /* Sends the sources the announced cut's MARK. */
 void shuffle_laminar_cut_mark(struct shuffle_streams *st);
 
-/* Reads the links again that are held by the announced cut, or by others, and queues
- * what they had brought. */
+/* Resumes reading held links, and queues their records. `announced` selects the links that are held
+ * for the announced cut, and `others` selects the rest. */
 void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool others);
 
-/* The next link behind `after` (NULL: the first) whose Barrier the cut waits
- * for; NULL behind the last. */
+/* Iterates over the links whose Barrier the cut still waits for. Pass NULL to get the first.
+ * Returns NULL after the last. */
 const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
         const struct shuffle_streams *st, const struct shuffle_laminar_link *after);
 
-/* The sink has its MARK, or will get none: records behind it may be delivered. */
+/* Allows the records after the cut to be delivered, because the sink has its MARK or will get
+ * none. */
 void shuffle_laminar_unpark(struct shuffle_laminar *l);
 
 /* Releases links that were held for `align_timeout`. */
 void shuffle_laminar_expire(struct shuffle_streams *st);
 
-/* Bytes behind a cut. */
+/* Returns the bytes of the records that wait after a cut. */
 uint64_t shuffle_laminar_parked(const struct shuffle_streams *st);

@@ -8,8 +8,8 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/sink_streams.h"
 
-/* Its number is that of no cut. After a crash the client asks for its outcome: when the epoch
- * is decided, that is "aborted". */
+/* The mark's number is a hash, so that it matches no real cut. If the client crashes and later asks
+ * for its outcome, the answer is "aborted" once the epoch is decided. */
 bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,

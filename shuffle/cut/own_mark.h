@@ -1,16 +1,17 @@
-/* Marks that the node sends to a committing sink by itself, without a cut.
+/* Marks that the node sends to an exactly-once sink on its own initiative, outside any cut.
  *
- * The client returns a MARK when all records before it are on disk, and when it has handled
- * the outcomes before it. The outcome of this one is always "aborted": its records belong to
- * the next epoch. A sink has at most one, and gets it only between two cuts. */
+ * A client echoes a MARK only when all earlier records are on disk and all earlier outcomes are
+ * handled, so the node can use one to wait for both. The outcome of such a mark is always
+ * "aborted", which leaves its records to the next epoch. A sink has at most one of these marks,
+ * and is sent it only between two cuts. */
 #pragma once
 
 #include "shuffle/flow/context.h"
 
-/* Sends the mark if that is possible now. Streams that have ended before it are shown when it
- * returns. */
+/* Sends the mark if that is possible now, and returns true if it did. The echo will prove that the
+ * streams that have drained by now are published. */
 bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* True if the client has returned it now. */
+/* Handles an echo. Returns true if it belongs to the node's own mark. */
 bool shuffle_own_mark_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);

@@ -11,10 +11,10 @@
 #include "shuffle/flow/sink_streams.h"
 
 enum {
-    /* until the sources have paused, and the last records are here */
+    /* How long it takes for the sources to pause and their last records to arrive. */
     PAUSE_MS = 100,
-    QUICK_MS = 250, /* to write everything: other stages can wait for that */
-    /* pause between two cuts, in times that other stages waited */
+    QUICK_MS = 250, /* other stages can afford to wait this long for a sink */
+    /* The pause between two cuts of a slow sink, as a multiple of the delay that it caused. */
     TURN_SHARE = 4,
 };
 
@@ -38,7 +38,7 @@ static void enter(
     }
 }
 
-/* The client has got all records that have arrived, and has written them. */
+/* True if the client has received and written all records that have arrived. */
 static bool is_empty(const struct shuffle_sink *sink)
 {
     return shuffle_sink_has_delivered_all(sink) &&
@@ -80,7 +80,8 @@ void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-/* A sink that needs long for a cut although it had nothing to write does so each time. */
+/* A sink that was slow although it had nothing to write will be slow every time, so its next cut is
+ * postponed. */
 void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t took_ms = st->now_ms - st->commit->begun_ms;
@@ -133,7 +134,7 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-/* A client that does not get on holds up its stage. */
+/* Evicts a sink that makes no progress, so that it cannot stall its stage. */
 static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t last_ms = sink->pace.since_ms + shuffle_commit_wait_max_ms(st);

@@ -1,38 +1,38 @@
-/* Slow sinks of committing stages, for which other stages should not wait.
+/* Throttling of slow exactly-once sinks, so that other stages do not have to wait for them.
  *
- * A sink that was late for a cut writes its records before the next one. Meanwhile its
- * sources pause, and its stage is blocked (shuffle/cut/blocked.h), so that epochs leave it
- * out.
+ * A sink that was late for a cut must write its backlog before it takes part in another. In the
+ * meantime its sources pause, and its stage is blocked (blocked.h), so that epochs skip it.
  *
- *   PROMPT    takes part in every cut                     late ─► EMPTYING
- *   EMPTYING  writes the records that have arrived        all written ─► SYNCING
- *   SYNCING   has a mark without a cut, and so puts       returned ─► READY; soon: PROMPT
- *             them on disk (shuffle/cut/own_mark.h)
- *   READY     has nothing to write for the next cut       its MARK ─► FILLING
- *   FILLING   gets records, for as long as it has         ─► EMPTYING; without any: PROMPT
- *             written before
+ *   state     the sink                             next state
+ *   PROMPT    takes part in every cut              EMPTYING when it is late for a cut
+ *   EMPTYING  writes the records that have come    SYNCING when all are written
+ *   SYNCING   syncs them to disk (own_mark.h)      READY, or PROMPT if that was quick
+ *   READY     has nothing left to write            FILLING when it is sent the next cut's MARK
+ *   FILLING   receives records for as long as it   EMPTYING, or PROMPT if it received none
+ *             took to write the previous backlog
  *
- * Some programs need long for each mark, even without new records. Then SYNCING leads back to
- * FILLING until it is their turn again, so that others wait for a fifth of the time at most.
- * A client that does not get on for nearly `align_timeout` is left out. */
+ * Some programs take a long time for every mark, even without new records. For these, SYNCING
+ * leads back to FILLING until their next turn, so that other stages wait for at most a fifth of
+ * the time. A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. */
 #pragma once
 
 #include "shuffle/flow/context.h"
 
-/* The sink has not written its part of the running cut in time. */
+/* Called when the sink has not written its part of the running cut in time. */
 void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True if a cut would have to wait for the sink. */
 bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* The client gets the MARK of a cut. */
+/* Called when the client is sent the MARK of a cut. */
 void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* The client has returned the MARK of the running cut. */
+/* Called when the client has echoed the MARK of the running cut. */
 void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* The client has returned the mark of the node. */
+/* Called when the client has echoed the node's own mark. */
 void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* End of a turn. */
+/* Advances the states that end after a time, and evicts sinks that are stuck. Called at the end of
+ * each turn. */
 void shuffle_pace_flush(struct shuffle_streams *st);

@@ -15,7 +15,7 @@
 
 /* ---- sources ---- */
 
-/* True if all records before the cut are routed, and none behind it. */
+/* True if the source has routed all records before the cut, and none after it. */
 static bool is_at_cut(const struct shuffle_source *source)
 {
     return source->spill.is_held && source->spill.routed_bytes == shuffle_route_end(source);
@@ -108,9 +108,8 @@ struct search {
     size_t count;
     size_t max;
     uint64_t due; /* see shuffle_rotate_stale_stages */
-    /* Placements that are not stale. Nodes with sources of one stage usually
-     * publish the same placement, and comparing it takes a look at every
-     * member. */
+    /* A cache of placements that were found to be current. Nodes with sources of one stage usually
+     * publish the same placement, and checking one requires a pass over all members. */
     struct shuffle_member_placement current[CURRENT_MAX];
     size_t current_count;
 };

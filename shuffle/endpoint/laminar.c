@@ -128,8 +128,8 @@ static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *l, bo
     }
 }
 
-/* A block with the body alone: `own` without its head, or a copy. NULL when
- * there is no memory. */
+/* Returns a block that contains only the body: either `own` without its head, or a copy. Returns
+ * NULL if there is no memory. */
 static struct block *body_block(struct shuffle_streams *st, struct bytes body, struct block *own)
 {
     struct block *copy;
@@ -173,8 +173,7 @@ bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32
     return true;
 }
 
-/* Ends the pause when there is memory for all that may arrive before the next
- * one. */
+/* Resumes reading once there is memory for everything that may arrive before the next pause. */
 static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *l)
 {
     const struct budget *budget = st->options.budget;
@@ -237,9 +236,9 @@ static void ask_written(struct shuffle_streams *st, struct shuffle_laminar_sourc
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
-/* Offers the first record to the node, perhaps again. A record for another peer
- * waits until everything for the latest is written, because losses are counted
- * for the latest alone. */
+/* Offers the first record to the node, possibly for a second time. A record for another peer waits
+ * until everything for the previous peer is written, because losses are counted for one peer
+ * only. */
 static void ask_send(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_streams_action action = {
@@ -271,8 +270,8 @@ bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_acti
     return true;
 }
 
-/* Offers the next record, or ends or reads the source. True: it has ended and
- * is freed. */
+/* Offers the next record, finishes the source, or resumes reading its client. Returns true if the
+ * source has finished and was freed. */
 static bool go_on(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     uint32_t client = source->client;
@@ -300,7 +299,7 @@ static bool go_on(struct shuffle_streams *st, struct shuffle_laminar_source *sou
     return false;
 }
 
-/* The pool has taken the offered record, and its block. */
+/* Counts the offered record as sent. The pool now owns its block. */
 static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_laminar *l = st->laminar;
@@ -320,8 +319,8 @@ static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source
     source->asked = NULL;
 }
 
-/* How many of the last `frames` on the link were certainly this source's. All
- * frames of other sources since its first one may be among them. */
+/* Returns how many of the last `frames` frames on the link certainly came from this source. Any
+ * frame that other sources have sent since its first one may be among them. */
 static uint64_t certainly_own(const struct shuffle_laminar *l,
         const struct shuffle_laminar_source *source, uint64_t frames)
 {
@@ -394,8 +393,8 @@ void shuffle_streams_laminar_sent(
     (void)go_on(st, source);
 }
 
-/* A block with the record alone: the frame's own, if the record is its last, or
- * a copy. NULL when there is no memory. */
+/* Returns a block that contains only the record: the frame's own block if the record is its last,
+ * and otherwise a copy. Returns NULL if there is no memory. */
 static struct block *record_block(
         struct shuffle_streams *st, struct bytes record, struct block **own)
 {
@@ -446,9 +445,8 @@ static bool is_weft(const struct shuffle_streams *st, uint64_t peer)
     return peer == st->options.id || (known != NULL && known->facts.speaks_weft);
 }
 
-/* Queues the records, each in its own block; sets `own` to NULL if it is used
- * for one. ERR_INVALID: malformed. ERR_FULL: a record is refused, with a
- * reason. */
+/* Queues the records, each in a block of its own, and sets `own` to NULL if it is used for one.
+ * Returns ERR_INVALID if they are malformed, or ERR_FULL with a reason if one is refused. */
 static int keep_records(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_wire_data *data, struct block **own, struct error *err)
 {

@@ -1,26 +1,25 @@
-/* The stage `laminar`: VnodeData from and to LaminarDB peers, which have
- * neither acks nor credit.
+/* The stage `laminar`, which exchanges VnodeData with LaminarDB peers. Their protocol has
+ * neither acknowledgements nor credit. shuffle/cut/laminar_cut.h describes its checkpoints.
  *
- * Receiving. Records wait here for the local sink (format 3: peer, vnode,
- * bytes), even if there is none yet. At SHUFFLE_LAMINAR_WAITING_BYTES the node
- * stops reading all LaminarDB connections (LAMINAR_PAUSE) until half of them
- * have gone to the sink. Records behind a barrier do not count while their link
- * is held: they are one read at most, and the barriers that they wait for
- * arrive on other links. A long frame stays in the memory that it was read
- * into; a short one is copied. If there is no memory for the copy, the
- * connection ends, so that no frame is missing from the middle of it, and no
- * LaminarDB connection is read until there is memory.
+ * Receiving. Records wait here for the local sink (in format 3: peer, vnode, bytes), even if no
+ * sink is attached yet. At SHUFFLE_LAMINAR_WAITING_BYTES the node stops reading all LaminarDB
+ * connections (LAMINAR_PAUSE) until half of the bytes have been delivered. Records after a
+ * barrier do not count while their link is held, because they amount to one read at most, and
+ * the barriers that they wait for arrive on other links. A long frame stays in the memory that
+ * it was read into, and a short one is copied. If there is no memory for the copy, the
+ * connection is closed so that it has no gap, and no LaminarDB connection is read until memory
+ * is available.
  *
- * Sending. Each record of a local source goes to the connection pool as the
- * action LAMINAR; the node reports the result. A large record is not copied: it
- * stays in the block that it was read into, so that the largest one fits a
- * budget with room for one. While the pool is full, the source's client is not
- * read, and the record is offered again at the end of later turns. DONE means
- * that everything was written to the socket, not that it arrived. If the
- * connection ends before, the source fails with a range: from the frames that
- * were certainly not sent to all of them, and how many the peer's system has
- * acked. A source may write to several peers. Before it changes from one to the
- * next, it waits until everything for the first is written. */
+ * Sending. Each record of a local source is offered to the connection pool with the action
+ * LAMINAR, and the node reports the result. A large record stays in the block that it was read
+ * into, so a budget with room for one such record is enough. While the pool is full, the
+ * source's client is not read, and the record is offered again in later turns.
+ *
+ * DONE means that everything was written to the socket, not that it has arrived. If the
+ * connection ends earlier, the source fails with a lower and an upper bound on the number of
+ * lost frames, and the number that the peer's TCP stack has acknowledged. A source may write to
+ * several peers, but before it switches to another, it waits until everything for the previous
+ * one is written. */
 #pragma once
 
 #include "base/block.h"
@@ -36,7 +35,7 @@ enum {
 
 struct shuffle_streams;
 
-/* Frames on a link that has ended. */
+/* How many frames were outstanding on a link when it ended. */
 struct shuffle_laminar_loss {
     uint64_t unsent_frames; /* lower bound */
     uint64_t unacked_frames; /* upper bound; UINT64_MAX = unknown */
@@ -44,47 +43,47 @@ struct shuffle_laminar_loss {
 
 struct shuffle_laminar_source {
     uint32_t client;
-    struct block_list records; /* one in each block, behind the offered one */
-    struct block *asked; /* body of the record that the node is to send */
+    struct block_list records; /* those after the offered record, one in each block */
+    struct block *asked; /* the body of the record that is offered to the pool */
     uint64_t read_records;
     uint64_t sent_records;
-    uint64_t progress_ms; /* latest rise of sent_records */
+    uint64_t progress_ms; /* when `sent_records` last increased */
     bool is_asked; /* a LAMINAR or LAMINAR_FLUSH has no result yet */
-    bool asks_written; /* it is LAMINAR_FLUSH */
-    bool is_written; /* everything for `peer` is */
-    size_t asked_bytes; /* of that record with its head; 0 = none */
+    bool asks_written; /* the pending action is LAMINAR_FLUSH */
+    bool is_written; /* everything for `peer` has been written to the socket */
+    size_t asked_bytes; /* the size of the offered record with its head, or 0 */
     uint64_t asked_peer;
     uint32_t asked_vnode;
     uint64_t peer; /* of the latest record that the pool took */
-    uint64_t peer_records; /* taken for this peer in a row */
-    uint64_t peer_since; /* `records_in` of all sources before those */
-    bool is_read; /* what CLIENT_READ last asked for */
+    uint64_t peer_records; /* consecutive records that the pool accepted for `peer` */
+    uint64_t peer_since; /* the stage's `records_in` before the first of these records */
+    bool is_read; /* the node has been told to read the client's socket */
     bool is_drained;
     struct shuffle_pending_outcomes outcomes;
 };
 
 /* A link that has brought VnodeData or a Barrier. */
 struct shuffle_laminar_link {
-    uint32_t link; /* 0: it has ended, and what it brought is behind the cut */
+    uint32_t link; /* 0 if the link has ended while it held records after the cut */
     uint64_t peer;
     bool has_data;
-    bool has_barrier; /* and is held */
+    bool has_barrier; /* a Barrier has arrived, so the link is not read */
     uint64_t checkpoint; /* of that barrier */
     uint64_t epoch;
     uint64_t since_ms;
-    struct block_list behind; /* records that were read with the barrier */
+    struct block_list behind; /* records after the barrier, from the same read */
 };
 
 struct shuffle_laminar {
-    struct shuffle_stage stage; /* with the sink; always the last stage */
+    struct shuffle_stage stage; /* always the last in the list of stages */
     struct block_list waiting; /* one record in each block */
-    struct block_list behind; /* the MARK that the sink has yet to get */
-    uint64_t waiting_bytes; /* including those behind a cut */
-    uint64_t held_bytes; /* of them, with held links */
+    struct block_list behind; /* records after the cut, until the sink has its MARK */
+    uint64_t waiting_bytes; /* including the records after a cut */
+    uint64_t held_bytes; /* the part of `waiting_bytes` that is kept with held links */
     struct shuffle_laminar_link *links;
     size_t links_count;
     bool is_paused;
-    bool is_out_of_memory; /* since a frame was lost to it */
+    bool is_out_of_memory; /* a frame could not be stored, and memory is still short */
     struct shuffle_laminar_source sources[SHUFFLE_LAMINAR_CLIENTS_MAX];
     size_t sources_count;
 };
@@ -94,21 +93,22 @@ void shuffle_laminar_close(struct shuffle_streams *st);
 /* Attaches a source. */
 void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client);
 
-/* NULL when the client is no source of the stage. */
+/* Returns the source with that client number, or NULL. */
 struct shuffle_laminar_source *shuffle_laminar_find(
         struct shuffle_laminar *laminar, uint32_t client);
 
-/* A frame of a source. `own` is the block that the frame lies in, or NULL; it becomes
- * NULL if it is taken over. */
+/* Handles a frame from a source. `own` points to the block that contains the frame, or to NULL; it
+ * is set to NULL if the block is taken over. Returns false if the frame violates the protocol. */
 bool shuffle_laminar_client(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         uint8_t tag, const union shuffle_wire_frame *frame, struct block **own);
 void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client);
 
-/* Points the action LAMINAR at its source's record; false when the source has
+/* Fills in a LAMINAR action with the record that its source offers. Returns false if the source is
  * gone. */
 bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_action *action);
 
-/* End of a turn. */
+/* Resumes reading from peers if possible, and offers the sources' records again. Called in each
+ * turn. */
 void shuffle_laminar_flush(struct shuffle_streams *st);
 
 /* Fails all sources. */
@@ -132,19 +132,18 @@ struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *l);
 
 /* --- for the node --- */
 
-/* VnodeData from a LaminarDB peer, for the sink of the stage `laminar`. `own`
- * is the block that it lies in, which is taken over; NULL: it is copied. False:
- * there is no memory for the copy, and the connection must be closed. */
+/* Queues VnodeData from a LaminarDB peer. If `own` is not NULL, it is the block that contains the
+ * data, and is taken over; otherwise the data is copied. Returns false if there is no memory for
+ * the copy, in which case the connection must be closed. */
 bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own);
 
-/* The result of this client's LAMINAR or LAMINAR_FLUSH: 0, or a code with a
- * text. ERR_FULL: no room, or not all written; the action is repeated in a
- * later turn. */
+/* Reports the result of the client's LAMINAR or LAMINAR_FLUSH: 0, or an error code with a text.
+ * After ERR_FULL, the action is repeated in a later turn. */
 void shuffle_streams_laminar_sent(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text);
 
-/* The client has begun a DATA frame above the maximum. True: it is a source of
- * `laminar`, which has failed and gets the reason. False: close its socket and
- * call `_client_gone`. */
+/* Reports that a client has begun a DATA frame that is too long. Returns true if it is a source of
+ * `laminar`, which is then failed with that reason. Otherwise the caller must close its socket and
+ * call `shuffle_streams_client_gone`. */
 bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);

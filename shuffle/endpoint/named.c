@@ -156,7 +156,8 @@ static void end_former(
             name->node != 0 ? reason : "its name was released while its node was considered dead");
 }
 
-/* The sinks drop the records of the former source that were not committed. */
+/* Aborts the streams of the name's former source, so that the sinks drop its uncommitted
+ * records. */
 static void end_streams(struct shuffle_streams *st, const struct shuffle_name *former)
 {
     struct shuffle_instream *in = NULL;

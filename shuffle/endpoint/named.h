@@ -17,7 +17,8 @@
 /* Stores the name that a new source asks for. */
 void shuffle_named_init(struct shuffle_source *source, struct bytes name);
 
-/* False while the source waits for its name, which it requests. */
+/* Returns true if the source has no name, or has been granted its name. Otherwise requests the
+ * name. */
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Takes a POSITION frame from the source's program. Returns false if the frame is invalid. */
@@ -28,12 +29,12 @@ bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
 struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
         const struct shuffle_source *source, bool is_cut, uint64_t epoch);
 
-/* A node has joined that does not know names: their sources end. */
+/* Fails all sources that hold a name, because a node has joined that does not support names. */
 void shuffle_named_fail(struct shuffle_streams *st);
 
 /* --- for the node --- */
 
-/* The name belongs to that source from now on; `former` had it before. */
+/* Reports that the name now belongs to the source in `name`. `former` is its previous entry. */
 void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_name *name, const struct shuffle_name *former);
 
@@ -41,6 +42,6 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
 void shuffle_streams_name_removed(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
 
-/* Why the source with that number does not have its name yet. */
+/* Reports why the source with that number has not been granted its name yet. */
 void shuffle_streams_name_waits(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text);

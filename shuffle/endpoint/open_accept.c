@@ -50,7 +50,7 @@ static bool add_deferred(struct shuffle_streams *st, uint32_t link, uint64_t pee
     return true;
 }
 
-/* The position of the stream's OPEN, or the end. */
+/* Returns the index of the stream's deferred OPEN, or the count if it has none. */
 static size_t position(const struct shuffle_streams *st, uint32_t link, uint32_t stream)
 {
     const struct shuffle_deferred_open *items = st->deferred.items;
@@ -86,8 +86,8 @@ static bool is_same_source(const struct shuffle_source_id *a, const struct shuff
     return a->node == b->node && a->generation == b->generation && a->number == b->number;
 }
 
-/* Compares the number too: after a rotation the source may have an older stream
- * here that is still draining. */
+/* Finds the stream that an OPEN resumes. The stream number must match too, because after a rotation
+ * the source may have an older stream here that is still draining. */
 static struct shuffle_instream *find_resumed(
         const struct shuffle_streams *st, const struct shuffle_wire_open *open)
 {
@@ -119,7 +119,8 @@ static void free_withdrawn(struct shuffle_streams *st, uint32_t link,
     }
 }
 
-/* `sink` has the other placement, for SHUFFLE_OPENED_OTHER_PLACEMENT; else NULL. */
+/* Refuses an OPEN. For SHUFFLE_OPENED_OTHER_PLACEMENT, `sink` supplies the placement in force;
+ * otherwise it is NULL. */
 static void refuse_open(struct shuffle_streams *st, uint32_t link, uint32_t stream,
         enum shuffle_opened_code code, const struct shuffle_sink *sink)
 {
@@ -154,7 +155,8 @@ static bool takes_format(const struct shuffle_sink *sink, uint8_t format)
                    (format == SHUFFLE_FORMAT_KEYED || format == SHUFFLE_FORMAT_HASHED));
 }
 
-/* The present sink, if the placement in OPEN names it and not a former one. */
+/* Returns the stage's sink if it accepts streams and the placement in the OPEN includes it.
+ * Otherwise returns NULL. */
 static struct shuffle_sink *named_sink(
         const struct shuffle_streams *st, const struct shuffle_wire_open *open)
 {
@@ -201,8 +203,7 @@ static void accept_stream(
     answer_ok(st, link, in);
 }
 
-/* Answers OPEN of a present stream: it goes on, unless the placement
- * differs. */
+/* Answers the OPEN of an existing stream, which resumes unless its placement has changed. */
 static void resume_stream(struct shuffle_streams *st, uint32_t link,
         const struct shuffle_wire_open *open, struct shuffle_instream *in)
 {

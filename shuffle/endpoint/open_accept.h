@@ -1,17 +1,18 @@
-/* OPEN handshake, sink side.
+/* The sink's side of the OPEN handshake.
  *
- * OPEN of a present stream resumes it on the link that OPEN came by. OPEN of a
- * stream that has ended repeats how it ended. A new stream begins if the
- * placement that it names includes the present sink, and no other placement is
- * in force here. Otherwise OPENED 1 to 4 gives the obstacle.
+ * An OPEN for an existing stream resumes it on the link that the OPEN arrived on. An OPEN for a
+ * stream that has ended is answered with how it ended. A new stream is accepted if its placement
+ * includes the present sink, and no other placement is in force here. Otherwise OPENED 1 to 4
+ * states the obstacle.
  *
- * While a checkpoint is undecided, an OPEN is deferred if
- *   its node takes no part: the stream would get no MARK; it names the
- *   placement that this checkpoint will install; or it begins a stream of a
- *   stage that the checkpoint rotates, and our part is written: the sending
- *   node may know the outcome already.
- * Up to SHUFFLE_DEFERRED_MAX are kept, in memory of the shared budget. A
- * further one is answered with OPENED 3. */
+ * While a checkpoint is undecided, an OPEN for an at-most-once stage is deferred in three cases:
+ *
+ *   - Its node takes no part in the checkpoint, so the stream would get no MARK.
+ *   - It names the placement that the checkpoint will install.
+ *   - It starts a stream of a stage that the checkpoint moves, and our part is already written.
+ *
+ * Up to SHUFFLE_DEFERRED_MAX OPENs are kept, in memory from the shared budget. Further ones are
+ * refused with OPENED 3. */
 #pragma once
 
 #include "base/block.h"
@@ -30,8 +31,8 @@ struct shuffle_deferred_open {
 
 void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred);
 
-/* Answers or defers an OPEN, whose number no present stream of the link has.
- * False: it names another node's source, or that stream's OPEN is deferred. */
+/* Answers or defers an OPEN whose stream number is not in use on the link. Returns false if it
+ * names a source of another node, or if an OPEN for that stream is already deferred. */
 bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_open *open, struct bytes payload);
 
@@ -43,5 +44,5 @@ void shuffle_open_accept_note_generation(
 /* Answers the deferred OPENs; some may be deferred again. */
 void shuffle_open_accept_resume(struct shuffle_streams *st);
 
-/* Drops the deferred OPEN of that stream; 0: all of that link. */
+/* Drops the deferred OPEN of the stream. If `stream` is 0, drops all deferred OPENs of the link. */
 void shuffle_open_accept_cancel(struct shuffle_streams *st, uint32_t link, uint32_t stream);

@@ -27,7 +27,7 @@ enum {
     RETRY_MAX_MS = 200,
     /* Longest delay before a client learns that its reason for waiting has changed. */
     CHANGE_NOTIFY_MS = 500,
-    /* until STATE 1 says that the placement is asked for */
+    /* Delay before a client is told that its node is waiting for the placement. */
     ASK_NOTIFY_MS = 1000,
 };
 
@@ -105,7 +105,7 @@ static bool is_excluded(const struct shuffle_excluded *excluded, uint64_t node)
     return false;
 }
 
-/* The number of the member's sink of that stage, or 0. Committing sinks do not count. */
+/* Returns the number of the member's at-most-once sink of the stage, or 0. */
 static uint64_t sink_of(const struct shuffle_member_entry *entry, struct bytes stage)
 {
     for (size_t i = 0; i < entry->facts.sinks_count; i++) {
@@ -166,7 +166,7 @@ static const struct shuffle_member_placement *placement_of(
     return NULL;
 }
 
-/* True if all of these very sinks are present. */
+/* True if every sink in `sinks` is also in `present`. */
 static bool are_present(
         const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *present)
 {
@@ -192,7 +192,8 @@ static void take_if_newer(const struct shuffle_wire_sinks *present,
     }
 }
 
-/* The same for the sources of this node alone. */
+/* Replaces `sinks` with the newest placement of the stage's local at-most-once sources, if that is
+ * newer. */
 static void find_own_latest(const struct shuffle_stage *stage,
         const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
 {
@@ -260,7 +261,7 @@ void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_
     shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
 }
 
-/* A random time 50 to 200 ms from now, for which it arms the tick. */
+/* Returns a random time 50 to 200 ms from now, and requests a tick at that time. */
 static uint64_t next_retry_ms(struct shuffle_streams *st)
 {
     uint64_t at_ms =
@@ -282,7 +283,7 @@ void shuffle_open_send_withdraw(
     va_end(args);
     source->opening.connecting = 0;
     if (strcmp(before, source->opening.obstacle) != 0) {
-        source->opening.next_status_ms = st->now_ms; /* with the next try */
+        source->opening.next_status_ms = st->now_ms; /* report it with the next attempt */
     }
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_fail(
@@ -304,12 +305,12 @@ void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outst
 /* The source's next placement while it is put together. */
 struct plan {
     struct shuffle_placement placement;
-    struct shuffle_outstream **streams; /* room for both placements' */
+    struct shuffle_outstream **streams; /* has room for the streams of both placements */
     size_t count;
 };
 
-/* Takes the source's stream to that very sink out of its old list, if the stream can
- * go on; else NULL. One that was never open named the old placement in its OPEN. */
+/* Removes and returns the source's stream to this sink, if it can continue under the new placement.
+ * A stream that was never open cannot, because its OPEN named the old placement. */
 static struct shuffle_outstream *take_stream(
         struct shuffle_source *source, const struct shuffle_sink_id *id)
 {
@@ -323,8 +324,8 @@ static struct shuffle_outstream *take_stream(
     return out;
 }
 
-/* Streams that have ended are kept for the summary alone: merges those of one
- * node. */
+/* Finished streams are kept only for the summary, so those to one node are merged. Returns true if
+ * the stream's counts were added to another stream. */
 static bool merge_ended(struct plan *plan, const struct shuffle_outstream *out)
 {
     if (out->state != SHUFFLE_OUT_DONE) {
@@ -430,7 +431,7 @@ static void choose(struct shuffle_streams *st, struct shuffle_source *source,
     open_first_streams(st, source, sinks.packed.size > 0 ? &sinks : live);
 }
 
-/* Meanwhile the source's node connects to the sinks that it knows. */
+/* Starts connecting to the known sinks while the source waits for its placement. */
 static void want_links(struct shuffle_streams *st, const struct shuffle_wire_sinks *live)
 {
     for (size_t i = 0; i < shuffle_wire_sinks_count(live); i++) {
@@ -568,7 +569,7 @@ void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source 
 static void establish(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_source_enter(source, SHUFFLE_SOURCE_RUNNING);
-    source->opening.next_status_ms = st->now_ms; /* a later wait is another one */
+    source->opening.next_status_ms = st->now_ms; /* a later stall is reported at once */
     source->opening.obstacle[0] = '\0';
     free(source->opening.hint);
     source->opening.hint = NULL;
@@ -581,15 +582,16 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
     shuffle_route_resume(st, source);
 }
 
-/* Hundreds of sources may wait for memory: each tries again four times later than usual. */
+/* Backs off four times as long as usual, because hundreds of sources may be waiting for memory. */
 static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *source)
 {
     source->opening.retry_ms += 3 * (source->opening.retry_ms - st->now_ms);
     shuffle_streams_arm(st, source->opening.retry_ms);
 }
 
-/* A sink node has refused the stream. An established source fails, or tries again if that
- * node had no memory. Any other withdraws its OPENs, unless no attempt can succeed. */
+/* Handles a refusal of the stream. An established source retries if the node lacked memory, and
+ * fails otherwise. Any other source withdraws its OPENs and retries, unless no attempt can
+ * succeed. */
 static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened)
 {

@@ -1,17 +1,18 @@
-/* OPEN handshake, source side: all sinks of a placement accept, or none counts.
+/* The source's side of the OPEN handshake. Either all sinks of a placement accept the source, or
+ * it withdraws from all of them.
  *
- * A source waits until enough nodes have a sink of its stage. Then it asks its node for
- * the placement, unless another source here or a refusal has named it. Beside nodes of
- * earlier releases it uses the placement in force if all its sinks are there, and else
- * all present sinks.
- * Each sink node gets OPEN. When every one has answered OPENED 0, the source is
- * established, and its placement is published. If one refuses or cannot be
- * reached, the others get FAIL 1. The source tries again after a random 50 to
- * 200 ms, with the placement that the refusal named, if any. The random delay
- * keeps two sources that start together from blocking each other for ever.
+ * A source waits until enough nodes have a sink of its stage. It then asks its node for the
+ * placement, unless another local source or a refusal has supplied one. In a cluster with nodes
+ * of earlier releases, it uses the placement in force if all of its sinks are present, and
+ * otherwise all present sinks.
  *
- * Meanwhile the client gets STATE 1 with what the source waits for, at once and
- * every 10 s. */
+ * The node of each sink is sent OPEN. When all have answered OPENED 0, the source is established
+ * and its placement is published. If one refuses or cannot be reached, the others are sent FAIL
+ * 1, and the source retries after a random 50 to 200 ms, with the placement that the refusal
+ * suggested, if any. The random delay keeps two sources that start together from blocking each
+ * other forever.
+ *
+ * While the source waits, its client is sent the reason in STATE 1, at once and then every 10 s. */
 #pragma once
 
 #include "shuffle/flow/outstream.h"
@@ -30,42 +31,46 @@ struct shuffle_excluded {
 /* Begins the handshake of a new source. It is at-most-once until it finds exactly-once sinks. */
 void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Sends OPEN if the source waits and there are enough sinks. */
+/* Sends OPEN if the source is WAITING and its stage has enough sinks. */
 void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* The answer to PLACE: see shuffle_streams_placed. */
+/* Gives the source the node's answer to PLACE. If `sinks` is NULL, the source chooses a placement
+ * itself. */
 void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks);
 
-/* Sends STATE 1 with what the source waits for, at most every SHUFFLE_STATUS_MS. */
+/* Sends the client the reason why the source waits. An unchanged reason is repeated only every
+ * SHUFFLE_STATUS_MS. */
 void shuffle_open_send_notify(
         struct shuffle_streams *st, struct shuffle_source *source, const char *text);
 
-/* The present sinks of the stage: those of all live, active nodes, by ascending id, up
- * to SHUFFLE_SINKS_MAX. They are in the scratch memory. */
+/* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
+ * to SHUFFLE_SINKS_MAX. The result points into the scratch buffer. */
 struct shuffle_wire_sinks shuffle_open_send_sinks(const struct shuffle_streams *st,
         struct bytes stage, const struct shuffle_excluded *excluded);
 
-/* Replaces `sinks` by the latest placement that established sources of the stage use, if
- * that is later. Those with a sink that is not `present` do not count; NULL: all do. */
+/* Replaces `sinks` with the newest placement that an established source of the stage uses, if that
+ * is newer. Unless `present` is NULL, placements with a sink that is not in `present` are
+ * ignored. */
 void shuffle_open_send_latest(const struct shuffle_streams *st, const struct shuffle_stage *stage,
         const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks);
 
-/* Gives the source its first or another placement. Streams to sinks in both go on;
- * those to sinks in the old one alone end with MARK DRAIN; the others are opened. */
+/* Gives the source a placement. Streams to sinks that remain continue, streams to sinks that were
+ * dropped end with MARK DRAIN, and streams to new sinks are opened. */
 void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks);
 
-/* OPENED for a stream that was not open before. False: not a possible answer. */
+/* Handles OPENED for a stream that has never been open. Returns false if the answer violates the
+ * protocol. */
 bool shuffle_open_send_answered(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened);
 
-/* Sends FAIL 1 to all sinks and schedules the next try. The text is the reason,
- * which the next STATE 1 contains. */
+/* Sends FAIL 1 to all sinks, and schedules the next attempt. The formatted text is the reason,
+ * which the client is told in the next STATE 1. */
 void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_source *source,
         const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Tries again, or repeats OPEN to sink nodes that had no memory. */
+/* Retries the handshake when that is due, and repeats OPEN to nodes that lacked memory. */
 void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Sets the time by which the stream's node must be connected. */
@@ -74,13 +79,14 @@ void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outst
 /* Frees the streams and the placement. Sends nothing. */
 void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Publishes the latest placement of the stage's established sources, or deletes
- * it. */
+/* Publishes the newest placement of the stage's established at-most-once sources, or deletes the
+ * published placement if there is none. */
 void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Changes of the connection to the stream's node. */
+/* Called when a link to the stream's node has come up. */
 void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstream *out);
 
+/* Called when the node starts to connect to the stream's node. `to` is its name and address. */
 void shuffle_open_send_connecting(
         struct shuffle_streams *st, struct shuffle_outstream *out, const char *to);
 

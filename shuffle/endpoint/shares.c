@@ -14,12 +14,12 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    PART_SPARE_BYTES = 1024, /* by which one worker's part may exceed others */
+    PART_SPARE_BYTES = 1024, /* spare room, in case a worker's part is above the average */
 };
 
 /* ---- acks and credit ---- */
 
-/* The sink's credit_limit if it has delivered so many bytes. */
+/* Returns the sink's credit limit after it has delivered `delivered_bytes`. */
 static uint64_t credit_limit(const struct shuffle_workers *all, uint64_t delivered_bytes)
 {
     uint64_t least = UINT64_MAX - delivered_bytes;
@@ -34,7 +34,8 @@ static uint64_t credit_limit(const struct shuffle_workers *all, uint64_t deliver
     return delivered_bytes + least;
 }
 
-/* The limit does not fall while sources rely on it. */
+/* Returns the largest record that all workers accept. The limit is not lowered while streams exist,
+ * because their sources rely on it. */
 static uint32_t record_max(const struct shuffle_sink *sink)
 {
     const struct shuffle_workers *all = sink->workers;
@@ -49,7 +50,8 @@ static uint32_t record_max(const struct shuffle_sink *sink)
                                                                     : least;
 }
 
-/* Remembers which records each worker has to acknowledge for those up to `end`. */
+/* Extends the spans to the sink's record number `end`, and notes how far each worker must
+ * acknowledge to cover it. */
 static void add_to_span(struct shuffle_workers *all, uint64_t end, size_t bytes)
 {
     size_t at = (all->spans_head + all->spans_count - 1) % SHUFFLE_WORKER_SPANS;
@@ -252,8 +254,9 @@ static struct shuffle_worker *owner_of(const struct shuffle_workers *all, uint64
     return all->slots[hash >> (64 - SHUFFLE_WORKER_SLOT_BITS)];
 }
 
-/* A CSV header has a vnode instead of a hash. Each plain worker gets it. Committing ones have it
- * from HEADER, if the stream has one. */
+/* Adds a hashed record to its worker's part. A CSV header carries a vnode in place of a hash. Every
+ * at-most-once worker receives it as a record, whereas exactly-once workers already have it from
+ * HEADER. */
 static void add_hashed(struct shuffle_streams *st, const struct shuffle_instream *in,
         const struct shuffle_record *record, size_t share_bytes)
 {

@@ -1,29 +1,30 @@
-/* Hash partitioning of a sink's records between its workers (shuffle/endpoint/workers.h).
+/* Hash partitioning of a sink's records between its workers (workers.h).
  *
- * The upper bits of a key's hash choose a slot, and each slot has a worker. The lower bits have
- * chosen the vnode, and so the node. A worker that joins or leaves moves only the slots that it
- * gets or had. Each worker gets a CSV header as HEADER, and a plain one as a record too.
+ * The upper bits of a key's hash select a slot, and each slot belongs to a worker. (The lower
+ * bits have already selected the vnode, and with it the node.) When a worker joins or leaves,
+ * only the slots that it gains or loses are moved. Each worker is sent a CSV header as HEADER,
+ * and an at-most-once worker also receives it as a record.
  *
- * Acks. The sink gets the ack of a span of records when each worker has acked its part.
+ * A span of records is acknowledged to the sink when every worker has acknowledged its part. One
+ * worker may own all records of a block, so the sink's credit is that of the worker with the
+ * least. The slowest worker therefore sets the pace for all.
  *
- * Credit. One worker may own all records of a block, so the sink has the credit of the worker
- * with the least. The slowest worker thus sets the pace of all.
+ * A single worker needs no keys, so they are not stored. A second worker waits until the next
+ * records to be delivered have their keys, and until the sink is at rest:
  *
- * Joining. A single worker needs no keys, so a second one waits until the next records have
- * theirs. Then keys move when the sink is at rest:
+ *   exactly-once  All delivered records are committed, so that a key has one worker in each epoch.
+ *                 The sink delivers nothing between a MARK and its outcome, so this takes one or
+ *                 two epochs.
+ *   at-most-once  All delivered records are acknowledged, so that the records of a key are written
+ *                 in order. The sink delivers nothing until then.
  *
- *   committing  All delivered records are committed: a key has one worker in an epoch. The sink
- *               delivers nothing between a MARK and its outcome, so that takes one epoch, or two.
- *   plain       All delivered records are acked: those of a key are written in order. The sink
- *               delivers nothing until then.
- *
- * Earlier releases remove the hashes of CSV and JSON keys from plain streams. While a stream
- * may lack them, the first worker has all keys. */
+ * Earlier releases remove the hashes of CSV and JSON keys from at-most-once streams. While any
+ * stream may lack them, the first worker receives all records. */
 #pragma once
 
 #include "shuffle/endpoint/sink.h"
 
-/* The only worker gets all keys, and owes the acks that the sink waits for. */
+/* Gives all keys to the only worker, which then owes all outstanding acknowledgements. */
 void shuffle_shares_begin(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Divides the keys between the first `count` workers. */
@@ -32,14 +33,15 @@ void shuffle_shares_assign(struct shuffle_streams *st, struct shuffle_sink *sink
 /* True if no record or mark is in flight. */
 bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink);
 
-/* Begin of the sink's turn: moves keys if that is due and possible. */
+/* Moves keys between workers if that is due and the sink is at rest. Called at the start of the
+ * sink's turn. */
 void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True while the sink must deliver nothing, so that keys can move. */
 bool shuffle_shares_hold(const struct shuffle_sink *sink);
 
-/* Divides the block, which it takes over, and returns the bytes that the workers get. Call it
- * before the records are counted as delivered. */
+/* Divides the block between the workers, and takes it over. Returns the number of bytes that they
+ * were sent. Call it before the records are counted as delivered. */
 size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, struct block *block);
 

@@ -19,10 +19,10 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    /* Until STATE 1 says that sources run without the sink: usually a checkpoint gives it
-     * its share before. */
+    /* Delay before the client is told that sources are running without the sink. Usually a
+     * checkpoint gives the sink its share sooner. */
     LATE_NOTIFY_MS = 2000,
-    BACK_MS = 60000, /* that a sink which was left out has to attach again */
+    BACK_MS = 60000, /* an evicted sink continues its run if it attaches within this time */
 };
 
 static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink *sink)
@@ -60,7 +60,8 @@ static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *s
     }
 }
 
-/* Checkpoints may place the stage without the sink meanwhile, which must not end it. */
+/* While the sink gathers, checkpoints may place the stage without it, and that must not end its
+ * run. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (!shuffle_sink_is_run_over(sink)) {
@@ -70,7 +71,7 @@ void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-/* Another sink of the stage on this node. */
+/* Adds the client as a worker to the stage's existing sink, or refuses it. */
 static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
         const struct shuffle_wire_attach *attach)
 {
@@ -90,7 +91,8 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
     shuffle_sink_update(st, sink);
 }
 
-/* The sources that have ended for a sink which was left out, or has detached, and attaches again. */
+/* Returns how many sources had already ended in the run of a sink that attaches again after it was
+ * evicted or detached. */
 static uint64_t ended_before(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_wire_attach *attach)
 {
@@ -141,7 +143,7 @@ void shuffle_sink_attach(
     shuffle_sink_update(st, sink);
 }
 
-/* What the sink waits for, or NULL; `text` is memory for it. */
+/* Returns the reason why the sink is waiting, written to `text`, or NULL if it is not. */
 static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sink *sink,
         char text[static SHUFFLE_MESSAGE_BYTES])
 {
@@ -216,7 +218,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
     shuffle_sink_close(st, sink);
 }
 
-/* Sends each stream's source how it ended, but for lost ones. */
+/* Ends all streams, and sends the result to the sources that are not lost. */
 static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
@@ -307,8 +309,7 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
     }
 }
 
-/* Reports a lost source to the client, behind the source's last record. `why` ends the
- * sentence. */
+/* Reports a lost source to the client, after that source's last record. `why` ends the sentence. */
 static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *why)
 {
@@ -319,7 +320,7 @@ static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
             in->source.number, (unsigned long long)in->source.node,
             shuffle_count_text(in->received_records, count),
             shuffle_records_word(in->received_records), why);
-    if (!shuffle_source_has_name(&in->source)) { /* else another one continues */
+    if (!shuffle_source_has_name(&in->source)) { /* a named source can be resumed */
         shuffle_notify_fail(
                 st, sink->program.client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
     }
@@ -358,7 +359,7 @@ void shuffle_sink_fail_streams(
     }
 }
 
-/* Sends due GRANTs, and ends streams that are lost, or acked. */
+/* Sends the GRANTs that are due, and ends the streams that are lost or fully acknowledged. */
 static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_instream *next;

@@ -1,33 +1,27 @@
-/* A sink: the one local client that reads a stage on this node. Several programs may share
- * it (shuffle/endpoint/workers.h).
+/* The life cycle of a sink: attaching, receiving records, and ending. shuffle/flow/sink_state.h
+ * shows its states. The functions are implemented in sink.c, sink_delivery.c and
+ * sink_placement.c.
  *
- *   attach ─► GATHERING ◄► RUNNING ──no open stream, `want` sources ended──► ENDING
- *                                                                              │
- *                              (gone) ◄── DONE to every stream ◄── client's DONE
+ * A sink takes records from its streams round robin, one block at a time, within the credit that
+ * its client has granted. Records after a cut wait until the client has been sent the cut's
+ * MARK, which it echoes when it has written everything before it.
  *
- * The sink is published while it is RUNNING. It takes records from its streams
- * round robin, a block at a time, within the credit that the client granted.
- * Each block is a *delivery*. The client acks records in the order of delivery,
- * so a FIFO of deliveries tells which stream an ack belongs to.
- * SHUFFLE_DELIVERIES_MAX may be unacked; further records wait in the windows.
+ * When a source is lost, the client is sent FAIL 5 after that source's last record, and the run
+ * continues. A stream is sent DONE when all its records are confirmed. With `want` 0
+ * (`--follow`), the run never ends by itself.
  *
- * Records behind a cut wait until the client has got its MARK, which it echoes
- * when it has written everything before it (shuffle/cut/cuts.h).
- *
- * The sink of the stage `laminar` has no streams and no deliveries: its records come
- * from LaminarDB peers (shuffle/endpoint/laminar.h).
- *
- * When a source is lost, the client gets FAIL 5 behind that source's last
- * record, and the run goes on. With `want` 0 (`--follow`) the run never ends by
- * itself, and a stream gets DONE when all its records are acked. */
+ * The sink of the stage `laminar` has no streams. Its records come from LaminarDB peers
+ * (laminar.h). */
 #pragma once
 
 #include "shuffle/flow/sink_state.h"
 
+/* Creates a sink for the client, or adds the client as a worker to the stage's existing sink. */
 void shuffle_sink_attach(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach);
 
-/* Frames of the client: MARK is the echo of a cut's. False: not possible. */
+/* These three functions handle GRANT, the echo of a MARK, and DONE from the client. They return
+ * false if the frame violates the protocol. */
 bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_grant *grant);
 bool shuffle_sink_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -35,37 +29,40 @@ bool shuffle_sink_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
 bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_done *done);
 
-/* The client has left before the end of its run: sends FAIL 2 to every
- * stream. */
+/* Handles a client that has left before the end of its run: sends FAIL 2 on every stream, and frees
+ * the sink. */
 void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called for each new stream. The client is told about the first one, which may never bring a
  * record. */
 void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* Puts the placement into force. */
+/* Puts a copy of the placement into force. */
 void shuffle_sink_place(
         struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id);
 
-/* Ends a committing sink whose records others take over. `why` completes "the sink of words
- * on node 2 …". */
+/* Evicts and frees an exactly-once sink. Its sources resend its uncommitted records, and its
+ * program attaches again. `why` completes the sentence "the sink of words on node 2 …". */
 void shuffle_sink_leave_out(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
 
-/* The same for one that has uncommitted records of a lost source. */
+/* Rolls an exactly-once sink back to the last commit by evicting it, because it has uncommitted
+ * records of a lost source. */
 void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* A worker of a plain sink has left: fails the streams with unacked records, which may have been
- * its own, and with `is_for_open` all that may bring more. The sink goes on. */
+/* Called when a worker of an at-most-once sink has exited. Fails the streams with unacknowledged
+ * records, which may have gone to that worker. If `is_for_open` is set, also fails those that may
+ * bring more records. The sink keeps running. */
 void shuffle_sink_fail_streams(
         struct shuffle_streams *st, struct shuffle_sink *sink, bool is_for_open);
 
-/* Back to GATHERING, unless the run is over. The sink has no open stream. */
+/* Returns the sink to GATHERING, unless its run is over. The sink must have no open stream. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Delivers what credit and marks allow, a block of each stream in turn. */
 void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* The client has written so many records since the start. False: more than it got. */
+/* Notes that the client has written `records` records in total. Returns false if that is more than
+ * it was sent. */
 bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records);
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
@@ -73,46 +70,50 @@ bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
 /* True if no record that has arrived waits for the client's credit. */
 bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink);
 
-/* True if the sink gets no more records. */
+/* True if the sink will receive no more records, because enough sources have ended or it was
+ * removed from the placement, and no stream is open. */
 bool shuffle_sink_is_run_over(const struct shuffle_sink *sink);
 
 struct shuffle_sink_id shuffle_sink_id(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* True if the placement has this very sink, and not a former one of our
- * node. */
+/* True if the placement contains this sink. A former sink of this node does not count. */
 bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks);
 
-/* True if the OPEN names the placement in force, or none is in force, or it is that one
- * without sinks of dead nodes, which moves no other keys: then its own is adopted. */
+/* Decides whether an at-most-once sink accepts the placement in an OPEN, and if so puts it into
+ * force. It is accepted if no other is in force, or if it differs only by omitting the sinks of
+ * dead nodes, which moves no other keys. */
 bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_open *open);
 
-/* The placement that new streams have to name; empty if it may be any. */
+/* Returns the placement that new streams must name. It is empty if they may name any. */
 struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink);
+
+/* Returns the sink's latest placement, whether or not it is still in force. */
 struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink);
 
-/* A cut brings a new placement, which replaces any that a peer has offered. If
- * the commit became known late (not `is_in_time`), an older placement is
- * ignored. A sink that the new placement drops ends its run with its last
- * stream. */
+/* Installs the placement from a committed checkpoint, which replaces any that a source has offered.
+ * If the commit became known late (`is_in_time` is false), an outdated placement is ignored. A sink
+ * that the placement drops ends its run with its last stream. */
 void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks, bool is_in_time);
 
-/* This node was declared dead: fails the sink and all its streams. `fate`
- * completes "node 7 …". */
+/* Fails the sink and all its streams, because this node was declared dead. `fate` completes the
+ * sentence "node 7 …". */
 void shuffle_sink_declared_dead(
         struct shuffle_streams *st, struct shuffle_sink *sink, const char *fate);
 
-/* End of a turn: delivers within the credit, sends what is due, ends a finished
- * run. */
+/* Runs the sink's turn: delivers records within the credit, sends what is due, and ends a finished
+ * run. This may free the sink. */
 void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Members changed, or time has passed: sends STATE 1 or 0. */
+/* Tells the client whether and why the sink is waiting. Call it when the members have changed or
+ * time has passed. */
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* The node is leaving. `is_over`: the time to finish has passed. */
+/* Called while the node is leaving. Fails the sink if it is idle, or if `is_over` says that the
+ * grace period has passed. */
 void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over);
 
 /* Frees the sink and its streams. Sends nothing. */

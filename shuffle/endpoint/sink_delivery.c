@@ -20,8 +20,8 @@ static void count_delivered(struct shuffle_sink *sink, uint64_t records, size_t 
     sink->stage->bytes_out += bytes;
 }
 
-/* Moves the records that credit and marks allow to a new block; NULL when there
- * are none. */
+/* Moves as many records as the credit and the marks allow into a new block. Returns NULL if none
+ * may be delivered. */
 static struct block *split_block(struct shuffle_streams *st, const struct shuffle_instream *in,
         struct block *block, uint64_t credit, uint64_t records_max)
 {
@@ -53,8 +53,8 @@ static bool is_large(const struct block *block)
     return block->records == 1 && block->size > SHUFFLE_RECORD_COMMON_MAX;
 }
 
-/* Returns the bytes that the client gets. HEADER comes first if these records have another one
- * than those before. */
+/* Sends the block to the client, preceded by HEADER if the CSV header has changed. Returns the
+ * number of bytes that the client is sent. */
 static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, struct block *block)
 {
@@ -72,8 +72,8 @@ static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
     return bytes;
 }
 
-/* Delivers one block of the stream; false when there is none, or no credit for
- * it. */
+/* Delivers one block of the stream. Returns false if there is none, or if it may not be delivered
+ * yet. */
 static bool deliver(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
@@ -132,8 +132,8 @@ static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
     return is_any;
 }
 
-/* Delivers a record of the stage `laminar`, which has no streams. One above any credit
- * is delivered when all before it are acked. */
+/* Delivers one record of the stage `laminar`, which has no streams. A record that exceeds the
+ * credit is delivered once all earlier ones are acknowledged. */
 static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct block *block = st->laminar->waiting.head;

@@ -33,7 +33,7 @@ void shuffle_sink_place(
     sink->placement.id = placement_id;
 }
 
-/* True if the other placement is that of the sink without sinks of dead nodes. */
+/* True if `other` is the sink's placement, minus sinks on nodes that are dead. */
 static bool is_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *other)
 {

@@ -18,8 +18,8 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    SHOWN_MS = 3000, /* that sinks have to show the last records */
-    ALONE_MAX = 256, /* committing sources whose programs have ended */
+    SHOWN_MS = 3000, /* how long sinks may take to publish the last records */
+    ALONE_MAX = 256, /* the limit on sources that outlive their programs */
 };
 
 /* ---- attaching and detaching ---- */
@@ -87,14 +87,15 @@ static void detach_source(struct shuffle_streams *st, struct shuffle_source *sou
 
 /* ---- failing ---- */
 
-/* What the sink has acked, or committed. */
+/* Returns the stream's confirmed records: those committed, or in an at-most-once stage, those
+ * acknowledged. */
 static uint64_t confirmed_records(const struct shuffle_outstream *out)
 {
     return out->source->mode->retains_records ? out->committed_records : out->acked_records;
 }
 
-/* After a rotation a node may have several streams: the summary has one row a
- * node. */
+/* Sends the client a summary with one row for each node. After a rotation, a row may combine
+ * several streams. */
 static void notify_summary(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     struct shuffle_streams_action action = {
@@ -156,7 +157,7 @@ static void end_failed(struct shuffle_streams *st, struct shuffle_source *source
     detach_source(st, source);
 }
 
-/* The client gets DONE. Frees the source. */
+/* Sends the client its summary and DONE, and frees the source. */
 static void complete(struct shuffle_streams *st, struct shuffle_source *source)
 {
     notify_summary(st, source);
@@ -164,8 +165,9 @@ static void complete(struct shuffle_streams *st, struct shuffle_source *source)
     detach_source(st, source);
 }
 
-/* Fails the source because of one stream, or of none (NULL). The text has `reason`
- * and how many of `records` are lost. A source without records to lose ends well. */
+/* Fails the source. `culprit` is the stream that caused the failure, or NULL. The message consists
+ * of `reason` and how many of `records` are unconfirmed. A source whose records are all committed
+ * ends successfully instead. */
 static void fail_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_outstream *culprit, enum shuffle_fail_code code, const char *reason,
         uint64_t records)
@@ -232,7 +234,8 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
     fail_source(st, out->source, out, code, reason, out->routed_records);
 }
 
-/* The node commits what it has read, and fails the source then. */
+/* Ends the input early. The node commits the records that it has read, and then fails the
+ * source. */
 static void give_up(struct shuffle_streams *st, struct shuffle_source *source, const char *why)
 {
     if (!shuffle_source_has_read_all(source)) {
@@ -242,7 +245,7 @@ static void give_up(struct shuffle_streams *st, struct shuffle_source *source, c
     }
 }
 
-/* From now on the source has no program. */
+/* Separates the source from its program, which has exited. */
 static void go_on_alone(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_programs_remove_source(st, source);
@@ -408,8 +411,8 @@ static bool is_stream_lost(struct shuffle_streams *st, const struct shuffle_outs
            shuffle_streams_has_lost_node(st, out->sink.node);
 }
 
-/* True if the stream's node is lost: the source has failed, ended, or withdrawn
- * its OPENs. */
+/* Checks whether the stream's node is lost. Returns true if it had to act, in which case the source
+ * may have been freed. */
 static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     bool is_established = shuffle_source_is_established(out->source);
@@ -451,7 +454,8 @@ static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *o
     return false;
 }
 
-/* Its program knows the limit of the sinks with which it began. */
+/* The program only knows the size limit of the sinks that it started with, so a sink that was added
+ * later may be unable to accept its records. */
 static void fail_too_large(struct shuffle_streams *st, struct shuffle_source *source)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
@@ -483,7 +487,7 @@ bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_sourc
 
 /* ---- frames of sink nodes ---- */
 
-/* OPENED of a stream that was open on an earlier link. */
+/* Handles OPENED for a stream that was open on an earlier link. */
 static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened)
 {
@@ -572,7 +576,7 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
     case SHUFFLE_FAIL_NODE_LOST:
         fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "had already declared this source lost");
         break;
-    case SHUFFLE_FAIL_SOURCE_LOST: /* a committing sink that goes on without it */
+    case SHUFFLE_FAIL_SOURCE_LOST: /* an exactly-once sink that continues without this source */
         fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
         break;
     }

@@ -1,41 +1,33 @@
-/* A source: one local client that writes to a stage.
+/* The life cycle of a source: attaching, reacting to its sinks, and ending.
+ * shuffle/flow/source_state.h shows its states.
  *
- *   attach ─► WAITING ──enough sinks: OPEN to each──► OPENING
- *                ▲                                       │ │ all OPENED 0
- *                └────── refused: FAIL 1, 50–200 ms ─────┘ ▼
- *                                                       RUNNING
- *                                                          │ MARK DRAIN
- *                                                          ▼
- *              (gone) ◄── every stream DONE: DONE ──── DRAINING
- *
- * The source is *established* from RUNNING on: its records count, and its
- * placement is published. While a cut rotates its stage
- * (shuffle/cut/rotate.h), the source is held: it keeps what it reads until
+ * While a cut moves its stage to other sinks, the source is held: it keeps what it reads until
  * the new sinks have answered.
  *
- * A committing source whose program ends before its input does goes on alone: the node commits
- * what it has read, and then fails it.
+ * If the program of an exactly-once source exits before the end of its input, the source
+ * continues without it. The node commits the records that it has read, and then fails the
+ * source.
  *
- * A source can fail in any state. Its streams get FAIL, its client gets a
- * summary and FAIL, and it is freed at once.
- *
- * Records that were read and that no stream could take yet wait in the *spill*.
- * It may exceed the budget, so no record that was read is lost for lack of
- * memory. While anything is in the spill the client's socket is not read. */
+ * A source can fail in any state. Its streams are then sent FAIL, its client is sent a summary
+ * and FAIL, and it is freed at once. Callers must assume that any function that can fail a
+ * source has freed it. */
 #pragma once
 
 #include "shuffle/flow/source_state.h"
 
+/* Creates a source for the client, and starts its OPEN handshake. */
 void shuffle_source_attach(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach);
 
-/* The client has gone. */
+/* Handles the loss of the client's connection. */
 void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* The client sent FAIL: it gets a summary of what was acked. */
+/* Handles FAIL from the client. An established source reports a summary of the confirmed
+ * records. */
 void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Frames of sink nodes. False: not possible. */
+/* These three functions handle OPENED, GRANT and FAIL from the node of a sink. They return false if
+ * the frame violates the protocol. */
 bool shuffle_source_opened(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened);
 bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream *out,
@@ -46,28 +38,33 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
 /* Ends the stream. Returns true if it was the last one, in which case the source is freed. */
 bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Fails the source. The message is `reason`, a colon, and how many of the
- * records that were read are not acked. */
+/* Fails and frees the source. The message consists of `reason` and the number of records that were
+ * read but not confirmed. */
 void shuffle_source_fail(
         struct shuffle_streams *st, struct shuffle_source *source, const char *reason);
 
-/* Fails the source of a stream whose node takes no part in a cut, and has not
- * acked all of the stream's `cut_next` records. */
+/* Fails the source because the stream's node is excluded from a checkpoint, and has not
+ * acknowledged all records before the cut. */
 void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_outstream *out);
 
+/* Handles the end of the stream's link. An established source reconnects, and any other withdraws
+ * its OPENs. */
 void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstream *out);
+
+/* Handles a failed attempt to connect to the stream's node. */
 void shuffle_source_unreachable(
         struct shuffle_streams *st, struct shuffle_outstream *out, const char *why);
 
-/* True if the node of one of its sinks is lost: the source has failed, ended,
- * or withdrawn its OPENs. */
+/* Checks the source's timeouts and the nodes of its sinks. Returns true if it had to act, in which
+ * case the source may have been freed. */
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* All records of a committing source are committed. It ends when its sinks have shown them,
- * or after a while; at once if its program has given it up. */
+/* Called when all records of an exactly-once source are committed. The source ends when its sinks
+ * have published them, or after a timeout. If its input was abandoned, it fails at once. */
 void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* The node is leaving. `is_over`: the time to finish has passed. */
+/* Called while the node is leaving. A source that is not established is refused at once, and any
+ * other fails when `is_over` says that the grace period has passed. */
 void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *source, bool is_over);
 
 /* Frees the source. Sends nothing. */

@@ -151,7 +151,7 @@ static bool has_number(const struct shuffle_workers *all, uint32_t number)
     return w != NULL;
 }
 
-/* The one that the worker had before, or the least that is free. */
+/* Returns the worker's previous number if it is free, and otherwise the lowest free number. */
 static uint32_t choose_number(const struct shuffle_workers *all, struct bytes former)
 {
     uint32_t number = 1;
@@ -167,7 +167,7 @@ static uint32_t choose_number(const struct shuffle_workers *all, struct bytes fo
     return number;
 }
 
-/* A new worker has missed what the sink has reported before. */
+/* Sends a new worker its number, and repeats what the sink has already told the others. */
 static void greet(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_worker *worker)
 {
@@ -178,7 +178,7 @@ static void greet(
                 st, client, SHUFFLE_TAG_WORKER, &(struct shuffle_wire_worker){worker->number});
     }
     if (sink->workers->count == 1) {
-        return; /* it gets the reports of the new sink */
+        return; /* the sink is new, and has reported nothing yet */
     }
     shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
     if (sink->status.had_source) {
@@ -259,7 +259,7 @@ static void keep_header(struct shuffle_workers *all, struct bytes text)
     }
 }
 
-/* Each has got another number of records before the mark. */
+/* Sends the mark to one worker, with the number of records that this worker has been sent. */
 static void notify_mark(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_mark *mark)
 {
@@ -283,7 +283,7 @@ static void notify_fail(struct shuffle_streams *st, const struct shuffle_worker 
     shuffle_notify(st, worker->program.client, SHUFFLE_TAG_FAIL, &own);
 }
 
-/* True if the frame is for those with a share only. */
+/* True if the frame goes only to the workers that have a share of the keys. */
 static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag, const void *frame)
 {
     const struct shuffle_wire_mark *mark = frame;
@@ -292,7 +292,7 @@ static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
     switch (tag) {
     case SHUFFLE_TAG_HEADER:
     case SHUFFLE_TAG_OUTCOME:
-        /* a plain worker may lose its share behind the mark */
+        /* an at-most-once worker may lose its share after the mark */
         return sink->mode->moves_keys_between_epochs;
     case SHUFFLE_TAG_MARK:
         return (mark->flags & SHUFFLE_FLAG_DRAIN) == 0;
@@ -338,7 +338,7 @@ void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client)
 
 /* ---- frames from the workers ---- */
 
-/* False: the worker did not get so many. */
+/* Records an acknowledgement. Returns false if it exceeds what the worker was sent. */
 static bool acked(struct shuffle_worker *worker, uint64_t records)
 {
     if (records > worker->delivered_records) {
@@ -398,7 +398,7 @@ static bool echoed(struct shuffle_streams *st, struct shuffle_worker *worker,
     return true;
 }
 
-/* The last worker ends the sink. */
+/* Ends the sink after its last worker has left. */
 static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_wire_done done = {.taken = sink->output.delivered_records};
@@ -408,7 +408,7 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-/* The others get the worker's keys, and the sink no longer waits for it. */
+/* Removes the worker, and divides its keys between the others. */
 static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_sink *sink = worker->sink;

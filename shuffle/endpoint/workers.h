@@ -1,23 +1,24 @@
-/* Workers: the programs of one node that share a sink.
+/* Workers: the programs on one node that share a sink.
  *
- * Other nodes see one sink, with one number, one stream from each source, and one part in each
- * cut. Behind it, each key belongs to one worker:
+ * Other nodes see a single sink, with one number, one stream from each source, and one part in
+ * each cut. Within the node, each key belongs to one worker:
  *
  *                       ┌─► worker 1
  *   streams ─► sink ────┼─► worker 2
  *                       └─► worker 3
  *
- * Frames. The sink addresses its workers as one client, whose number no program has. A frame
- * to that client is repeated for each worker. The sink gets an echo or a DONE when the last
- * worker has sent it. shuffle/endpoint/shares.h divides the records, and adds up the acks.
+ * The sink addresses all its workers through one client number that belongs to no program. A
+ * frame to that number is repeated for each worker. In the other direction, the sink sees an
+ * echo or DONE when the last worker has sent it. shares.h divides the records and combines the
+ * acknowledgements.
  *
- * Leaving. The others share the keys. Records that are not safe yet are treated as if the
- * whole sink had left: a committing one is left out, and all workers attach again. A plain
- * one fails the streams with unacked records, and goes on.
+ * When a worker leaves, the others take over its keys. If it had unconfirmed records, an
+ * exactly-once sink is evicted and all its workers attach again, whereas an at-most-once sink
+ * fails the streams with unacknowledged records and keeps running.
  *
- * A fixed number. Plain workers may name how many they are, so that no key moves while a source
- * runs. The sink then takes records only while all are attached: it refuses a further one, and
- * fails its open streams when one leaves. */
+ * At-most-once workers may declare a fixed number, so that no key moves while a source is
+ * running. The sink then accepts records only while all of them are attached. It refuses
+ * additional workers, and fails its open streams when one leaves. */
 #pragma once
 
 #include "shuffle/endpoint/sink.h"
@@ -27,44 +28,44 @@ enum {
     SHUFFLE_WORKERS_MAX = 256, /* of one sink */
     SHUFFLE_WORKER_SLOT_BITS = 10,
     SHUFFLE_WORKER_SLOTS = 1 << SHUFFLE_WORKER_SLOT_BITS,
-    SHUFFLE_WORKER_SPANS = 64, /* without an ack; the last one grows then */
+    SHUFFLE_WORKER_SPANS = 64, /* unacknowledged spans; at this limit the last span grows */
 };
 
 struct shuffle_worker {
     struct shuffle_worker *next; /* of the sink */
     struct shuffle_program program;
     struct shuffle_sink *sink;
-    uint32_t number; /* from 1 on, and unique */
+    uint32_t number; /* unique within the sink, starting at 1 */
     bool is_active; /* it has a share of the keys */
     size_t slots_count;
     uint64_t delivered_records;
     uint64_t delivered_bytes;
-    uint64_t acked_records;
-    uint64_t credit_limit; /* of delivered_bytes, but for large records */
+    uint64_t acked_records; /* the sink's records in fully acknowledged spans */
+    uint64_t credit_limit; /* for `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max;
     struct shuffle_pending_echoes echoes;
-    struct block *part; /* of the block that is being divided */
-    /* delivered_records behind each span */
+    struct block *part; /* this worker's records from the block that is being divided */
+    /* The value of `delivered_records` at the end of each span. */
     uint64_t ends[SHUFFLE_WORKER_SPANS];
 };
 
 /* Consecutive records of the sink. */
 struct shuffle_worker_span {
-    uint64_t end; /* delivered_records of the sink behind it */
+    uint64_t end; /* the sink's `delivered_records` at the end of the span */
     uint64_t bytes;
 };
 
 struct shuffle_workers {
     struct shuffle_worker *first;
     size_t count;
-    size_t expected; /* the fixed number of them; 1 = any */
-    /* the first of the list */
+    size_t expected; /* the fixed number of workers, or 1 if any number may attach */
+    /* The workers that have a share of the keys. They are the first ones in the list. */
     struct shuffle_worker *active[SHUFFLE_WORKERS_MAX];
     size_t active_count;
     struct shuffle_worker *slots[SHUFFLE_WORKER_SLOTS];
-    size_t done_count; /* that have ended with the input */
-    bool needs_keys; /* there has been more than one */
-    uint8_t *header; /* of CSV records, for workers that join; or NULL */
+    size_t done_count; /* workers that have finished at the end of the input */
+    bool needs_keys; /* the sink has had more than one worker at some time */
+    uint8_t *header; /* the CSV header for workers that join later, or NULL */
     size_t header_bytes;
     uint64_t acked_records; /* of the sink, in whole spans */
     struct shuffle_worker_span spans[SHUFFLE_WORKER_SPANS]; /* a ring */
@@ -76,39 +77,41 @@ struct shuffle_workers {
  * them. */
 uint32_t shuffle_workers_open(struct shuffle_sink *sink);
 
-/* The same for an attached one: its client becomes the first worker. */
+/* Converts an attached sink into a shared one. Its client becomes the first worker. */
 void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* NULL, or why the client cannot join the present sink of its stage; `text` is memory for the
- * reason. */
+/* Returns the reason why the client cannot join the sink, written to `text`, or NULL if it can. */
 const char *shuffle_workers_objection(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
         size_t text_bytes);
 
-/* Adds a worker. It gets the number that it had before if that is free. The first one is active
- * at once. */
+/* Adds a worker, under its previous number if that is free. The first worker is active at once. */
 void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
         const struct shuffle_wire_attach *attach);
 
-/* How many more have to attach before the sink takes records. */
+/* Returns how many more workers must attach before the sink accepts records. */
 size_t shuffle_workers_missing(const struct shuffle_sink *sink);
 
-/* True if workers of a plain sink get no records; `text` then has the reason. */
+/* If some workers of an at-most-once sink receive no records, writes the reason to `text` and
+ * returns true. */
 bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         char text[static SHUFFLE_MESSAGE_BYTES]);
 
-/* GRANT, MARK, DONE or FAIL from its program. False: not possible. */
+/* Handles GRANT, MARK, DONE or FAIL from a worker. Returns false if the frame violates the
+ * protocol. */
 bool shuffle_worker_receive(struct shuffle_streams *st, struct shuffle_worker *worker, uint8_t tag,
         const union shuffle_wire_frame *frame);
 
-/* Its program has ended before the end of the input. */
+/* Handles a worker that has exited before the end of the input. This may free the sink. */
 void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *worker);
 
-/* A frame to the client number of a sink with workers; the end of its connections. */
+/* Repeats a frame for the workers of the shared sink with that client number. */
 void shuffle_workers_notify(
         struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
+
+/* Closes the connections of all workers of the shared sink with that client number. */
 void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client);
 
 void shuffle_workers_check(const struct shuffle_sink *sink);

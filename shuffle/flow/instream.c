@@ -71,7 +71,7 @@ struct shuffle_instream *shuffle_instream_of_source(
     return st->source_buckets[source_bucket(source)];
 }
 
-/* The stream is in no list any more. */
+/* Frees a stream that has already been removed from its sink or from the remembered streams. */
 static void free_instream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     struct shuffle_instream **at = &st->source_buckets[source_bucket(&in->source)];
@@ -159,7 +159,7 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
         in->sink->mode->first_records(st, in);
     }
     shuffle_window_copy(st, in, data->records, &t);
-    /* Records in front of a malformed one count. */
+    /* The records before a malformed one are accepted. */
     in->received_records += t.count;
     in->received_bytes += t.bytes;
     in->got_data = true;
@@ -256,8 +256,8 @@ void shuffle_instream_acked(
     }
 }
 
-/* While data arrives, one GRANT can serve several turns. It must not wait if
- * the source may have a record above its credit. */
+/* While data keeps arriving, one GRANT can serve several turns. It must not be delayed if the
+ * source's next record might exceed its remaining credit. */
 static bool may_wait(const struct shuffle_instream *in)
 {
     return in->got_data && !in->is_grant_delayed &&
@@ -278,8 +278,8 @@ void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream 
 
 /* ---- the end ---- */
 
-/* A source without a name sends its header as a record too. Committing workers do not get that
- * one, which shuffle/endpoint/shares.c knows by its hash. */
+/* An unnamed source also sends its header as a record. Exactly-once workers must not receive that
+ * record, so the hashes by which shares.c recognises it are kept. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
 {
     if (in->header != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
@@ -338,9 +338,9 @@ void shuffle_instream_abort(
     }
 }
 
-/* Without a link, the source has time to make another. A link may be up though the
- * node is dead: then the node must have been silent as well. If gossip has removed
- * the node, only the end of the link counts. */
+/* True if the source's node is lost. Without a link, the source has until `expires_ms` to
+ * reconnect. With a link, the node must be both dead and silent. If gossip has already removed the
+ * node, only the end of the link counts. */
 static bool is_node_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, in->source.node);
@@ -431,7 +431,8 @@ void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *
     free_instream(st, in);
 }
 
-/* The latest are the first in the list, and expire last. */
+/* The list is ordered from the newest stream to the oldest, so the streams to free form its
+ * tail. */
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max)
 {
     struct shuffle_instream **at = &st->ended;

@@ -1,14 +1,14 @@
-/* Incoming stream: one source's records at the node of its sink. (Its memory is
- * shuffle/flow/window.h.)
+/* An incoming stream: the records of one source, at the node of their sink. window.h manages its
+ * memory.
  *
  *   OPEN ──MARK DRAIN and all its records──► DRAINED ──► DONE
  *     │
  *     └── FAIL, source node dead or restarted, timeout ──► LOST ──► FAILED
  *
- * An OPEN stream whose link has ended waits 3 × `connect_timeout` + 1 s for the
- * source to repeat its OPEN, and then goes on. DONE and FAILED streams are
- * remembered, so that a source whose link broke at that moment can still get
- * the answer: for `peer_timeout` longer, and SHUFFLE_ENDED_MAX of them. */
+ * If the link of an OPEN stream ends, the stream waits for three times `connect_timeout` plus
+ * one second for the source to repeat its OPEN, and then resumes. DONE and FAILED streams are
+ * remembered for that time plus `peer_timeout`, so that a source whose link broke at the wrong
+ * moment can still learn the result. At most SHUFFLE_ENDED_MAX streams are remembered. */
 #pragma once
 
 #include "base/block.h"
@@ -28,10 +28,11 @@ struct shuffle_sink;
 struct shuffle_streams;
 
 struct shuffle_instream {
-    struct shuffle_instream *next; /* of the sink, or of the remembered ones */
-    struct shuffle_instream **at; /* what points to this one of the sink */
-    struct shuffle_instream *next_due; /* of the sink */
-    struct shuffle_instream **due_at; /* what points to it; NULL: none */
+    struct shuffle_instream *next; /* in the sink's list, or in the list of remembered streams */
+    struct shuffle_instream **at; /* the pointer to this stream in the sink's list */
+    struct shuffle_instream *next_due; /* in the sink's list of due streams */
+    struct shuffle_instream *
+            *due_at; /* the pointer to this stream in that list; NULL if it is not due */
     struct shuffle_instream *next_in_bucket;
     struct shuffle_instream *next_of_source; /* in a bucket of sources */
     struct shuffle_sink *sink; /* NULL once it is only remembered */
@@ -44,45 +45,47 @@ struct shuffle_instream {
     uint8_t format;
     bool may_lack_keys; /* an earlier release may have removed the hashes */
     bool has_end; /* MARK DRAIN has arrived */
-    bool got_data; /* in this turn */
+    bool got_data; /* records have arrived in this turn */
     bool is_grant_due;
-    bool is_grant_delayed; /* by one turn already */
-    uint64_t end_next; /* records before the end */
+    bool is_grant_delayed; /* the due GRANT has already waited for one turn */
+    uint64_t end_next; /* the total number of records; valid if `has_end` is set */
     struct shuffle_mark mark; /* of the latest cut */
-    uint64_t park_at; /* records from there on wait; UINT64_MAX: none do */
+    /* Records from this number onwards are parked after a cut. UINT64_MAX if none are. */
+    uint64_t park_at;
 
-    /* At a committing sink. */
-    uint64_t committed_records;
-    uint8_t *header; /* of its CSV records; NULL = none */
+    uint64_t committed_records; /* exactly-once only */
+    uint8_t *header; /* the CSV header of its records, or NULL */
     size_t header_bytes;
     uint64_t header_hash; /* 0 without a header */
-    bool is_end_marked; /* it had ended when the sink got its latest own mark */
-    bool is_shown; /* the client has handled the outcome of its last records */
+    bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
+    bool is_shown; /* the client has published the stream's last records */
 
     uint64_t received_records;
     uint64_t received_bytes;
     uint64_t delivered_records; /* to the local sink */
     uint64_t acked_records; /* by the local sink */
-    uint64_t acked_bytes; /* of deliveries that are acked in full */
+    uint64_t acked_bytes; /* counts only fully acknowledged deliveries */
     uint64_t credit_limit; /* bytes since the start that the source may send */
     size_t window_bytes;
-    struct budget *budget; /* the shared one, or `commit_budget` */
-    size_t reserved_bytes; /* of it */
-    uint64_t needed_limit; /* that the source waits for; 0 = none */
+    struct budget *budget; /* backs the window: the shared budget or `commit_budget` */
+    size_t reserved_bytes; /* taken from `budget` */
+    uint64_t needed_limit; /* the credit limit that NEED has requested, or 0 */
     size_t extra_bytes; /* reserved beyond the window, for a large record */
-    struct budget *extra_budget; /* the shared one, or `record_budget` */
+    struct budget *extra_budget; /* backs `extra_bytes`: the shared budget or `record_budget` */
 
-    struct block_list waiting; /* for the local sink's credit */
-    /* records from there on wait with keys; UINT64_MAX: none do */
+    struct block_list waiting; /* records that have not been delivered yet */
+    /* Records from this number onwards are stored with their keys. UINT64_MAX if none are. */
     uint64_t keyed_at;
     bool is_tail_full; /* no more records are added to the last block */
     uint64_t waiting_bytes;
-    uint64_t expires_ms; /* without a link, or remembered; UINT64_MAX = never */
+    /* When a stream without a link is given up, or a remembered one is forgotten. Otherwise
+     * UINT64_MAX. */
+    uint64_t expires_ms;
     enum shuffle_fail_code fail_code; /* LOST, FAILED: sent to the source */
 };
 
-/* Adds a stream with its first window to the sink; NULL when there is no
- * room. */
+/* Creates a stream with its first window, and adds it to the sink. Returns NULL if the limit on
+ * streams is reached or there is no memory. */
 struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
         const struct shuffle_wire_open *open, struct shuffle_sink *sink);
 
@@ -90,31 +93,30 @@ struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
 void shuffle_instream_bind(
         struct shuffle_streams *st, struct shuffle_instream *in, uint32_t link, uint32_t number);
 
-/* NULL when no present stream has this number on this link. */
+/* Returns the stream with that number on that link, or NULL. */
 struct shuffle_instream *shuffle_instream_find(
         const struct shuffle_streams *st, uint32_t link, uint32_t number);
 
-/* The first stream in the source's bucket, which has those of other sources too. Streams
- * that are only remembered have no sink. */
+/* Returns the first stream in the hash bucket of the source. The bucket is linked by
+ * `next_of_source`, and also contains streams of other sources and remembered streams. */
 struct shuffle_instream *shuffle_instream_of_source(
         const struct shuffle_streams *st, const struct shuffle_source_id *source);
 
-/* The stream behind `after` (NULL: the first) at any local sink; NULL behind
- * the last. */
+/* Iterates over the streams of all local sinks. Pass NULL to get the first. Returns NULL after the
+ * last. */
 struct shuffle_instream *shuffle_instream_next(
         const struct shuffle_streams *st, const struct shuffle_instream *after);
 
-/* Copies the records into the window. False: out of sequence, beyond the
- * credit, or malformed. */
+/* Copies the records into the window. Returns false if they are out of sequence, exceed the credit,
+ * or are malformed. */
 bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_data *data);
 
-/* The same for records from our own node. Takes over the block, which then counts as a
- * part of the window. */
+/* Adds a block of records from a local source to the window, and takes over the block. */
 void shuffle_instream_block(
         struct shuffle_streams *st, struct shuffle_instream *in, struct block *block);
 
-/* NEED. False: for a record that the sink does not take. */
+/* Handles NEED. Returns false if it requests credit for a record that the sink would not accept. */
 bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_need *need);
 
@@ -127,11 +129,12 @@ void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes heade
 /* Notes that the stream ends after `records` records. */
 void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records);
 
+/* Handles FAIL from the source. A stream that never started is freed, and any other is lost. */
 void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_fail *fail);
 
-/* The sink has acked so many more records. `bytes` are those of deliveries that
- * are now acked in full. Sends GRANT at once if a quarter of the window is
+/* Notes that the sink has acknowledged `records` more records. `bytes` is the size of the
+ * deliveries that are now fully acknowledged. Sends GRANT at once if a quarter of the window is
  * free. */
 void shuffle_instream_acked(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t records, uint64_t bytes);
@@ -157,21 +160,20 @@ void shuffle_instream_check_node(struct shuffle_streams *st, struct shuffle_inst
 /* Marks the source as lost. Sends nothing. */
 void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* The same, after FAIL 3 to the source: its node may be alive, and should not
- * wait. */
+/* Marks the source as lost and sends it FAIL, because its node may be alive and should not keep
+ * waiting. */
 void shuffle_instream_abort(
         struct shuffle_streams *st, struct shuffle_instream *in, const char *text);
 
-/* Sends DONE or FAIL, and moves the stream from its sink to the remembered
- * ones. */
+/* Sends DONE or FAIL, removes the stream from its sink, and remembers it. */
 void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *in,
         enum shuffle_instream_state state, enum shuffle_fail_code code);
 
 /* Frees the stream. Sends nothing. */
 void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* Frees remembered streams that have expired, and the oldest above `max`; returns when
- * the next one expires. */
+/* Frees the remembered streams that have expired, and the oldest ones in excess of `max`. Returns
+ * when the next one expires. */
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max);
 
 void shuffle_instream_check(const struct shuffle_instream *in);

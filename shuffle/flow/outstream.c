@@ -15,9 +15,9 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    COPY_MAX_BYTES = 16 << 10, /* of a frame that is sent in a smaller block */
-    SPARE_MAX_BYTES = 4 << 20, /* that kept blocks leave to others */
-    /* before the records */
+    COPY_MAX_BYTES = 16 << 10, /* a frame up to this size is copied into a smaller block */
+    SPARE_MAX_BYTES = 4 << 20, /* the memory that kept blocks must leave free */
+    /* The bytes of a DATA frame that precede its records. */
     FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
 };
 
@@ -150,9 +150,9 @@ static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out,
     }
 }
 
-/* The bytes of a kept block from `start` on, for another owner: the block itself, unless
- * its former connection still writes it before it closes: then a copy. NULL without
- * memory. */
+/* Returns `size` bytes of a kept block, starting at `start`, for another owner. Usually that is the
+ * block itself. If its former connection is still writing it, the result is a copy, or NULL if
+ * there is no memory. */
 static struct block *share(
         struct shuffle_streams *st, struct block *block, size_t start, size_t size)
 {
@@ -165,7 +165,7 @@ static struct block *share(
         return block;
     }
     copy = block_new(st->options.blocks, size);
-    if (copy == NULL) { /* the source would fail */
+    if (copy == NULL) { /* exceed the budget, because otherwise the source would fail */
         copy = block_new(&st->windows, size);
     }
     if (copy != NULL) {
@@ -380,8 +380,8 @@ size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shu
     return most > others ? most - others : 0;
 }
 
-/* Records before a mark, and those of lost sinks, are sent at once: the outcome that frees
- * the others waits for them. */
+/* True if the stage may keep another block. Records before a mark and records of lost sinks are
+ * always sent, because the outcome that frees memory depends on them. */
 static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_stage *stage = out->source->stage;
@@ -391,8 +391,9 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
 
-/* A correct sink node grants one window beyond what it has acked, and
- * `known_bytes` is less than one window behind that. */
+/* True if the credit covers `bytes` more. The data in flight is also limited to two windows: a
+ * correct node grants one window beyond what it has acknowledged, and `known_bytes` lags by less
+ * than another. */
 static bool has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
@@ -462,7 +463,7 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
     if (!may_send(st, out, block->size)) {
         ask_for_credit(st, out, block);
         if (out->no_credit_ms == 0) {
-            /* 0 means that it does not wait */
+            /* the wait starts now */
             out->no_credit_ms = st->now_ms + 1;
         }
         return;
@@ -480,7 +481,7 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
     send_records(st, out, block);
 }
 
-/* True if nothing of the source is on its way, whose acks would free memory. */
+/* True if the source holds no block, so that it cannot expect an acknowledgement to free memory. */
 static bool has_no_block(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -493,8 +494,8 @@ static bool has_no_block(const struct shuffle_source *source)
     return true;
 }
 
-/* When the budget is exhausted, perhaps for long, a source still gets one block at a time,
- * and all that it needs for the records of lost sinks. */
+/* Allocates a block. Even if the budget is exhausted, a source gets one block at a time, and as
+ * many as it needs to resend the records of lost sinks. */
 static struct block *new_block(
         struct shuffle_streams *st, const struct shuffle_source *source, size_t capacity)
 {
@@ -564,8 +565,8 @@ void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstrea
     send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
 }
 
-/* A turn brings each of many sinks only a few KiB. Whole frames save a copy, and most of the
- * work for each frame at both ends. */
+/* True if a partly filled block should wait for more records. With many sinks, each receives only a
+ * few KiB in a turn, and full frames save a copy and most of the per-frame work at both ends. */
 static bool goes_on_filling(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;

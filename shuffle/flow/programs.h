@@ -1,9 +1,9 @@
-/* The attached programs, by number, and those that have something to do in this turn.
+/* The attached programs: a table by client number, and the list of those that have work to do.
  *
- * A turn must not cost more because other programs are idle, so it visits only the sources
- * and sinks that are *due*. A frame of its program, or of another node, makes one due. Any
- * other verb may concern all of them, and makes all due. After its turn a program stays due
- * while it waits for something else than a frame, such as memory or an epoch. */
+ * Idle programs must not make a turn more expensive, so a turn visits only the sources and sinks
+ * that are *due*. A frame from its client or from another node makes one program due. Any other
+ * event may affect all programs, and makes all of them due. After its turn, a program stays due
+ * only if it waits for something other than a frame, such as memory or an epoch. */
 #pragma once
 
 #include "base/bytes.h"
@@ -17,31 +17,30 @@ struct shuffle_source;
 struct shuffle_streams;
 struct shuffle_worker;
 
-/* A part of its source, sink or worker. Workers are never due: their sink is. */
+/* Embedded in each source, sink and worker. A worker is never due; its sink is due instead. */
 struct shuffle_program {
     uint32_t client;
-    struct shuffle_source *source; /* two of these are NULL */
+    struct shuffle_source *source; /* exactly one of these three is set */
     struct shuffle_sink *sink;
     struct shuffle_worker *worker;
     struct shuffle_program *next_in_bucket;
     struct shuffle_program *next_due;
-    /* what points to it; NULL: it is not due */
-    struct shuffle_program **due_at;
+    struct shuffle_program *
+            *due_at; /* the pointer to this program in the due list; NULL if it is not due */
 };
 
 struct shuffle_programs {
     struct shuffle_program *buckets[SHUFFLE_PROGRAM_BUCKETS];
     struct shuffle_program *due; /* in the order in which they became due */
-    /* where the next one goes, behind others */
-    struct shuffle_program **due_end;
+    struct shuffle_program **due_end; /* where the next due program is appended */
     bool are_all_due;
 };
 
-/* `client`, and one of `source`, `sink` and `worker`, are set. */
+/* Registers a program whose `client` and whose source, sink or worker are set. */
 void shuffle_program_add(struct shuffle_streams *st, struct shuffle_program *program);
 void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program);
 
-/* NULL when no program has this number. */
+/* Returns the program with that client number, or NULL. */
 struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, uint32_t client);
 
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program);
@@ -49,10 +48,10 @@ void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program
 /* Removes the program from the list of due programs, if it is in that list. */
 void shuffle_program_rest(struct shuffle_streams *st, struct shuffle_program *program);
 
-/* All programs are due from the next turn, or the next part of this one, on. */
+/* Makes all programs due, starting with the next call of `shuffle_programs_due`. */
 void shuffle_programs_make_due(struct shuffle_streams *st);
 
-/* The first program that is due. The others follow with `next_due`. */
+/* Returns the first due program. The others are linked by `next_due`. */
 struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st);
 
 /* Registers a source under its client number, and makes it due. */

@@ -19,8 +19,7 @@ enum {
     MEMORY_RETRY_MS = 50,
 };
 
-/* Makes room for a record in the frame that is filling for that sink. False: there is
- * none. */
+/* Makes room for a record in the stream's current frame. Returns false if that is not possible. */
 static inline bool reserve_in_frame(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
@@ -58,7 +57,8 @@ static void route_to_one(
     records->failed = next.failed;
 }
 
-/* `is_hashed`: the record contains the hash instead of the key. */
+/* Returns the hash of the record's key. If `is_hashed` is set, the record contains the hash in
+ * place of the key. */
 static inline uint64_t key_hash(const struct shuffle_record *record, bool is_hashed)
 {
     struct reader key = reader_of(record->key);
@@ -66,9 +66,9 @@ static inline uint64_t key_hash(const struct shuffle_record *record, bool is_has
     return is_hashed ? reader_u64le(&key) : hash_xxh3(record->key);
 }
 
-/* The hot path: copies each record to its owner's frame, up to the first one without
- * room. Inline, so that it is compiled for records that contain their key's hash and for
- * others. */
+/* The hot path: copies each record into the frame of its sink, and stops at the first record that
+ * finds no room. It is always inlined, so that it is compiled separately for hashed and unhashed
+ * records. */
 __attribute__((always_inline)) static inline void route_all(struct shuffle_streams *st,
         struct shuffle_source *source, struct shuffle_records *records, const bool is_hashed)
 {
@@ -154,7 +154,7 @@ size_t shuffle_route_end(const struct shuffle_source *source)
     return source->spill.block == NULL ? 0 : source->spill.block->size;
 }
 
-/* Those that may be routed now. */
+/* Returns the records in the spill that may be routed now. */
 static struct shuffle_records spilled_records(const struct shuffle_source *source)
 {
     const uint8_t *start =
@@ -244,8 +244,8 @@ static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
     }
 }
 
-/* Marks the end of all streams when the client has ended and everything is
- * routed. The marks of a committing source's cuts do that. */
+/* Sends MARK DRAIN on all streams once the input has ended and everything is routed. An
+ * exactly-once source announces its end in the mark of its final cut instead. */
 static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->state != SHUFFLE_SOURCE_RUNNING || !shuffle_source_has_read_all(source) ||
@@ -276,7 +276,8 @@ static size_t hash_bytes(const struct shuffle_outstream *out)
                    : 0;
 }
 
-/* The next record and its owner, if it is large and its owner has room for it. */
+/* If the next record is large and its stream is ready for it, sets `record` and returns that
+ * stream. Otherwise returns NULL. */
 static struct shuffle_outstream *find_large(struct shuffle_streams *st,
         struct shuffle_source *source, struct shuffle_records records,
         struct shuffle_record *record)
@@ -299,7 +300,7 @@ static struct shuffle_outstream *find_large(struct shuffle_streams *st,
     return shuffle_outstream_finish_filling(st, out) ? out : NULL;
 }
 
-/* A large record is not copied: its stream gets the block, without what lies around it. */
+/* Hands the block to the stream, trimmed to the large record, so that the record is not copied. */
 static void move_large(struct shuffle_streams *st, struct shuffle_source *source,
         struct shuffle_outstream *out, struct block *block, const struct shuffle_record *record)
 {
@@ -313,7 +314,8 @@ static void move_large(struct shuffle_streams *st, struct shuffle_source *source
     shuffle_outstream_add_large(st, out, block);
 }
 
-/* Routes a large record at the head of the spill. False: there is none, or no room. */
+/* Routes a large record at the head of the spill. Returns false if there is none, or if its stream
+ * is not ready. */
 static bool route_large(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct block *block = source->spill.block;
@@ -357,8 +359,8 @@ static void route_spill(struct shuffle_streams *st, struct shuffle_source *sourc
     }
 }
 
-/* Sends the records of lost sinks to those that replace them. They were counted when they
- * were routed first. */
+/* Resends the records of lost sinks under the new placement. The stage's counters are restored
+ * afterwards, because these records were counted when they were first routed. */
 static void route_replay(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_stage before = *source->stage;
@@ -409,8 +411,8 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
     set_read(st, source);
 }
 
-/* Keeps what could not be routed. `own` is the block that it ends, or NULL: then the spill
- * may take it over. False: malformed. */
+/* Adds the unrouted rest of a frame to the spill. If `own` points to the block that contains the
+ * frame, the spill may take that block over. Returns false if a record is malformed. */
 static bool spill(struct shuffle_streams *st, struct shuffle_source *source, struct bytes rest,
         struct block **own)
 {
@@ -441,7 +443,8 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
     return true;
 }
 
-/* Routes the records of a frame, or keeps them; counts them as read. */
+/* Routes the records of a frame or adds them to the spill, and counts them as read. Returns false
+ * if a record is malformed. */
 static bool accept(struct shuffle_streams *st, struct shuffle_source *source, struct bytes bytes,
         struct block **own)
 {

@@ -17,34 +17,36 @@
 struct shuffle_source;
 struct shuffle_streams;
 
-/* DATA and MARK of the client. `own` is the block that DATA lies in, or NULL; it becomes
- * NULL when it is taken over. False: malformed, or not allowed now. */
+/* Routes the records of a DATA frame from the client, or adds them to the spill. `own` points to
+ * the block that contains the frame, or to NULL; it is set to NULL if the block is taken over.
+ * Returns false if the frame is malformed or violates the protocol. */
 bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_data *data, struct block **own);
+
+/* Handles MARK DRAIN, the end of the client's input. Returns false if it violates the protocol. */
 bool shuffle_route_mark(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_mark *mark);
 
-/* HEADER of the client: that of its CSV records, which is no record itself. */
+/* Stores the client's CSV header, and sends it on all open streams. Returns false if records or
+ * another header came before it. */
 bool shuffle_route_header(
         struct shuffle_streams *st, struct shuffle_source *source, struct bytes header);
 
-/* Routes what is in the spill. When it is empty, marks the end if the client
- * has, or reads the client's socket again. */
+/* Routes as much of the spill as possible. Once the spill is empty, marks the end of the streams if
+ * the input has ended, and otherwise resumes reading the client's socket. */
 void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* True while anything is in the spill. */
 bool shuffle_route_is_spilled(const struct shuffle_source *source);
 size_t shuffle_route_spilled_bytes(const struct shuffle_source *source);
 
-/* Offset in the spill up to which records may be routed now. Those behind the
- * mark of a cut that rotates the stage may not, and none may until all sinks of
- * a new placement have answered. */
+/* Returns the offset in the spill up to which records may be routed now. Records after a cut that
+ * moves the stage must wait, and all must wait until the sinks of a new placement have answered. */
 size_t shuffle_route_end(const struct shuffle_source *source);
 
-/* Sets `cut_next` of each stream to the records that were read from the client so
- * far, and returns their sum. Those that a new placement holds back are behind the
- * cut, and so is the spill of a committing source: it may wait for the memory that the
- * outcome frees. */
+/* Sets `cut_next` of each stream to the number of its records before a cut that is taken now, and
+ * returns their sum. The cut includes the routed records and, if the mode says so, those in the
+ * spill that are not held back for a new placement. */
 uint64_t shuffle_route_cut(struct shuffle_source *source);
 
 /* True if a full frame waits for credit, or for memory. */

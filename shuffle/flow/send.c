@@ -14,7 +14,7 @@ enum {
     NODES_NAMED_MAX = 6,
 };
 
-/* A source may have lost its program. */
+/* Queues an action for a client, unless it belongs to a source whose program has exited. */
 static void push_to_client(struct shuffle_streams *st, const struct shuffle_streams_action *action,
         struct bytes copied)
 {
@@ -76,7 +76,7 @@ void shuffle_notify_state(
     shuffle_notify(st, client, SHUFFLE_TAG_STATE, &state);
 }
 
-/* The first vnode of each sink, in decimal digits. */
+/* Writes the first vnode of each sink, as decimal numbers separated by spaces. */
 static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
 {
     bool is_named[SHUFFLE_SINKS_MAX] = {false};
@@ -93,8 +93,9 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
     }
 }
 
-/* GRANT has the largest record that all its sinks take, and again the number of records that
- * are committed under the source's name. It also shows that this node accepts HEADER. */
+/* Sends GRANT with the largest record that all sinks accept, and with the number of records already
+ * committed under the source's name. The frame also tells the client that this node accepts
+ * HEADER. */
 static void notify_record_max(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     struct shuffle_wire_grant grant = {

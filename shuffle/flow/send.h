@@ -1,4 +1,7 @@
-/* Frames to peers and to local clients, and the words in them. */
+/* Sending frames to peers and to local clients, and helpers for the texts in those frames.
+ *
+ * The functions only queue actions for the node. Frames to client 0, whose program has exited,
+ * are dropped. */
 #pragma once
 
 #include "shuffle/flow/context.h"
@@ -19,43 +22,52 @@ void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t strea
 /* Sends a frame to a local client. */
 void shuffle_notify(
         struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
+
+/* Sends STATE, which tells a client whether it is attached, waiting or refused. */
 void shuffle_notify_state(struct shuffle_streams *st, uint32_t client, enum shuffle_state_code code,
         const char *text);
-/* STATE 0 to a source. If the source sends hashes, the text has one vnode of
- * each sink, so that the client can reach every sink that owns any. */
+
+/* Tells a source that it is established. If the source sends hashes, the text lists one vnode of
+ * each sink, so that the client can address every sink that owns keys. */
 void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source);
-/* MARK of a cut, whose outcome the client must get later. */
+
+/* Sends the MARK of a cut, and notes in `pending` that the client is owed its outcome. */
 void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,
         struct shuffle_pending_outcomes *pending);
-/* OUTCOME of a cut, if the client has got its MARK, or `is_for_all`. True if the
- * client has got its MARK. */
+
+/* Sends the OUTCOME of a cut if the client was sent its MARK, or if `is_for_all` is set. Returns
+ * true if the client was sent the MARK. */
 bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
         struct shuffle_pending_outcomes *pending, const struct shuffle_wire_outcome *outcome,
         bool is_for_all);
 void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t acked,
         enum shuffle_fail_code code, const char *text);
-/* DATA whose first record has that number. Takes over the block. */
+
+/* Sends a block of records as DATA, and takes over the block. `first` is the number of its first
+ * record. */
 void shuffle_notify_records(
         struct shuffle_streams *st, uint32_t client, uint64_t first, struct block *block);
+
+/* Tells the node to start or stop reading the client's socket. */
 void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on);
 void shuffle_notify_close(struct shuffle_streams *st, uint32_t client);
 
-/* DONE, then close. */
+/* Sends DONE, and closes the connection. */
 void shuffle_notify_done(struct shuffle_streams *st, uint32_t client, uint64_t acked);
 
-/* STATE 2, then close. */
+/* Sends STATE 2 with the reason for a refusal, and closes the connection. */
 void shuffle_notify_refused(struct shuffle_streams *st, uint32_t client, const char *text);
 
 /* The text of a FAIL that has no details. */
 const char *shuffle_fail_text(enum shuffle_fail_code code);
 
-/* 1041 as "1,041". Returns `text`. */
+/* Formats a count with separators, such as "1,041". Returns `text`. */
 const char *shuffle_count_text(uint64_t count, char text[static SHUFFLE_COUNT_BYTES]);
 
-/* "record" or "records". */
+/* Returns "record" or "records", to match the count. */
 const char *shuffle_records_word(uint64_t count);
 
-/* "node 1" or "nodes 1, 2 and 3"; of many, the first and the number of the
- * others. Returns `text`. */
+/* Formats the nodes of the sinks as "node 1" or "nodes 1, 2 and 3". A long list is cut short, and
+ * ends with the number of omitted nodes. Returns `text`. */
 const char *shuffle_nodes_text(
         const struct shuffle_wire_sinks *sinks, char text[static SHUFFLE_MESSAGE_BYTES]);

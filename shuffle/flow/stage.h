@@ -25,27 +25,28 @@ struct shuffle_stage {
     struct shuffle_stage *next_in_bucket;
     char name[SHUFFLE_STAGE_MAX + 1];
     struct shuffle_sink *sink; /* the local one, or NULL */
-    struct shuffle_source *sources; /* attached here, the latest first */
+    struct shuffle_source *sources; /* the local sources, the latest first */
     uint32_t sources_count;
-    uint32_t established_count; /* of them */
-    size_t kept_bytes; /* of its blocks that are sent and may be sent again */
+    uint32_t established_count; /* how many of the sources are established */
+    size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
     uint64_t records_in;
     uint64_t bytes_in;
     uint64_t records_out;
     uint64_t bytes_out;
     uint64_t longest_without_credit_ms;
-    uint64_t without_credit_ms; /* of all streams, once each has credit again */
-    uint64_t lost_records; /* of failed sources, not acked */
-    /* A committing sink that was left out and attaches again goes on with its count. */
-    uint64_t left_ended; /* sources that had ended */
+    uint64_t without_credit_ms; /* the total of all completed waits for credit */
+    uint64_t lost_records; /* unconfirmed records of failed sources */
+    /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
+     * its count of ended sources and its `want`. */
+    uint64_t left_ended;
     uint32_t left_want;
-    uint64_t left_ms; /* when it was left out, plus 1; 0 = it has attached */
+    uint64_t left_ms; /* when it was evicted, plus 1; 0 once a sink has attached */
 };
 
-/* NULL when no client has used it here. */
+/* Returns the stage with that name, or NULL if no local client has used it. */
 struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struct bytes name);
 
-/* Makes a new stage known by its name. */
+/* Adds a new stage to the hash table. */
 void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
 
 /* Finds or creates the stage. */

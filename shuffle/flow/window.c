@@ -18,7 +18,7 @@ static size_t backing(size_t window)
     return 2 * window + SHUFFLE_DATA_FRAME_MAX;
 }
 
-/* False: the budget has no room. */
+/* Reserves the memory for a window of that size. Returns false if the budget has no room. */
 static bool reserve_window(struct shuffle_instream *in, struct budget *budget, size_t window)
 {
     size_t more = backing(window) - in->reserved_bytes;
@@ -38,7 +38,7 @@ bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in
            (is_urgent && reserve_window(in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
 }
 
-/* What a credit up to `limit` takes beyond the window. */
+/* Returns by how much a credit up to `limit` exceeds the window. */
 static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
 {
     uint64_t usual = in->acked_bytes + in->window_bytes;
@@ -178,9 +178,9 @@ static void add_block(struct shuffle_instream *in, struct block *block)
     in->is_tail_full = false;
 }
 
-/* The block for `bytes` more: the last one, or a new one. The first block of a
- * window is as large as the rest of the frame. A further one is full-sized,
- * since records are piling up. */
+/* Returns a block with room for `bytes` more: the last one, or a new one. The first block of a
+ * window is only as large as the rest of the frame. Further blocks have the full size, because
+ * records are evidently piling up. */
 static struct block *tail_with_room(
         struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes, size_t rest)
 {

@@ -7,17 +7,17 @@
 #include "shuffle/state/cut.h"
 #include "shuffle/wire/wire.h"
 
-/* Each with the fields that it sets. */
+/* The comment on each type lists the fields of the action that it sets. */
 enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_WANT, /* peer: connect; answer LINK_UP or UNREACHABLE */
     SHUFFLE_STREAMS_FRAME, /* link, tag, payload */
     SHUFFLE_STREAMS_BLOCK, /* link, block: one whole frame; the node owns it */
-    SHUFFLE_STREAMS_LINK_USED, /* link, on: by one stream more, or one less */
+    SHUFFLE_STREAMS_LINK_USED, /* link, on: a stream starts or stops using the link */
     SHUFFLE_STREAMS_CLIENT_FRAME, /* client, tag, payload */
     SHUFFLE_STREAMS_CLIENT_BLOCK, /* client, block: as BLOCK */
     SHUFFLE_STREAMS_CLIENT_READ, /* client, on: read its socket, or stop */
     SHUFFLE_STREAMS_CLIENT_SUMMARY, /* client, rows: RESULT with id 0 */
-    SHUFFLE_STREAMS_CLIENT_CLOSE, /* client: close behind what is queued */
+    SHUFFLE_STREAMS_CLIENT_CLOSE, /* client: close after what is queued */
     SHUFFLE_STREAMS_PUBLISH_SINKS, /* `weft:sinks` has changed */
     SHUFFLE_STREAMS_PUBLISH_PLACE, /* stage, has_placement, sinks */
     SHUFFLE_STREAMS_PLACE, /* stage, count: the sinks that the source waits for; answer
@@ -45,7 +45,7 @@ struct shuffle_summary_row {
     uint64_t bytes; /* bodies alone, as the client counts them */
 };
 
-/* Everything but `block` is borrowed until the next verb. */
+/* The node takes over `block`. Everything else is borrowed until the next call into the streams. */
 struct shuffle_streams_action {
     enum shuffle_streams_action_type type;
     uint32_t link;

@@ -11,14 +11,14 @@
  *             records before the cut: those that were read from its client by
  *             now. The number makes it safe for MARK to overtake them. Barrier
  *             (02) follows the MARKs to every other participant.
- *   ALIGNING  Records behind a MARK are parked in the stream's window. The node
+ *   ALIGNING  Records after a MARK are parked in the stream's window. The node
  *             is aligned when every open stream at a local sink has its MARK,
  *             and the Barrier of every other Weft participant has arrived.
- *   WRITING   Each local sink gets MARK behind its last record before the cut,
+ *   WRITING   Each local sink gets MARK after its last record before the cut,
  *             and echoes it when it has written all of them. Parked records
- *             flow on behind that MARK: they do not wait for the outcome.
+ *             are delivered after that MARK: they do not wait for the outcome.
  *   WRITTEN   All sinks have echoed; the node may ack the checkpoint. Failures
- *             from here on are behind the cut. MARKs and Barrier are repeated
+ *             from here on are after the cut. MARKs and Barrier are repeated
  *             on a link that was replaced, until there is an outcome. They are
  *             not repeated after a local source has failed: its records may be
  *             missing, and the Barrier would claim that none are.
@@ -38,7 +38,7 @@
  * Rotation changes the placement of the stages that `begin` names. Their
  * sources are held between the mark and the outcome. A commit brings the new
  * placements: streams to nodes that are no longer in one end with MARK DRAIN,
- * new ones are opened, the others go on. A sink that is no longer in one ends
+ * new ones are opened, the others continue. A sink that is no longer in one ends
  * its run when all its streams have drained. After `aborted` or `unknown` the
  * old placement stays in force. If the commit of an `unknown` checkpoint
  * becomes known later, the sources of these stages fail here (FAIL 3), so that
@@ -46,7 +46,7 @@
  *
  * LaminarDB members send no MARK. The node waits for the Barrier of such a
  * member only if an open link has brought VnodeData; the link stays unread
- * behind the Barrier until the node is aligned or the attempt ends. The stage
+ * after the Barrier until the node is aligned or the attempt ends. The stage
  * `laminar` is cut like any other. */
 #pragma once
 

@@ -1,17 +1,15 @@
-/* Bookkeeping of barriers in streams.
+/* Bookkeeping for the marks of cuts.
  *
- * MARK is a cut's barrier in one stream: it has the number of the stream's
- * records that come before the cut. An incoming stream remembers the latest one.
- * Two small tables follow those of the local clients:
+ * A MARK is a cut's barrier within one stream. It carries the number of the stream's records
+ * before the cut. An incoming stream remembers its latest mark, and two small tables track the
+ * marks that were sent to local clients:
  *
- *   shuffle_pending_outcomes  of a client: cuts whose MARK it got, and whose
- *                             OUTCOME it must still receive
- *   shuffle_pending_echoes    of a sink: MARKs that it must still send back, in
- *                             order
+ *   shuffle_pending_outcomes  the cuts for which a client was sent MARK, but no final OUTCOME yet
+ *   shuffle_pending_echoes    the MARKs that a sink must still echo, in order
  *
- * Both hold SHUFFLE_PENDING_MAX entries. A client that got more MARKs without an
- * outcome receives no OUTCOME for the oldest. A sink that owes as many echoes
- * gets no further MARK until it has sent one. */
+ * Each table holds SHUFFLE_PENDING_MAX entries. If a client is sent more MARKs without an
+ * outcome, it receives no OUTCOME for the oldest. A sink that owes that many echoes is sent no
+ * further MARK until it has echoed one. */
 #pragma once
 
 #include "shuffle/wire/wire.h"
@@ -24,7 +22,7 @@ struct shuffle_mark {
     uint64_t checkpoint; /* 0: the stream has none */
     uint64_t epoch;
     uint64_t next; /* records before the cut */
-    bool is_final; /* no others will follow */
+    bool is_final; /* the stream has no records after this mark */
 };
 
 struct shuffle_pending_outcomes {

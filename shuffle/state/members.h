@@ -11,7 +11,7 @@
 struct shuffle_member_sink {
     struct bytes stage;
     uint64_t number;
-    bool commits; /* it shows records only when they are committed */
+    bool commits; /* it is an exactly-once sink */
 };
 
 /* `weft:place:STAGE` as a member publishes it. */
@@ -24,9 +24,9 @@ struct shuffle_member_placement {
  * Version 0.2 of Weft does not publish it. */
 struct shuffle_member_epochs {
     bool is_known;
-    /* node whose disk alone has the decisions; 0 = a majority */
+    /* The node whose disk holds the only copy of the decisions, or 0 if a majority holds them. */
     uint64_t keeper;
-    uint64_t epoch; /* a decided one at which that was true */
+    uint64_t epoch; /* a decided epoch at which `keeper` was valid */
     bool can_lead; /* its disk works, and it reaches other nodes */
     bool is_waiting; /* it needs an epoch, and the leader does not answer */
     /* It can remove source names. Weft 0.3 cannot. */
@@ -42,10 +42,10 @@ struct shuffle_member {
     uint64_t id;
     uint64_t generation; /* of the session; 0 = unknown yet */
     bool live; /* according to the failure detector */
-    bool active; /* the state that the member publishes */
-    bool draining; /* the same */
+    bool active; /* the member has published that it is active */
+    bool draining; /* the member has published that it is leaving */
     bool speaks_weft;
-    bool can_place; /* it takes part in the placement of plain stages */
+    bool can_place; /* it takes part in placing at-most-once stages */
     bool can_commit; /* it has a disk, and takes part in commits */
     struct shuffle_member_epochs epochs;
     const struct shuffle_member_sink *sinks;
@@ -60,10 +60,10 @@ struct shuffle_member_entry {
     uint32_t link; /* outgoing and up, or 0 */
     uint64_t claimed_generation; /* the highest in an OPEN on a present link */
     uint32_t claimed_link;
-    uint64_t last_live_generation; /* that the failure detector found live */
+    uint64_t last_live_generation; /* the latest that the failure detector found live */
     uint64_t dead_generation; /* the latest that was declared dead */
     uint64_t received_ms; /* when any link last brought anything */
-    uint8_t *memory; /* of the facts' arrays and texts */
+    uint8_t *memory; /* holds the arrays and texts of `facts` */
 };
 
 /* Zero-initialised, it is empty. */

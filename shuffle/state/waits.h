@@ -1,4 +1,4 @@
-/* Stages that wait, each with the reason. */
+/* A set of stages, each with the reason why it is waiting. */
 #pragma once
 
 #include "base/bytes.h"
@@ -9,7 +9,7 @@ enum {
 
 struct shuffle_wait {
     struct bytes stage;
-    struct bytes text; /* "waits for …" */
+    struct bytes text; /* such as "waiting for node 3 …" */
     uint64_t since_ms; /* only set by shuffle_waits_update */
     uint64_t found_ms; /* latest time that it was found; set by the same */
 };
@@ -22,27 +22,29 @@ struct shuffle_waits {
     size_t slots_count; /* a power of two, at least twice `count`; or 0 */
 };
 
-/* Copies both; ignored if the stage has a reason already. */
+/* Adds copies of the stage's name and the formatted reason, unless the stage is already listed. */
 void shuffle_waits_add(struct shuffle_waits *r, struct bytes stage, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* Replaces the list by copies. */
+/* Replaces the list with copies of the items. */
 void shuffle_waits_set(struct shuffle_waits *r, const struct shuffle_wait *items, size_t count);
 
-/* The same, by names alone. */
+/* Replaces the list with the named stages, which have no reasons. */
 void shuffle_waits_set_names(struct shuffle_waits *r, const struct bytes *names, size_t count);
 
-/* Replaces the list by `by`, which is empty then. A stage that stays keeps its time. */
+/* Replaces the list with `by`, which becomes empty. A stage that is in both keeps its
+ * `since_ms`. */
 void shuffle_waits_update(struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms);
 
-/* Call it before the update: adds those long waits to `by` that have not been there for
- * less than `end_ms`, so that a slow stage does not begin to wait again and again. */
+/* Adds to `by` the waits that have lasted for `long_ms` and were last found less than `end_ms` ago.
+ * Call it before the update, so that a slow stage is reported as one long wait and not as many
+ * short ones. */
 void shuffle_waits_extend(const struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms,
         uint64_t long_ms, uint64_t end_ms);
 
 void shuffle_waits_clear(struct shuffle_waits *r);
 
-/* NULL if the stage is not in the list. */
+/* Returns the stage's entry, or NULL. */
 const struct shuffle_wait *shuffle_waits_find(const struct shuffle_waits *r, struct bytes stage);
 
 bool shuffle_waits_equal(const struct shuffle_waits *a, const struct shuffle_waits *b);

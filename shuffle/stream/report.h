@@ -3,31 +3,33 @@
 
 #include "shuffle/flow/context.h"
 
-/* The entries of `weft:sinks`, or of `weft:commits`, by ascending name; returns their
- * number. The names are borrowed until the next verb. */
+/* Lists the running local sinks of one delivery mode, sorted by stage, for `weft:sinks` or
+ * `weft:commits`. Returns their number. The names are borrowed until the next call into the
+ * streams. */
 size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
         struct shuffle_member_sink sinks[], size_t sinks_max);
 
 struct shuffle_stage_info {
     const struct shuffle_stage *stage;
-    struct bytes name; /* borrowed until the next verb */
-    size_t sources; /* here */
-    size_t sinks; /* here; several may share a committing one */
-    struct shuffle_wire_sinks placement; /* in force here; empty if none */
+    struct bytes name; /* borrowed until the next call into the streams */
+    size_t sources; /* attached to this node */
+    size_t sinks; /* programs that read the stage on this node */
+    struct shuffle_wire_sinks placement; /* in force on this node; may be empty */
     uint64_t records_in; /* from local sources */
     uint64_t bytes_in;
     uint64_t records_out; /* to the local sink */
     uint64_t bytes_out;
-    uint64_t waiting_bytes; /* packed or in windows, not yet handed on */
+    uint64_t waiting_bytes; /* in spills, unsent frames and windows */
     uint64_t longest_without_credit_ms;
-    uint64_t without_credit_ms; /* in total, of all streams */
-    uint64_t lost_records; /* of failed local sources */
-    uint64_t unconfirmed_records; /* of local sources, by the sink below */
-    uint64_t waits_for; /* the sink node with the most of them; 0 = none */
+    uint64_t without_credit_ms; /* summed over all streams */
+    uint64_t lost_records; /* unconfirmed records of failed local sources */
+    /* The largest number of unacknowledged records in one outgoing stream. */
+    uint64_t unconfirmed_records;
+    uint64_t waits_for; /* the node at the other end of that stream, or 0 */
 };
 
-/* Moves on to the next stage, in order of their creation, then `laminar`; from NULL to the
- * first. False beyond the last. */
+/* Advances `info` to the next stage, in the order of their creation and with `laminar` last. Start
+ * with `info->stage` set to NULL. Returns false after the last stage. */
 bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle_stage_info *info);
 
 /* Records that present local sources have sent to the peer. */
@@ -38,7 +40,8 @@ struct shuffle_flow {
 
 struct shuffle_flow shuffle_streams_flow(const struct shuffle_streams *st, uint64_t peer);
 
-/* The stage's plain sink here, with number 0 if it takes no new streams; and the placement
- * in force there, or none. */
+/* Returns the id of the stage's local at-most-once sink. Its number is 0 if there is no such sink
+ * or it accepts no new streams. Sets `in_force` to the placement in force at the sink, which may be
+ * empty. */
 struct shuffle_sink_id shuffle_streams_sink(
         const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force);

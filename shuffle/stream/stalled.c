@@ -19,7 +19,7 @@
 
 enum {
     WAIT_MIN_MS = 1000,
-    END_MS = 3000, /* for which records move before a long wait is over */
+    END_MS = 3000, /* how long records must move before a reported stall is over */
 };
 
 static bool is_still(const struct shuffle_streams *st, uint64_t progress_ms)
@@ -89,7 +89,7 @@ static bool find_lost_sink(
     return false;
 }
 
-/* Why an established source does not go on. */
+/* Why an established source does not continue. */
 static bool find_obstacle(const struct shuffle_streams *st, struct shuffle_source *source,
         char text[static SHUFFLE_WAIT_BYTES])
 {
@@ -155,7 +155,7 @@ static void update_source(
 
 /* ---- sinks ---- */
 
-/* A source sends frames of up to that size. */
+/* True if the source has credit for a frame of the maximum size. */
 static bool has_credit(const struct shuffle_instream *in)
 {
     return in->credit_limit - in->received_bytes >= SHUFFLE_DATA_FRAME_MAX;

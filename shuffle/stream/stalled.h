@@ -1,9 +1,9 @@
-/* Stages that wait, and why: for the log, `weft info` and the waiting programs.
+/* Detection of stalled stages, for the log, `weft info` and the programs that are waiting.
  *
- * A stage waits if records of one of its sources, or of its sink here, have not moved for
- * a second although they could, or if a source finds no sinks. Committing stages are
- * those of `commit.waiting`. The program of an established source gets STATE 1 when it has
- * waited for ten seconds, and STATE 0 when it goes on. */
+ * A stage is stalled if the records of a local source or sink have not moved for a second, or if
+ * a source finds no sinks. For exactly-once stages, the node supplies the reasons
+ * (`without_epochs`). The program of an established source is sent STATE 1 after ten seconds of
+ * waiting, and STATE 0 when its records move again. */
 #pragma once
 
 #include "shuffle/state/waits.h"
@@ -12,5 +12,6 @@ struct shuffle_source;
 struct shuffle_stage;
 struct shuffle_streams;
 
-/* Finds all waits again, and notifies the programs. The node calls it once a second. */
+/* Rebuilds the list of stalled stages, and notifies the programs. The node calls it once a
+ * second. */
 void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms);

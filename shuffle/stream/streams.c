@@ -32,10 +32,10 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    /* A placement of SHUFFLE_SINKS_MAX, as rows or as OPEN has it. */
+    /* Enough for a placement of SHUFFLE_SINKS_MAX sinks, as a summary or as an OPEN frame. */
     SCRATCH_BYTES = 256 << 10,
-    KEPT_BYTES = 4 << 20, /* of free blocks of windows */
-    RECORD_SHARE = 8, /* of the budget, that one record may take */
+    KEPT_BYTES = 4 << 20, /* of free blocks, which the pool of windows keeps for reuse */
+    RECORD_SHARE = 8, /* one record may use the budget divided by this */
 };
 
 static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES + SHUFFLE_OPEN_HEAD_MAX,
@@ -56,7 +56,8 @@ struct shuffle_streams_options shuffle_streams_defaults(void)
     };
 }
 
-/* 0 if our sinks take no large record. */
+/* Returns the size of the largest record that local sinks accept, or 0 if they accept no large
+ * records. */
 static uint32_t record_max(const struct shuffle_streams_options *options)
 {
     size_t most = options->budget->max_bytes / RECORD_SHARE;
@@ -161,7 +162,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
     return true;
 }
 
-/* Frames to our sinks. Frames of a stream that has ended are late, and
+/* Handles a frame for one of our sinks. Frames for a stream that has ended are late, and are
  * ignored. */
 static bool to_sink(
         struct shuffle_streams *st, uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload)
@@ -202,7 +203,7 @@ static bool to_sink(
     }
 }
 
-/* Frames to our sources. */
+/* Handles a frame for one of our sources. Frames for a stream that has ended are ignored. */
 static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag, struct bytes payload)
 {
     union shuffle_wire_frame frame;

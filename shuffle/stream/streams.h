@@ -1,61 +1,56 @@
-/* Record streams with credit-based flow control: from a stage's sources to the
- * sink node that owns each record's key.
+/* Record streams with credit-based flow control, from the sources of a stage to the sink that
+ * owns each record's key.
  *
- * A local client attaches as a *source* of a stage (`weft send`) or as its
- * *sink* (`weft recv`). The life of a source:
+ * A local client attaches either as a *source* of a stage (`weft send`) or as its *sink* (`weft
+ * recv`). The life of an at-most-once source is:
  *
- *   1. It waits until `want` live, active nodes have a sink of the stage. Then its
- *      node gives it the placement, which is the same for all sources of the stage.
- *   2. It sends OPEN to each sink node. When all have accepted, the source is
- *      established: the placement is published, and the client's socket is read.
- *      Otherwise it withdraws, and tries again after a random 50 to 200 ms.
- *   3. Each record is hashed once and copied into the DATA frame that is filling
- *      for its owner. A frame is sent when it is full or the turn ends, if the sink
- *      node's credit allows. A full frame without credit stops the reading of that
- *      client, and nothing else.
- *   4. The sink node copies the records into the stream's window, and delivers them
- *      to the local sink within the sink's own credit. What the sink acks is acked
- *      to the source (GRANT), together with new credit.
- *   5. MARK with DRAIN carries the number of records. When all have arrived, and as
- *      many sources have ended as the sink wants, the sink gets the same mark,
- *      finishes, and answers DONE, which goes to every source.
+ *   1. It waits until `want` live, active nodes have a sink of the stage. Its node then gives it
+ *      the placement, which is the same for all sources of the stage.
+ *   2. It sends OPEN to the node of each sink. When all have accepted, the source is established:
+ *      its placement is published, and its client's socket is read. If one refuses, the source
+ *      withdraws its OPENs and retries after a random 50 to 200 ms.
+ *   3. Each record is hashed once and copied into the DATA frame for its sink. A frame is sent when
+ *      it is full or the turn ends, provided that the sink's node has granted enough credit. A full
+ *      frame without credit stops the reading of that client, and affects nothing else.
+ *   4. The sink's node copies the records into the stream's window, and delivers them to the sink
+ *      within the sink's own credit. The sink's acknowledgements return to the source in GRANT,
+ *      together with new credit.
+ *   5. MARK DRAIN carries the total number of records. When all have arrived and `want` sources
+ *      have ended, the sink is sent the same mark. It answers DONE, which is passed to each source.
  *
- * Both ends count failures to the record: a source learns how many of its
- * records were acked, a sink which source was lost after how many
- * (docs/wire.md, "Streams"). A broken connection is replaced within three
- * `connect_timeout`, and the stream goes on without loss or repetition. A
- * stream to our own node is the same object without a connection.
+ * After a failure, a source learns exactly how many of its records were acknowledged, and a sink
+ * learns which source was lost after how many records (docs/wire.md, "Streams"). If a broken
+ * connection is replaced within three times `connect_timeout`, its streams resume without loss
+ * or duplicates. A stream to the local node works in the same way, but has no connection.
  *
- * The files of this folder:
+ * The code has four layers, each of which calls only those below it:
  *
- *   all           streams, stage, programs, send, stalled
- *   source side   source ─► open_send ─► route ─► outstream
- *   sink side     open_accept ─► instream ─► window ─► sink ─► workers, shares
- *   cuts          cuts; of checkpoints: barriers, rotate;
- *                 of committing stages: commit, blocked, pace, own_mark, named
- *   LaminarDB     laminar
+ *   shuffle/stream     this interface; dispatches frames, runs the turn, and builds reports
+ *   shuffle/cut        checkpoints and epochs; the two delivery modes
+ *   shuffle/endpoint   the life cycles of sources, sinks and workers; the OPEN handshake
+ *   shuffle/flow       the shared state; routing, streams, windows and credit
  *
- * A core: verbs in, actions out. The node reports members, links, and the
- * frames of peers and local clients. It calls `shuffle_streams_flush` at the
- * end of each turn of its loop, and drains `shuffle_streams_next` after every
- * verb.
+ * A lower layer reports events upwards through the table of its delivery mode
+ * (shuffle/flow/mode.h), or through a return value.
  *
- * Memory. Windows are backed by `budget`. A stream is refused (OPENED 3) when
- * there is no room for its first 256 KiB; a window grows to `window_bytes` only
- * while that leaves memory for others (shuffle/flow/window.h). Frames of sources
- * come from `blocks`, which uses the same budget; when it is exhausted, clients
- * are not read until it is not. Frames that wait for their ack, or for their
- * epoch, take at most half of it, and less if that would leave little to others.
+ * This is a core: it performs no I/O. The node reports members, links and frames, and must drain
+ * `shuffle_streams_next` after every call. It calls `shuffle_streams_flush` at the end of each
+ * iteration of its event loop.
  *
- * Whatever others keep, each source goes on. Five things may therefore exceed the
- * budget: the only frame of a source; what one read of it has brought; the records of a
- * lost sink while they are sent again; some first windows (shuffle/flow/window.h); and one
- * large record.
+ * Memory. Windows are reserved in `budget`. A stream is refused (OPENED 3) if there is no room
+ * for its first 256 KiB, and its window grows to `window_bytes` only while that leaves memory
+ * for others. The frames of sources come from `blocks`, which uses the same budget; while the
+ * budget is exhausted, clients are not read. Frames that wait for an acknowledgement or an epoch
+ * use at most half of the budget.
  *
- * The node must free the blocks that it got with actions before
- * `shuffle_streams_close`. Counts are bounded by `streams_max` streams
- * at our sinks, 1,024 clients (by the node), and SHUFFLE_SINKS_MAX sinks in a
- * placement. */
+ * Every source must be able to make progress, whatever the others hold. Five things may
+ * therefore exceed the budget: the only frame of a source, the data of one read from a source,
+ * the records of a lost sink while they are resent, some first windows (shuffle/flow/window.h),
+ * and one large record.
+ *
+ * The node must free the blocks that it received in actions before it calls
+ * `shuffle_streams_close`. There are at most `streams_max` incoming streams, 1,024 clients (a
+ * limit that the node enforces), and SHUFFLE_SINKS_MAX sinks in a placement. */
 #pragma once
 
 #include "base/block.h"
@@ -77,37 +72,39 @@
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/wire.h"
 
-/* 256 vnodes, windows of 2 MiB, frames of 64 MiB, 3 s, 30 s, 8 s, 4096 streams.
- * The caller sets id, generation, blocks, budget and seed. */
+/* Returns options with 256 vnodes, windows of 2 MiB, frames of up to 64 MiB, 4096 streams, and
+ * timeouts of 3 s to connect, 30 s for a silent peer and 8 s to align. The caller must set `id`,
+ * `generation`, `blocks`, `budget` and `seed`. */
 struct shuffle_streams_options shuffle_streams_defaults(void);
 
 void shuffle_streams_init(
         struct shuffle_streams *st, const struct shuffle_streams_options *options, uint64_t now_ms);
 void shuffle_streams_close(struct shuffle_streams *st);
 
-/* Our node continues as a higher generation; lifts the fence. Sources and sinks
- * are identified by the generation, so no client may be attached: asserted. */
+/* Continues under a higher generation, and lifts the fence. No client may be attached, because the
+ * generation is part of the identity of sources and sinks. */
 void shuffle_streams_generation(struct shuffle_streams *st, uint64_t generation);
 
 /* --- members and links --- */
 
-/* Sets all facts about another member, again whenever one changes. Everything
- * is copied. */
+/* Replaces all facts about another member with a copy. Call it whenever one of them changes. */
 void shuffle_streams_member(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_member *member);
 void shuffle_streams_member_gone(struct shuffle_streams *st, uint64_t now_ms, uint64_t id);
 
-/* When any link last brought anything from a member. The node reports this at
- * least once a second for members that are not live. Frames that come to the
- * streams count by themselves. */
+/* Reports when any link last received data from a member. The node calls this at least once a
+ * second for members that are not live. Frames that are passed to the streams need not be
+ * reported. */
 void shuffle_streams_received_at(struct shuffle_streams *st, uint64_t id, uint64_t received_ms);
 
-/* A link to a Weft peer is up, or any link has ended. `outgoing`: we connected. */
+/* Reports a new link to a Weft peer. `outgoing` is true if this node made the connection. */
 void shuffle_streams_link_up(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t peer, bool outgoing);
+
+/* Reports that a link of any kind has ended. */
 void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link);
 
-/* A connection to the peer has begun; `to` is its name and address. */
+/* Reports that the node has started to connect to the peer. `to` is its name and address. */
 void shuffle_streams_connecting(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to);
 
@@ -115,8 +112,8 @@ void shuffle_streams_connecting(
 void shuffle_streams_unreachable(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text);
 
-/* A frame of tag 30 to 37 from a Weft peer, on a link that is up. False:
- * malformed, or not allowed now; close the link with a reason. */
+/* Handles a frame with a tag from 30 to 37 from a Weft peer. Returns false if the frame is
+ * malformed or violates the protocol, in which case the caller must close the link. */
 bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, uint8_t tag, struct bytes payload);
 
@@ -124,15 +121,15 @@ bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32
 void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text);
 
-/* The answer to PLACE: one placement for all sources of the stage. Without sinks there are
- * none now, and the sources ask again. NULL: they choose by themselves. */
+/* Answers PLACE with one placement for all sources of the stage. If it has no sinks, the sources
+ * ask again later. If `sinks` is NULL, they choose a placement themselves. */
 void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_wire_sinks *sinks);
 
 /* --- after a pause of the process --- */
 
-/* Fencing. After a long pause of the process, other nodes may have declared
- * this node dead. While fenced, sinks get nothing. */
+/* Sets or lifts the fence. After a long pause of the process, other nodes may have declared this
+ * node dead, so nothing is delivered to its sinks while it is fenced. */
 void shuffle_streams_fence(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced);
 
 /* This node was declared dead: fails every source and sink with exact counts.
@@ -142,24 +139,25 @@ void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, 
 
 /* --- local clients; the node numbers them, never 0 --- */
 
-/* ATTACH of a new client. The answer is STATE; CLIENT_CLOSE follows a refusal.
- * Call it only while the node is active. */
+/* Handles ATTACH from a new client. The answer is STATE, followed by CLIENT_CLOSE if the client is
+ * refused. Call this only while the node is active. */
 void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         const struct shuffle_wire_attach *attach);
 
-/* The run of this committing sink began behind that epoch: sources with names that have ended
- * since then count, also before it attached, or without a record for it. If several programs share
- * the sink, the first one decides. */
+/* Reports that the run of an exactly-once sink began after the epoch `since`. Named sources that
+ * have ended since then count towards the end of the run, even if they ended before the sink
+ * attached or sent it no record. If several programs share the sink, the first one's value is
+ * used. */
 void shuffle_streams_since(struct shuffle_streams *st, uint32_t client, uint64_t since);
 
-/* So many have ended. */
+/* Reports how many named sources have ended in the sink's run. */
 void shuffle_streams_ended(struct shuffle_streams *st, uint32_t client, uint64_t sources);
 
-/* A frame of tag 32 to 36 from an attached client. `own` is the block that the
- * frame lies in, which is taken over, or NULL. After CLIENT_READ off, the rest
- * of the same read (up to SHUFFLE_CLIENT_READ_MAX) is still accepted. False:
- * malformed, or not allowed now; close the client's socket and call
- * `_client_gone`. */
+/* Handles a frame from an attached client. `own` is NULL, or the block that contains the frame,
+ * which this function takes over. After CLIENT_READ has turned reading off, the rest of the same
+ * read (up to SHUFFLE_CLIENT_READ_MAX) is still accepted. Returns false if the frame is malformed
+ * or violates the protocol; the caller must then close the socket and call
+ * `shuffle_streams_client_gone`. */
 bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own);
 
@@ -169,7 +167,7 @@ void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, ui
 
 /* --- turns, time, actions --- */
 
-/* End of a turn: sends frames that are filling, delivers and acks what has
+/* Runs a turn (turn.h): sends partly filled frames, and delivers and acknowledges what has
  * arrived. */
 void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms);
 
@@ -180,8 +178,13 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
 /* True when no client is attached: a draining node may exit. */
 bool shuffle_streams_is_idle(const struct shuffle_streams *st);
 
+/* Handles the timeouts that have expired by `now_ms`. */
 void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms);
+
+/* Returns when the next tick is due, or UINT64_MAX if none is. */
 uint64_t shuffle_streams_deadline_ms(const struct shuffle_streams *st);
+
+/* Pops the next action for the node. Returns false if there is none. */
 bool shuffle_streams_next(struct shuffle_streams *st, struct shuffle_streams_action *action);
 
 /* Asserts the invariants. */

@@ -30,7 +30,7 @@ static size_t count_committing(const struct shuffle_streams *st)
     return count;
 }
 
-/* True if the program would be a committing sink that other nodes see. */
+/* True if the client would create a new exactly-once sink, instead of joining an existing one. */
 static bool adds_committing(
         const struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
 {
@@ -72,7 +72,8 @@ static const char *object_to_name(
                                     "set node.data_dir";
 }
 
-/* NULL, or why the client may not attach; `text` is memory for the reason. */
+/* Returns the reason why the client may not attach, or NULL if it may. `text` may be used for the
+ * reason. */
 static const char *objection(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES])
 {

@@ -155,7 +155,7 @@ void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint
     st->has_facts = true;
 }
 
-/* The source's stream to that node; NULL if it has none. */
+/* Returns the source's stream to that node, or NULL. */
 static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint64_t peer)
 {
     size_t at = shuffle_placement_find(&s->placement, peer);

@@ -17,7 +17,7 @@
 
 /* ---- at rest ---- */
 
-/* True if memory has to become free before the source can go on. */
+/* True if memory has to become free before the source can continue. */
 static bool lacks_memory(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (const struct shuffle_outstream *out = source->unsent; out != NULL;
@@ -31,7 +31,7 @@ static bool lacks_memory(const struct shuffle_streams *st, const struct shuffle_
                    !source->input.is_paused);
 }
 
-/* True if the source has to be looked at until the next epoch has its records. */
+/* True if the source needs an epoch, and must therefore stay due. */
 static bool needs_epoch(const struct shuffle_source *source)
 {
     if (!source->mode->ends_with_commit || shuffle_source_is_lingering(source)) {
@@ -47,7 +47,7 @@ static bool needs_epoch(const struct shuffle_source *source)
     return shuffle_source_has_read_all(source) || !shuffle_source_is_established(source);
 }
 
-/* True if the next turn sends a frame of the stream. Otherwise it waits for one. */
+/* True if the stream has a frame to send, as opposed to waiting for one. */
 static bool owes_frame(const struct shuffle_instream *in)
 {
     return in->is_grant_due || in->needed_limit != 0 ||
