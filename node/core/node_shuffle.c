@@ -339,7 +339,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
         if (action->on) {
-            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint, action->difference,
+            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint, action->checksum,
                     &n->streams.commit->names);
         } else {
             commit_not_written(

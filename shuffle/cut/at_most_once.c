@@ -97,7 +97,8 @@ static bool defers_open(
 {
     bool is_installed = open->sinks.epoch != 0 && open->sinks.epoch == cut(st)->epoch;
 
-    return shuffle_cut_is_undecided(cut(st)) && (is_installed || !shuffle_barriers_lists(st, peer));
+    return shuffle_cut_is_undecided(cut(st)) &&
+           (is_installed || !shuffle_barriers_includes(st, peer));
 }
 
 /* Once our part is written, the source's node may already know that the stage has moved. */
@@ -149,7 +150,7 @@ const struct shuffle_mode shuffle_at_most_once = {
         .lost_source_code = SHUFFLE_FAIL_NODE_LOST,
 
         .cut = cut,
-        .marks_node = shuffle_barriers_lists,
+        .marks_node = shuffle_barriers_includes,
         .needs_mark = needs_mark,
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,

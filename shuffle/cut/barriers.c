@@ -48,7 +48,7 @@ struct shuffle_barriers_peer *shuffle_barriers_peer(const struct shuffle_streams
     return at < b->peers_count && b->peers[at].id == node ? &b->peers[at] : NULL;
 }
 
-bool shuffle_barriers_lists(const struct shuffle_streams *st, uint64_t node)
+bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)
 {
     return node == st->options.id || shuffle_barriers_peer(st, node) != NULL;
 }
@@ -139,7 +139,7 @@ static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_c
             return false;
         }
     }
-    return !shuffle_barriers_lists(st, node) && !has_died(&st->members, node, generation);
+    return !shuffle_barriers_includes(st, node) && !has_died(&st->members, node, generation);
 }
 
 /* Returns a node that has a connected stream here although the order neither lists nor excludes it,
@@ -174,7 +174,7 @@ static void check_acked(struct shuffle_streams *st, struct shuffle_source *sourc
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
-        if (!shuffle_barriers_lists(st, out->sink.node) && out->acked_records < out->cut_next) {
+        if (!shuffle_barriers_includes(st, out->sink.node) && out->acked_records < out->cut_next) {
             shuffle_source_fail_excluded(st, out);
             return;
         }
@@ -189,7 +189,7 @@ static void drop_unlisted(struct shuffle_streams *st)
     struct shuffle_source *next;
 
     while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
-        if (in->state == SHUFFLE_IN_OPEN && !shuffle_barriers_lists(st, in->source.node)) {
+        if (in->state == SHUFFLE_IN_OPEN && !shuffle_barriers_includes(st, in->source.node)) {
             shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
         }
     }

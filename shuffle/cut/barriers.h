@@ -51,7 +51,7 @@ void shuffle_barriers_close(struct shuffle_barriers *b);
 void shuffle_barriers_check(const struct shuffle_streams *st);
 
 /* True if the node is this one or a participant of the cut. */
-bool shuffle_barriers_lists(const struct shuffle_streams *st, uint64_t node);
+bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node);
 
 /* Returns the participant with that id, or NULL. */
 struct shuffle_barriers_peer *shuffle_barriers_peer(

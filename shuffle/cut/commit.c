@@ -41,7 +41,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
 {
 
     shuffle_cut_close(&commit->cut);
-    shuffle_waits_clear(&commit->left_out);
+    shuffle_waits_clear(&commit->skipped);
     shuffle_waits_clear(&commit->blocked);
 
     shuffle_names_clear(&commit->names);
@@ -52,7 +52,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
 
 /* Returns what a mark contributes to the checksum. A stream without records contributes nothing,
  * because one of its ends may not know it yet. */
-static uint64_t weight(
+static uint64_t mark_hash(
         const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
 {
     const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
@@ -68,7 +68,7 @@ static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
             .barrier = {.checkpoint = st->commit->cut.checkpoint},
-            .difference = st->commit->difference,
+            .checksum = st->commit->checksum,
             .on = is_written};
 
     if (shuffle_cut_is_running(&st->commit->cut)) {
@@ -106,7 +106,7 @@ static void count_sources(struct shuffle_streams *st)
             const struct shuffle_outstream *out = s->streams[i];
 
             if (out->has_cut_mark) {
-                st->commit->difference += weight(&id, &out->sink, out->cut_next);
+                st->commit->checksum += mark_hash(&id, &out->sink, out->cut_next);
             }
         }
     }
@@ -149,7 +149,7 @@ void shuffle_streams_commit_members(
 
 /* A stage without a placement has no records. Its sinks take no part in the cut, so that they
  * cannot block it: the leader can leave out only as many stages as can have a placement. */
-static void leave_out_unplaced(struct shuffle_streams *st)
+static void skip_unplaced(struct shuffle_streams *st)
 {
     for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
             sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
@@ -170,10 +170,10 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     commit->cut.epoch = order->epoch;
     commit->begun_ms = st->now_ms;
     commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
-    commit->is_split = order->wait_ms != 0;
-    commit->difference = 0;
+    commit->can_skip_stages = order->wait_ms != 0;
+    commit->checksum = 0;
     shuffle_waits_set(&commit->cut.without, order->without, order->without_count);
-    shuffle_waits_set(&commit->left_out, order->without, order->without_count);
+    shuffle_waits_set(&commit->skipped, order->without, order->without_count);
     shuffle_waits_set_names(&commit->cut.moving, order->moving, order->moving_count);
     set_members(commit, order->members, order->members_count);
 }
@@ -188,7 +188,7 @@ void shuffle_streams_commit(
         shuffle_named_fail(st); /* the leader, or a member, has version 0.2 */
     }
     copy_order(st, order);
-    leave_out_unplaced(st);
+    skip_unplaced(st);
     shuffle_blocked_find(st);
     if (shuffle_blocked_fails_cut(st)) {
         answer_cut(st, false);
@@ -225,7 +225,7 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
     sink->commit.cut_records = sink->output.delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint == st->commit->cut.checkpoint) {
-            st->commit->difference -= weight(&in->source, &id, in->mark.next);
+            st->commit->checksum -= mark_hash(&in->source, &id, in->mark.next);
         }
     }
     shuffle_pace_marked(st, sink);
@@ -270,7 +270,7 @@ bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
     return in->mark.checkpoint == 0 && in->delivered_records == in->committed_records;
 }
 
-static bool must_go_back(const struct shuffle_sink *sink)
+static bool must_roll_back(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
@@ -281,7 +281,7 @@ static bool must_go_back(const struct shuffle_sink *sink)
     return in != NULL;
 }
 
-static void go_back(struct shuffle_streams *st)
+static void roll_back_sinks(struct shuffle_streams *st)
 {
     struct shuffle_sink *next;
 
@@ -291,22 +291,22 @@ static void go_back(struct shuffle_streams *st)
     st->commit->has_lost_source = false;
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
-        if (sink->mode == &shuffle_exactly_once && must_go_back(sink)) {
-            shuffle_sink_go_back(st, sink);
+        if (sink->mode == &shuffle_exactly_once && must_roll_back(sink)) {
+            shuffle_sink_rollback(st, sink);
         }
     }
 }
 
 /* ---- lost sinks ---- */
 
-bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *out)
+bool shuffle_commit_sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (!shuffle_source_is_established(out->source)) {
         return false;
     }
     if (shuffle_source_is_lingering(out->source)) {
         shuffle_outstream_finish(st, out); /* its records are committed */
-        st->has_facts = true;
+        st->must_recheck = true;
         return true;
     }
     if (out->state != SHUFFLE_OUT_LOST) {
@@ -324,7 +324,7 @@ void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, st
 {
     if (sink->node == st->options.id && shuffle_places_has_sink(st, stage, sink)) {
         shuffle_streams_begin(st, now_ms);
-        shuffle_sink_leave_out(st, shuffle_stage_find(st, stage)->sink,
+        shuffle_sink_evict(st, shuffle_stage_find(st, stage)->sink,
                 "was detached, because another node could not reach it");
     }
 }
@@ -345,7 +345,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
         const struct shuffle_wire_sinks *sinks)
 {
     struct block_list uncommitted = {.head = NULL};
-    bool is_fine = true;
+    bool is_ok = true;
 
     if (!shuffle_source_is_established(source)) {
         if (source->state == SHUFFLE_SOURCE_OPENING) {
@@ -357,18 +357,18 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
         return;
     }
 
-    for (size_t i = 0; is_fine && i < source->streams_count; i++) {
+    for (size_t i = 0; is_ok && i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
         if (must_take_back(out, sinks)) {
             shuffle_outstream_fail(
                     st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
-            is_fine = shuffle_outstream_take_back(st, out, &uncommitted);
+            is_ok = shuffle_outstream_take_back(st, out, &uncommitted);
         }
     }
     shuffle_route_replay(source, &uncommitted);
     source->has_replayed |= source->spill.replay.head != NULL;
-    if (is_fine) {
+    if (is_ok) {
         shuffle_open_send_replace(st, source, sinks);
     } else {
         shuffle_source_fail(st, source,
@@ -403,8 +403,7 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
                shuffle_sink_is_clean(sink)) {
         shuffle_sink_retire(sink);
     } else if (sink->placement.packed != NULL) {
-        shuffle_sink_leave_out(
-                st, sink, "was detached, because its keys have moved to other sinks");
+        shuffle_sink_evict(st, sink, "was detached, because its keys have moved to other sinks");
     }
 }
 
@@ -427,7 +426,7 @@ static void place(struct shuffle_streams *st, const struct shuffle_cut_placement
     if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once) {
         move_sink(st, stage->sink, &p->sinks);
     }
-    st->has_facts = true;
+    st->must_recheck = true;
 }
 
 /* ---- the outcome ---- */
@@ -517,7 +516,7 @@ void shuffle_streams_commit_outcome(
     shuffle_streams_begin(st, now_ms);
     st->commit->repeat_ms = 0;
     if (outcome->places_count > 0) {
-        shuffle_waits_clear(&st->commit->left_out);
+        shuffle_waits_clear(&st->commit->skipped);
     }
     if (outcome->checkpoint != 0) {
         end_cut(st, outcome);
@@ -561,8 +560,7 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         next = sink->next;
         if (sink->mode == &shuffle_exactly_once && sink->placement.packed != NULL &&
                 !is_spared(bytes_text(sink->stage->name), spared, spared_count)) {
-            shuffle_sink_leave_out(
-                    st, sink, "was detached, because an epoch was committed without it");
+            shuffle_sink_evict(st, sink, "was detached, because an epoch was committed without it");
         }
     }
 }
@@ -590,7 +588,7 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
     if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once &&
             stage->sink->placement.packed != NULL) {
         (void)snprintf(text, sizeof(text), "was detached, because %s", why);
-        shuffle_sink_leave_out(st, stage->sink, text);
+        shuffle_sink_evict(st, stage->sink, text);
     }
 }
 
@@ -619,7 +617,7 @@ void shuffle_streams_commit_waiting(
     st->now_ms = now_ms;
     if (!shuffle_waits_equal(&st->without_epochs, waiting)) {
         shuffle_waits_set(&st->without_epochs, waiting->items, waiting->count);
-        st->has_facts = true;
+        st->must_recheck = true;
         shuffle_streams_unsettle(st);
     }
 }
@@ -695,10 +693,10 @@ static enum need most(enum need a, enum need b)
 
 /* The next cut would probably leave the stage out again, so its need is not urgent. The leader
  * begins an epoch by itself as soon as the stage can be cut. */
-static enum need unless_left_out(
+static enum need unless_skipped(
         const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
 {
-    return need == NOW && shuffle_waits_find(&st->commit->left_out, bytes_text(stage->name)) != NULL
+    return need == NOW && shuffle_waits_find(&st->commit->skipped, bytes_text(stage->name)) != NULL
                    ? SOON
                    : need;
 }
@@ -711,9 +709,9 @@ static enum need find_need(struct shuffle_streams *st)
 
     for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         if (p->source != NULL) {
-            need = most(need, unless_left_out(st, p->source->stage, need_of_source(st, p->source)));
+            need = most(need, unless_skipped(st, p->source->stage, need_of_source(st, p->source)));
         } else if (p->sink->mode == &shuffle_exactly_once) {
-            need = most(need, unless_left_out(st, p->sink->stage, need_of_sink(st, p->sink)));
+            need = most(need, unless_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
         }
     }
     return need;
@@ -796,7 +794,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
     if (is_late) {
         shuffle_blocked_add_late(st);
     }
-    if ((is_late || st->commit->is_split) && shuffle_blocked_fails_cut(st)) {
+    if ((is_late || st->commit->can_skip_stages) && shuffle_blocked_fails_cut(st)) {
         answer_cut(st, false);
     } else {
         shuffle_streams_arm(st, late_ms(st));
@@ -805,7 +803,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
 
 void shuffle_commit_flush(struct shuffle_streams *st)
 {
-    go_back(st);
+    roll_back_sinks(st);
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
     if (!shuffle_cut_is_running(&st->commit->cut)) {

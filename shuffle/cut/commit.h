@@ -49,15 +49,15 @@ struct shuffle_commit {
     struct shuffle_cut cut;
     uint64_t begun_ms;
     uint64_t wait_ms; /* how long sinks may take to write their part */
-    uint64_t difference; /* hashes of the marks sent, minus those received */
-    bool is_split; /* the leader can skip blocked stages; release 0.2 cannot */
+    uint64_t checksum; /* hashes of the marks sent, minus those received */
+    bool can_skip_stages; /* the leader can skip blocked stages; release 0.2 cannot */
     uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
     uint64_t wanted_ms; /* when an epoch was last requested or committed */
     uint64_t repeat_ms; /* the interval between urgent requests; 0 before the first */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
-    struct shuffle_waits left_out;
+    struct shuffle_waits skipped;
     struct shuffle_waits blocked; /* stages that cannot be cut here */
     bool has_slow_sink;
     uint64_t checked_ms; /* when `blocked` was last rebuilt */
@@ -130,7 +130,7 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out);
 
 /* Handles the loss of the stream's sink. Returns true if the source survives it, which an
  * established source does. */
-bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *out);
+bool shuffle_commit_sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Drops the undelivered records of a lost source, and schedules the check for sinks that must roll
  * back. */

@@ -138,7 +138,7 @@ static void ignore_stream(struct shuffle_streams *st, struct shuffle_instream *i
  * ending its run, or by echoing a mark that the node sends for this purpose. */
 static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    if (in->is_shown) {
+    if (in->is_published) {
         shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     } else if (!shuffle_sink_is_run_over(in->sink)) {
         (void)shuffle_own_mark_send(st, in->sink);
@@ -176,7 +176,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .stream_opened = shuffle_cut_stream_opened,
         .source_established = shuffle_cut_hold_new_source,
         .done_received = done_received,
-        .sink_lost = shuffle_commit_lose,
+        .sink_lost = shuffle_commit_sink_lost,
         .source_failed = source_failed,
         .input_abandoned = input_abandoned,
         .replay_finished = replay_finished,

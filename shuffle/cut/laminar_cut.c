@@ -22,10 +22,10 @@ static uint64_t bytes_in(const struct block_list *list)
 }
 
 /* Moves the records that arrived after the link's barrier to the common queue. */
-static void move_behind(struct shuffle_laminar *l, struct shuffle_laminar_link *link)
+static void requeue_held(struct shuffle_laminar *l, struct shuffle_laminar_link *link)
 {
-    l->held_bytes -= bytes_in(&link->behind);
-    block_list_move(shuffle_laminar_open_queue(l), &link->behind);
+    l->held_bytes -= bytes_in(&link->after_cut);
+    block_list_move(shuffle_laminar_open_queue(l), &link->after_cut);
 }
 
 static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
@@ -43,7 +43,7 @@ static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *li
 static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link *link)
 {
     set_held(st, link, false);
-    move_behind(st->laminar, link);
+    requeue_held(st->laminar, link);
 }
 
 static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct shuffle_cut *cut)
@@ -67,7 +67,7 @@ void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
         gone->has_data = false;
         return;
     }
-    move_behind(l, gone);
+    requeue_held(l, gone);
     *gone = l->links[--l->links_count];
 }
 
@@ -187,10 +187,10 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
 
 void shuffle_laminar_unpark(struct shuffle_laminar *l)
 {
-    block_list_move(&l->waiting, &l->behind);
+    block_list_move(&l->waiting, &l->after_cut);
 }
 
 uint64_t shuffle_laminar_parked(const struct shuffle_streams *st)
 {
-    return st->laminar->held_bytes + bytes_in(&st->laminar->behind);
+    return st->laminar->held_bytes + bytes_in(&st->laminar->after_cut);
 }

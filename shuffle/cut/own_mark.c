@@ -45,8 +45,8 @@ bool shuffle_own_mark_echoed(
     shuffle_cut_notify_sink(st, sink, &aborted, false);
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->is_end_marked) {
-            in->is_shown = true;
-            shuffle_sink_serve(in);
+            in->is_published = true;
+            shuffle_sink_wake_stream(in);
         }
     }
     return true;

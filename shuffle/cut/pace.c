@@ -33,7 +33,7 @@ static void enter(
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
             in->is_grant_due = true; /* GRANT carries the pause */
-            shuffle_sink_serve(in);
+            shuffle_sink_wake_stream(in);
         }
     }
 }
@@ -140,7 +140,7 @@ static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
     uint64_t last_ms = sink->pace.since_ms + shuffle_commit_wait_max_ms(st);
 
     if (st->now_ms >= last_ms) {
-        shuffle_sink_leave_out(st, sink,
+        shuffle_sink_evict(st, sink,
                 "was detached, because it did not write its records to disk in time for a commit");
     } else {
         shuffle_streams_arm(st, last_ms);

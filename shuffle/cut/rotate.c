@@ -161,7 +161,7 @@ static void check_placement(
     if (s->count == s->max || is_checked(s, stage, sinks)) {
         return;
     }
-    present = shuffle_open_send_sinks(s->st, stage, s->excluded);
+    present = shuffle_open_send_present_sinks(s->st, stage, s->excluded);
     if (!bytes_equal(present.packed, sinks->packed)) {
         s->stages[s->count++] = stage;
         if (is_due(s->st, sinks, &present)) {

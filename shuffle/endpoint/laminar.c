@@ -31,14 +31,14 @@ void shuffle_laminar_close(struct shuffle_streams *st)
     struct shuffle_laminar *laminar = st->laminar;
 
     for (size_t i = 0; i < laminar->links_count; i++) {
-        block_list_free(&laminar->links[i].behind);
+        block_list_free(&laminar->links[i].after_cut);
     }
     free(laminar->links);
     for (size_t i = 0; i < laminar->sources_count; i++) {
         free_source(&laminar->sources[i]);
     }
     block_list_free(&laminar->waiting);
-    block_list_free(&laminar->behind);
+    block_list_free(&laminar->after_cut);
     *laminar = (struct shuffle_laminar){0};
 }
 
@@ -98,7 +98,8 @@ struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *l)
 {
     const struct shuffle_sink *sink = l->stage.sink;
 
-    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &l->behind : &l->waiting;
+    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &l->after_cut
+                                                                       : &l->waiting;
 }
 
 /* Queues a record from the link, before or after the cut. */
@@ -112,7 +113,7 @@ static void queue_record(
     l->waiting_bytes += record->size;
     if (from->has_barrier) {
         l->held_bytes += record->size;
-        block_list_push(&from->behind, record);
+        block_list_push(&from->after_cut, record);
     } else {
         block_list_push(shuffle_laminar_open_queue(l), record);
     }
@@ -272,7 +273,7 @@ bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_acti
 
 /* Offers the next record, finishes the source, or resumes reading its client. Returns true if the
  * source has finished and was freed. */
-static bool go_on(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+static bool advance_source(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     uint32_t client = source->client;
 
@@ -390,7 +391,7 @@ void shuffle_streams_laminar_sent(
     } else {
         count_sent(st, source);
     }
-    (void)go_on(st, source);
+    (void)advance_source(st, source);
 }
 
 /* Returns a block that contains only the record: the frame's own block if the record is its last,
@@ -494,7 +495,7 @@ static bool accept_data(struct shuffle_streams *st, struct shuffle_laminar_sourc
         source->is_read = false;
         shuffle_notify_read(st, source->client, false);
     }
-    (void)go_on(st, source);
+    (void)advance_source(st, source);
     return true;
 }
 
@@ -505,7 +506,7 @@ static bool accept_mark(struct shuffle_streams *st, struct shuffle_laminar_sourc
         return false;
     }
     source->is_drained = true;
-    (void)go_on(st, source);
+    (void)advance_source(st, source);
     return true;
 }
 
@@ -568,7 +569,7 @@ void shuffle_laminar_flush(struct shuffle_streams *st)
         set_paused(st, l, false);
     }
     while (i < l->sources_count) {
-        if (!go_on(st, &l->sources[i])) {
+        if (!advance_source(st, &l->sources[i])) {
             i++;
         }
     }

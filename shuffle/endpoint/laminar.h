@@ -71,13 +71,13 @@ struct shuffle_laminar_link {
     uint64_t checkpoint; /* of that barrier */
     uint64_t epoch;
     uint64_t since_ms;
-    struct block_list behind; /* records after the barrier, from the same read */
+    struct block_list after_cut; /* records after the barrier, from the same read */
 };
 
 struct shuffle_laminar {
     struct shuffle_stage stage; /* always the last in the list of stages */
     struct block_list waiting; /* one record in each block */
-    struct block_list behind; /* records after the cut, until the sink has its MARK */
+    struct block_list after_cut; /* records after the cut, until the sink has its MARK */
     uint64_t waiting_bytes; /* including the records after a cut */
     uint64_t held_bytes; /* the part of `waiting_bytes` that is kept with held links */
     struct shuffle_laminar_link *links;

@@ -24,8 +24,9 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
 /* Takes a POSITION frame from the source's program. Returns false if the frame is invalid. */
 bool shuffle_named_position(struct shuffle_source *source, struct bytes payload);
 
-/* Returns the entry that the source's name will have if the epoch commits. `is_cut` says whether the
- * epoch includes the source. The position is empty unless the cut includes a reported position. */
+/* Returns the entry that the source's name will have if the epoch commits. `is_cut` says whether
+ * the epoch includes the source. The position is empty unless the cut includes a reported
+ * position. */
 struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
         const struct shuffle_source *source, bool is_cut, uint64_t epoch);
 

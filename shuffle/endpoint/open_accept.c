@@ -283,7 +283,7 @@ void shuffle_open_accept_note_generation(
         }
     }
     if (entry != NULL) {
-        st->has_facts |= shuffle_members_note_claim(entry, link, generation);
+        st->must_recheck |= shuffle_members_note_claim(entry, link, generation);
     }
 }
 
@@ -306,10 +306,10 @@ void shuffle_open_accept_resume(struct shuffle_streams *st)
     for (size_t i = 0; i < before.count; i++) {
         const struct shuffle_deferred_open *kept = &before.items[i];
         struct shuffle_wire_open open;
-        bool is_fine = shuffle_wire_decode(SHUFFLE_TAG_OPEN, block_bytes(kept->payload), &open);
+        bool is_ok = shuffle_wire_decode(SHUFFLE_TAG_OPEN, block_bytes(kept->payload), &open);
 
-        assert(is_fine); /* it was decoded when it arrived */
-        (void)is_fine;
+        assert(is_ok); /* it was decoded when it arrived */
+        (void)is_ok;
         handle(st, kept->link, kept->peer, &open, block_bytes(kept->payload));
     }
     shuffle_open_accept_close(&before);

@@ -128,7 +128,7 @@ static void put_own_sink(const struct shuffle_streams *st, struct bytes name, st
     }
 }
 
-struct shuffle_wire_sinks shuffle_open_send_sinks(const struct shuffle_streams *st,
+struct shuffle_wire_sinks shuffle_open_send_present_sinks(const struct shuffle_streams *st,
         struct bytes stage, const struct shuffle_excluded *excluded)
 {
     struct writer w = writer_of(st->scratch, (size_t)SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES);
@@ -475,7 +475,7 @@ static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source
 {
     const struct shuffle_excluded none = {0};
     struct shuffle_wire_sinks ignored =
-            shuffle_open_send_sinks(st, bytes_text(source->stage->name), &none);
+            shuffle_open_send_present_sinks(st, bytes_text(source->stage->name), &none);
     char nodes[SHUFFLE_MESSAGE_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
@@ -510,7 +510,7 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     }
     placed = shuffle_places_in_force(st, stage);
     source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
-    live = placed != NULL ? *placed : shuffle_open_send_sinks(st, stage, &none);
+    live = placed != NULL ? *placed : shuffle_open_send_present_sinks(st, stage, &none);
     if (shuffle_wire_sinks_count(&live) < source->want) {
         if (placed == NULL || !notify_mixed_sinks(st, source)) {
             notify_missing_sinks(st, source, &live);
@@ -555,7 +555,7 @@ void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source 
     }
     source->opening.asked_ms = 0;
     if (sinks == NULL) {
-        live = shuffle_open_send_sinks(st, bytes_text(source->stage->name), &none);
+        live = shuffle_open_send_present_sinks(st, bytes_text(source->stage->name), &none);
         if (shuffle_wire_sinks_count(&live) >= source->want) {
             choose(st, source, &live);
         }
@@ -576,7 +576,7 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
     source->opening.hint_sinks = (struct shuffle_wire_sinks){0};
     source->stage->established_count++;
     shuffle_open_send_publish(st, source->stage);
-    st->has_facts = true;
+    st->must_recheck = true;
     shuffle_notify_attached(st, source);
     source->mode->source_established(st, source);
     shuffle_route_resume(st, source);

@@ -46,7 +46,7 @@ void shuffle_open_send_notify(
 
 /* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
  * to SHUFFLE_SINKS_MAX. The result points into the scratch buffer. */
-struct shuffle_wire_sinks shuffle_open_send_sinks(const struct shuffle_streams *st,
+struct shuffle_wire_sinks shuffle_open_send_present_sinks(const struct shuffle_streams *st,
         struct bytes stage, const struct shuffle_excluded *excluded);
 
 /* Replaces `sinks` with the newest placement that an established source of the stage uses, if that

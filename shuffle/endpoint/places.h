@@ -18,7 +18,7 @@ void shuffle_places_set(struct shuffle_streams *st, const struct shuffle_cut_pla
 const struct shuffle_place *shuffle_places_find(
         const struct shuffle_streams *st, struct bytes stage);
 
-/* True if this exactly-once sink of the named stage is attached here or published by a live node. */
+/* True if this exactly-once sink of the stage is attached here or published by a live node. */
 bool shuffle_places_has_sink(
         const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id);
 

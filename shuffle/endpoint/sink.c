@@ -22,7 +22,7 @@ enum {
     /* Delay before the client is told that sources are running without the sink. Usually a
      * checkpoint gives the sink its share sooner. */
     LATE_NOTIFY_MS = 2000,
-    BACK_MS = 60000, /* an evicted sink continues its run if it attaches within this time */
+    REATTACH_MS = 60000, /* an evicted sink continues its run if it attaches within this time */
 };
 
 static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink *sink)
@@ -56,7 +56,7 @@ static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *s
     if (sink->state == SHUFFLE_SINK_GATHERING && shuffle_workers_missing(sink) == 0) {
         sink->state = SHUFFLE_SINK_RUNNING;
         publish_sinks(st, sink);
-        st->has_facts = true;
+        st->must_recheck = true;
     }
 }
 
@@ -96,13 +96,14 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
 static uint64_t ended_before(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_wire_attach *attach)
 {
-    bool is_same = shuffle_role_commits(attach->role) && stage->left_ms != 0 &&
-                   attach->want == stage->left_want && st->now_ms < stage->left_ms + BACK_MS;
+    bool is_same = shuffle_role_commits(attach->role) && stage->evicted_ms != 0 &&
+                   attach->want == stage->evicted_want &&
+                   st->now_ms < stage->evicted_ms + REATTACH_MS;
     uint64_t reported = 0;
 
-    stage->left_ms = 0;
+    stage->evicted_ms = 0;
     (void)bytes_to_u64(shuffle_attach_parts(attach).ended, &reported);
-    return is_same && stage->left_ended > reported ? stage->left_ended : reported;
+    return is_same && stage->evicted_ended > reported ? stage->evicted_ended : reported;
 }
 
 void shuffle_sink_attach(
@@ -214,7 +215,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
     if (sink->state == SHUFFLE_SINK_RUNNING) {
         publish_sinks(st, sink);
     }
-    st->has_facts = true;
+    st->must_recheck = true;
     shuffle_sink_close(st, sink);
 }
 
@@ -270,16 +271,16 @@ static void fail_for_leaving(struct shuffle_streams *st, struct shuffle_sink *si
     fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
 }
 
-void shuffle_sink_leave_out(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why)
+void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
             (unsigned long long)st->options.id, why);
-    sink->stage->left_ended =
+    sink->stage->evicted_ended =
             sink->ended.count - (sink->ended.counts_names ? sink->ended.named_count : 0);
-    sink->stage->left_want = sink->want;
-    sink->stage->left_ms = st->now_ms + 1;
+    sink->stage->evicted_want = sink->want;
+    sink->stage->evicted_ms = st->now_ms + 1;
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
@@ -326,14 +327,14 @@ static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
 }
 
-void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_LOST) {
             notify_lost(st, sink, in, "");
         }
     }
-    shuffle_sink_leave_out(st, sink, "rolled back to the last commit, because a source was lost");
+    shuffle_sink_evict(st, sink, "rolled back to the last commit, because a source was lost");
 }
 
 void shuffle_sink_fail_streams(

@@ -43,11 +43,11 @@ void shuffle_sink_place(
 
 /* Evicts and frees an exactly-once sink. Its sources resend its uncommitted records, and its
  * program attaches again. `why` completes the sentence "the sink of words on node 2 …". */
-void shuffle_sink_leave_out(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
+void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
 
 /* Rolls an exactly-once sink back to the last commit by evicting it, because it has uncommitted
  * records of a lost source. */
-void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a worker of an at-most-once sink has exited. Fails the streams with unacknowledged
  * records, which may have gone to that worker. If `is_for_open` is set, also fails those that may
@@ -125,7 +125,8 @@ void shuffle_sink_check(const struct shuffle_sink *sink);
 void shuffle_sink_set_limits(struct shuffle_sink *sink, uint64_t credit_limit, uint32_t record_max);
 
 /* True if sources are running under a placement that does not include this at-most-once sink. A
- * placement that a cut has replaced is ignored, because its publisher is about to replace it too. */
+ * placement that a cut has replaced is ignored, because its publisher is about to replace it
+ * too. */
 bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Forgets which sinks the placement had, so that a later placement without this sink does not end

@@ -34,7 +34,7 @@ void shuffle_sink_place(
 }
 
 /* True if `other` is the sink's placement, minus sinks on nodes that are dead. */
-static bool is_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+static bool is_without_dead_sinks(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *other)
 {
     const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
@@ -67,7 +67,7 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
         if (sink->placement.id == open->placement_id) {
             return true;
         }
-        if (!is_rest(st, sink, &open->sinks)) {
+        if (!is_without_dead_sinks(st, sink, &open->sinks)) {
             return false;
         }
     }
@@ -109,7 +109,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
     sink->placement.is_removed = was_in && !is_in;
     sink->placement.adopted_epoch = is_in ? sinks->epoch : 0;
-    st->has_facts = true;
+    st->must_recheck = true;
 }
 
 struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink)

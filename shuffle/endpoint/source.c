@@ -18,8 +18,8 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    SHOWN_MS = 3000, /* how long sinks may take to publish the last records */
-    ALONE_MAX = 256, /* the limit on sources that outlive their programs */
+    LINGER_MS = 3000, /* how long sinks may take to publish the last records */
+    ORPHANS_MAX = 256, /* the limit on sources that outlive their programs */
 };
 
 /* ---- attaching and detaching ---- */
@@ -44,7 +44,7 @@ void shuffle_source_attach(
     source->next_of_stage = source->stage->sources;
     source->stage->sources = source;
     source->stage->sources_count++;
-    st->has_facts = true;
+    st->must_recheck = true;
     shuffle_notify_read(st, client, false);
     shuffle_open_send_start(st, source);
 }
@@ -82,7 +82,7 @@ static void detach_source(struct shuffle_streams *st, struct shuffle_source *sou
         stage->established_count--;
         shuffle_open_send_publish(st, stage);
     }
-    st->has_facts = true;
+    st->must_recheck = true;
 }
 
 /* ---- failing ---- */
@@ -246,13 +246,14 @@ static void give_up(struct shuffle_streams *st, struct shuffle_source *source, c
 }
 
 /* Separates the source from its program, which has exited. */
-static void go_on_alone(struct shuffle_streams *st, struct shuffle_source *source)
+static void detach_program(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_programs_remove_source(st, source);
     shuffle_programs_add_source(st, source, 0);
 }
 
-static bool can_go_on_alone(const struct shuffle_streams *st, const struct shuffle_source *source)
+static bool can_outlive_program(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     size_t count = 0;
 
@@ -260,7 +261,7 @@ static bool can_go_on_alone(const struct shuffle_streams *st, const struct shuff
         count += s->program.client == 0 ? 1 : 0;
     }
     return source->mode->ends_with_commit && shuffle_source_is_established(source) &&
-           count < ALONE_MAX;
+           count < ORPHANS_MAX;
 }
 
 void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *source)
@@ -269,8 +270,8 @@ void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *s
     enum shuffle_fail_code code = shuffle_source_is_established(source) ? SHUFFLE_FAIL_SOURCE_LOST
                                                                         : SHUFFLE_FAIL_NOT_STARTED;
 
-    if (can_go_on_alone(st, source)) {
-        go_on_alone(st, source);
+    if (can_outlive_program(st, source)) {
+        detach_program(st, source);
         give_up(st, source, why);
         return;
     }
@@ -382,7 +383,7 @@ void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source 
         return;
     }
     shuffle_source_enter(source, SHUFFLE_SOURCE_DRAINING);
-    source->linger_until_ms = st->now_ms + SHOWN_MS;
+    source->linger_until_ms = st->now_ms + LINGER_MS;
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 

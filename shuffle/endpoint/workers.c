@@ -430,7 +430,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
     shuffle_shares_assign(st, sink, shares > 0 ? shares : 1);
     shuffle_shares_grant(st, sink);
     pass_on_echoes(st, sink);
-    st->has_facts = true;
+    st->must_recheck = true;
 }
 
 static bool done(struct shuffle_streams *st, struct shuffle_worker *worker,
@@ -474,7 +474,7 @@ void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *work
 
     if (!sink->mode->worker_lost(st, worker)) {
         free_worker(st, worker);
-        shuffle_sink_leave_out(st, sink, "was detached, because one of its workers exited");
+        shuffle_sink_evict(st, sink, "was detached, because one of its workers exited");
         return;
     }
 

@@ -67,7 +67,7 @@ struct shuffle_streams {
     uint64_t now_ms; /* as passed to the latest call */
     uint64_t deadline_ms; /* of the next tick, which may come earlier than necessary */
     uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
-    bool has_facts; /* the next turn must check all sources and sinks against the members */
+    bool must_recheck; /* the next turn must check all sources and sinks against the members */
     bool is_unsettled; /* another turn must run before the node waits for input */
     bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
 
@@ -95,7 +95,7 @@ struct shuffle_streams {
      * reserved in that budget, and those without which a source could not make progress. */
     struct block_pool windows;
     struct budget window_budget;
-    /* Blocks for large incoming records, whose memory was reserved when their credit was granted. */
+    /* Blocks for large incoming records, whose memory was reserved along with their credit. */
     struct block_pool granted;
     struct budget granted_budget;
     /* Reserves for when the shared budget is exhausted. See window.h. */

@@ -130,7 +130,7 @@ struct shuffle_instream *shuffle_instream_new(
 
 void shuffle_instream_settle(struct shuffle_instream *in)
 {
-    shuffle_sink_serve(in);
+    shuffle_sink_wake_stream(in);
     if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->end_next) {
         in->state = SHUFFLE_IN_DRAINED;
         in->expires_ms = UINT64_MAX;
@@ -178,12 +178,12 @@ void shuffle_instream_block(
 {
     const struct shuffle_wire_data data = {
             .stream = in->number, .first = in->received_records, .records = block_bytes(block)};
-    bool is_fine;
+    bool is_ok;
 
     if (in->format != shuffle_window_format(in) || block->owners > 1) {
-        is_fine = shuffle_instream_data(st, in, &data);
-        assert(is_fine);
-        (void)is_fine;
+        is_ok = shuffle_instream_data(st, in, &data);
+        assert(is_ok);
+        (void)is_ok;
         block_free(block);
         return;
     }
@@ -206,7 +206,7 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
         return false;
     }
     in->needed_limit = need->limit;
-    shuffle_sink_serve(in);
+    shuffle_sink_wake_stream(in);
     shuffle_window_extend(st, in);
     return true;
 }
@@ -249,7 +249,7 @@ void shuffle_instream_acked(
     if (in->extra_bytes > 0) {
         shuffle_window_shrink(st, in);
     }
-    shuffle_sink_serve(in);
+    shuffle_sink_wake_stream(in);
     if (in->link != 0 &&
             in->acked_bytes + in->window_bytes - in->credit_limit >= in->window_bytes / 4) {
         grant(st, in);
@@ -321,7 +321,7 @@ void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *
     in->sink->mode->source_lost(st, in);
     unbind(st, in);
     in->state = SHUFFLE_IN_LOST;
-    shuffle_sink_serve(in);
+    shuffle_sink_wake_stream(in);
     in->fail_code = in->sink->mode->lost_source_code;
     in->expires_ms = UINT64_MAX;
     in->is_grant_due = false;
@@ -372,7 +372,7 @@ void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instr
         return;
     }
     in->expires_ms = st->now_ms + 3 * st->options.connect_timeout_ms + 1000;
-    st->has_facts = true;
+    st->must_recheck = true;
     shuffle_streams_arm(st, in->expires_ms);
 }
 

@@ -58,7 +58,7 @@ struct shuffle_instream {
     size_t header_bytes;
     uint64_t header_hash; /* 0 without a header */
     bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
-    bool is_shown; /* the client has published the stream's last records */
+    bool is_published; /* the client has published the stream's last records */
 
     uint64_t received_records;
     uint64_t received_bytes;

@@ -567,7 +567,7 @@ void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstrea
 
 /* True if a partly filled block should wait for more records. With many sinks, each receives only a
  * few KiB in a turn, and full frames save a copy and most of the per-frame work at both ends. */
-static bool goes_on_filling(const struct shuffle_streams *st, const struct shuffle_outstream *out)
+static bool keeps_filling(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
@@ -582,7 +582,7 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
 
     for (struct shuffle_outstream *out = source->unsent; out != NULL; out = next) {
         next = out->next_unsent;
-        if (goes_on_filling(st, out)) {
+        if (keeps_filling(st, out)) {
             shuffle_streams_arm(st, out->filling_ms + SHUFFLE_FILLING_MS);
             continue;
         }

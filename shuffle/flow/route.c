@@ -294,7 +294,7 @@ static struct shuffle_outstream *find_large(struct shuffle_streams *st,
     }
     if (record->whole.size > out->record_max) {
         source->input.too_large = out;
-        st->has_facts = true;
+        st->must_recheck = true;
         return NULL;
     }
     return shuffle_outstream_finish_filling(st, out) ? out : NULL;

@@ -54,7 +54,7 @@ struct shuffle_sink_status {
 /* The sources that have finished or failed. The run ends when `count` reaches the sink's `want`. */
 struct shuffle_sink_ended {
     uint64_t count;
-    /* True if the node counts the named sources, including those that had no stream to this sink. */
+    /* True if the node counts the named sources, even those that had no stream to this sink. */
     bool counts_names;
     uint64_t named_count; /* the named sources in `count`; valid only if `counts_names` is set */
     uint64_t names_since; /* only named sources that ended after this epoch are counted */

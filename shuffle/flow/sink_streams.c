@@ -34,7 +34,7 @@ void shuffle_sink_add(
                         shuffle_compat_lacks_hashes(st, sink->mode, in->source.node);
     if (in->may_lack_keys) {
         sink->keyless_count++;
-        st->has_facts = true;
+        st->must_recheck = true;
     }
 
     in->next = sink->streams;
@@ -45,7 +45,7 @@ void shuffle_sink_add(
     }
 }
 
-void shuffle_sink_serve(struct shuffle_instream *in)
+void shuffle_sink_wake_stream(struct shuffle_instream *in)
 {
     struct shuffle_instream **first = &in->sink->due;
 

@@ -13,7 +13,7 @@ void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
 
 /* Makes the stream due, because it has records, acknowledgements or its end to pass on. A turn
  * visits only the due streams, so that idle ones cost nothing. */
-void shuffle_sink_serve(struct shuffle_instream *in);
+void shuffle_sink_wake_stream(struct shuffle_instream *in);
 
 /* Removes the stream from the list of due streams, if it is in that list. */
 void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream *in);

@@ -38,9 +38,9 @@ struct shuffle_stage {
     uint64_t lost_records; /* unconfirmed records of failed sources */
     /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
      * its count of ended sources and its `want`. */
-    uint64_t left_ended;
-    uint32_t left_want;
-    uint64_t left_ms; /* when it was evicted, plus 1; 0 once a sink has attached */
+    uint64_t evicted_ended;
+    uint32_t evicted_want;
+    uint64_t evicted_ms; /* when it was evicted, plus 1; 0 once a sink has attached */
 };
 
 /* Returns the stage with that name, or NULL if no local client has used it. */

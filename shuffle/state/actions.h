@@ -28,7 +28,7 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_LAMINAR_PAUSE, /* on: stop reading LaminarDB peers */
     SHUFFLE_STREAMS_LINK_HOLD, /* link, on: stop reading this link */
     SHUFFLE_STREAMS_BARRIER, /* peer, barrier: the frame 02 */
-    SHUFFLE_STREAMS_COMMIT_WRITTEN, /* barrier, difference; not `on`: it has failed, see
+    SHUFFLE_STREAMS_COMMIT_WRITTEN, /* barrier, checksum; not `on`: it has failed, see
             the list of blocked stages */
     SHUFFLE_STREAMS_COMMIT_WANTED, /* stage; `on`: sinks has one that is lost */
     SHUFFLE_STREAMS_NAME_WANTED, /* stage, name, count: the number of its source; answer
@@ -65,7 +65,7 @@ struct shuffle_streams_action {
     struct block *block;
     struct shuffle_wire_barrier barrier;
     enum shuffle_cut_event event;
-    uint64_t difference;
+    uint64_t checksum;
     struct bytes text; /* a NUL follows it */
 };
 

@@ -22,7 +22,7 @@ enum {
     END_MS = 3000, /* how long records must move before a reported stall is over */
 };
 
-static bool is_still(const struct shuffle_streams *st, uint64_t progress_ms)
+static bool is_stalled_since(const struct shuffle_streams *st, uint64_t progress_ms)
 {
     return st->now_ms >= progress_ms + WAIT_MIN_MS;
 }
@@ -46,14 +46,14 @@ static bool is_awaited(const struct shuffle_outstream *out)
 }
 
 /* The first stream whose records do not move, or NULL. */
-static const struct shuffle_outstream *find_still(
+static const struct shuffle_outstream *find_stalled_stream(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 
         if (is_awaited(out) && out->acked_records < out->routed_records &&
-                is_still(st, out->progress_ms)) {
+                is_stalled_since(st, out->progress_ms)) {
             return out;
         }
     }
@@ -93,7 +93,7 @@ static bool find_lost_sink(
 static bool find_obstacle(const struct shuffle_streams *st, struct shuffle_source *source,
         char text[static SHUFFLE_WAIT_BYTES])
 {
-    const struct shuffle_outstream *out = find_still(st, source);
+    const struct shuffle_outstream *out = find_stalled_stream(st, source);
 
     if (source->mode == &shuffle_exactly_once) {
         return shuffle_stage_why_no_epochs(st, source->stage, text) != NULL ||
@@ -188,7 +188,7 @@ static void update_sink(
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, text);
         shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
-    } else if (is_still(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
+    } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
         name_sink(sink->stage, st->options.id, text);
         shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
     }
@@ -209,7 +209,7 @@ static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *fou
         const struct shuffle_laminar_source *source = &l->sources[i];
         bool is_offering = source->asked_bytes > 0;
 
-        if ((is_offering || source->is_drained) && is_still(st, source->progress_ms)) {
+        if ((is_offering || source->is_drained) && is_stalled_since(st, source->progress_ms)) {
             shuffle_waits_add(found, stage, "waiting for node %llu, which is not accepting records",
                     (unsigned long long)(is_offering ? source->asked_peer : source->peer));
         }

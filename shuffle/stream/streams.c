@@ -247,7 +247,7 @@ bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32
 static void deliver_own(struct shuffle_streams *st, const struct shuffle_streams_action *action)
 {
     struct bytes payload = bytes_of(st->inner, action->payload.size);
-    bool is_fine;
+    bool is_ok;
 
     st->is_unsettled = true;
     if (action->type == SHUFFLE_STREAMS_BLOCK) {
@@ -265,12 +265,12 @@ static void deliver_own(struct shuffle_streams *st, const struct shuffle_streams
     assert(payload.size <= st->scratch_capacity);
     memcpy(st->inner, action->payload.data, action->payload.size);
     if (action->link == SHUFFLE_LINK_SELF) {
-        is_fine = to_sink(st, SHUFFLE_LINK_SELF_BACK, st->options.id, action->tag, payload);
+        is_ok = to_sink(st, SHUFFLE_LINK_SELF_BACK, st->options.id, action->tag, payload);
     } else {
-        is_fine = to_source(st, SHUFFLE_LINK_SELF, action->tag, payload);
+        is_ok = to_source(st, SHUFFLE_LINK_SELF, action->tag, payload);
     }
-    assert(is_fine);
-    (void)is_fine;
+    assert(is_ok);
+    (void)is_ok;
 }
 
 /* ---- turns and time ---- */
@@ -364,7 +364,7 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
     st->deadline_ms = UINT64_MAX;
     shuffle_programs_make_due(st);
     tick_drain(st);
-    shuffle_streams_apply_facts(st);
+    shuffle_streams_recheck(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
         shuffle_open_send_tick(st, s);

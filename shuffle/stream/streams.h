@@ -193,4 +193,4 @@ void shuffle_streams_check(const struct shuffle_streams *st);
 /* --- for the other files of this folder --- */
 
 /* Applies changes of the membership to all sources and sinks. */
-void shuffle_streams_apply_facts(struct shuffle_streams *st);
+void shuffle_streams_recheck(struct shuffle_streams *st);

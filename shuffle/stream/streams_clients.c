@@ -208,25 +208,25 @@ bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_
     struct shuffle_laminar_source *laminar =
             program == NULL ? shuffle_laminar_find(st->laminar, client) : NULL;
     union shuffle_wire_frame frame;
-    bool is_fine = shuffle_wire_decode_stream(tag, payload, &frame) && frame.stream == 0;
+    bool is_ok = shuffle_wire_decode_stream(tag, payload, &frame) && frame.stream == 0;
 
     st->now_ms = now_ms;
     if (program != NULL && program->worker != NULL) {
-        is_fine = is_fine && shuffle_worker_receive(st, program->worker, tag, &frame);
+        is_ok = is_ok && shuffle_worker_receive(st, program->worker, tag, &frame);
     } else if (program != NULL && program->source != NULL && tag == SHUFFLE_TAG_HEADER) {
-        is_fine = shuffle_route_header(st, program->source, payload);
+        is_ok = shuffle_route_header(st, program->source, payload);
     } else if (program != NULL && program->source != NULL && tag == SHUFFLE_TAG_POSITION) {
-        is_fine = shuffle_named_position(program->source, payload);
+        is_ok = shuffle_named_position(program->source, payload);
     } else if (program != NULL) {
         shuffle_program_make_due(st, program);
-        is_fine = is_fine && from_program(st, program, tag, &frame, &own);
+        is_ok = is_ok && from_program(st, program, tag, &frame, &own);
     } else if (laminar != NULL) {
-        is_fine = is_fine && shuffle_laminar_client(st, laminar, tag, &frame, &own);
+        is_ok = is_ok && shuffle_laminar_client(st, laminar, tag, &frame, &own);
     } else {
-        is_fine = true; /* the client has ended already */
+        is_ok = true; /* the client has ended already */
     }
     block_free(own);
-    return is_fine;
+    return is_ok;
 }
 
 void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)

@@ -19,12 +19,12 @@
 #include "shuffle/state/placement.h"
 #include "shuffle/stream/streams.h"
 
-void shuffle_streams_apply_facts(struct shuffle_streams *st)
+void shuffle_streams_recheck(struct shuffle_streams *st)
 {
     struct shuffle_instream *in = NULL;
     struct shuffle_source *next_source;
 
-    st->has_facts = false;
+    st->must_recheck = false;
     shuffle_programs_make_due(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;
@@ -46,14 +46,14 @@ void shuffle_streams_member(
     assert(member->id != st->options.id);
     shuffle_streams_begin(st, now_ms);
     shuffle_members_set(&st->members, member);
-    st->has_facts = true;
+    st->must_recheck = true;
 }
 
 void shuffle_streams_member_gone(struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
 {
     shuffle_streams_begin(st, now_ms);
     shuffle_members_remove(&st->members, id);
-    st->has_facts = true;
+    st->must_recheck = true;
 }
 
 void shuffle_streams_received_at(struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
@@ -152,7 +152,7 @@ void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint
     if (!entry->is_member) {
         shuffle_members_remove(&st->members, entry->facts.id);
     }
-    st->has_facts = true;
+    st->must_recheck = true;
 }
 
 /* Returns the source's stream to that node, or NULL. */

@@ -101,7 +101,7 @@ static void rest_idle_programs(struct shuffle_streams *st)
 static void check_program(const struct shuffle_streams *st, const struct shuffle_program *program)
 {
     assert(program->client == 0 || shuffle_program_find(st, program->client) == program);
-    assert(program->due_at != NULL || st->programs.are_all_due || st->has_facts ||
+    assert(program->due_at != NULL || st->programs.are_all_due || st->must_recheck ||
             is_at_rest(st, program));
 }
 
@@ -144,8 +144,8 @@ static void flush_sinks(struct shuffle_streams *st)
 static void apply_changes(struct shuffle_streams *st)
 {
     shuffle_barriers_clear_failed(st);
-    if (st->has_facts) {
-        shuffle_streams_apply_facts(st);
+    if (st->must_recheck) {
+        shuffle_streams_recheck(st);
     }
 }
 

@@ -6,7 +6,7 @@
  *
  *   shuffle_programs_wake_*    One source or sink has work to do in the next turn.
  *   shuffle_streams_unsettle   Any program may have work, and the next turn must run at once.
- *   st->has_facts              The members, sinks or placements have changed, so the next turn must
+ *   st->must_recheck           The members, sinks or placements have changed, so the next turn must
  *                              check whether each source and sink can still continue.
  *   shuffle_streams_arm        Something becomes due at a later time. */
 #pragma once
