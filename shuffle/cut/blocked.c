@@ -1,9 +1,5 @@
 #include "shuffle/cut/blocked.h"
 
-#include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
-
 #include "shuffle/cut/commit.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/modes.h"
@@ -14,6 +10,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
+#include "shuffle/flow/wait_reason.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/waits.h"
 
@@ -22,16 +19,14 @@ enum {
     REPORT_MS = 1000,
 };
 
-void shuffle_blocked_add(
-        struct shuffle_streams *st, const struct shuffle_stage *stage, const char *format, ...)
+void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,
+        enum shuffle_wait_code code, uint64_t node)
 {
+    const struct shuffle_wait_reason reason = {code, node};
     char text[SHUFFLE_WAIT_BYTES];
-    va_list args;
 
-    va_start(args, format);
-    (void)vsnprintf(text, sizeof(text), format, args);
-    va_end(args);
-    shuffle_waits_add(&st->commit->blocked, bytes_text(stage->name), "%s", text);
+    shuffle_waits_add(&st->commit->blocked, bytes_text(stage->name), "%s",
+            shuffle_wait_reason_text(st, stage, reason, text));
 }
 
 /* ---- connections ---- */
@@ -51,13 +46,9 @@ static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *s
         bool is_connected)
 {
     if (!takes_part(st, node)) {
-        shuffle_blocked_add(st, stage,
-                "waiting for node %" PRIu64 ", which is not taking part in commits at the moment",
-                node);
+        shuffle_blocked_add(st, stage, SHUFFLE_WAIT_NOT_COMMITTING, node);
     } else if (!is_connected) {
-        shuffle_blocked_add(st, stage,
-                "waiting for a connection between nodes %" PRIu64 " and %" PRIu64, st->options.id,
-                node);
+        shuffle_blocked_add(st, stage, SHUFFLE_WAIT_DISCONNECTED, node);
     }
 }
 
@@ -69,20 +60,14 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
         const struct shuffle_outstream *out = source->streams[i];
 
         if (out->state == SHUFFLE_OUT_LOST) {
-            shuffle_blocked_add(st, source->stage,
-                    "waiting for a new sink: the sink on node %" PRIu64
-                    " has exited or detached; its own messages, or weft info there, show why",
-                    out->sink.node);
+            shuffle_blocked_add(st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node);
         } else if (out->state != SHUFFLE_OUT_DONE && shuffle_commit_needs_mark(out)) {
             check_peer(st, source->stage, out->sink.node,
                     !out->was_open || out->state == SHUFFLE_OUT_OPEN);
         }
     }
     if (source->spill.replay.head != NULL) {
-        shuffle_blocked_add(st, source->stage,
-                "waiting for node %" PRIu64
-                " to resend the records of a lost sink to the other sinks",
-                st->options.id);
+        shuffle_blocked_add(st, source->stage, SHUFFLE_WAIT_RESENDING, st->options.id);
     }
 }
 
@@ -90,9 +75,7 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
 
 static void add_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    shuffle_blocked_add(st, sink->stage,
-            "waiting for the sink on node %" PRIu64 " to write its records to disk",
-            st->options.id);
+    shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
 }
 
 static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
@@ -129,9 +112,7 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
             continue;
         }
         if (in != NULL) {
-            shuffle_blocked_add(st, sink->stage,
-                    "waiting for a source on node %" PRIu64 " to reach the commit point",
-                    in->source.node);
+            shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SOURCE_UNMARKED, in->source.node);
             continue;
         }
         shuffle_pace_late(st, sink);

@@ -11,12 +11,12 @@
  * it is not empty. */
 #pragma once
 
-#include "shuffle/flow/context.h"
+#include "shuffle/flow/wait_reason.h"
 
 /* Adds a stage to the list until the list is next rebuilt. A stage that is already listed keeps its
  * reason. */
 void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,
-        const char *format, ...) __attribute__((format(printf, 3, 4)));
+        enum shuffle_wait_code code, uint64_t node);
 
 /* Rebuilds the list of blocked stages. */
 void shuffle_blocked_find(struct shuffle_streams *st);

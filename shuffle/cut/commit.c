@@ -1,7 +1,6 @@
 #include "shuffle/cut/commit.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -24,6 +23,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
+#include "shuffle/flow/wait_reason.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
@@ -235,10 +235,7 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
 void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit->cut)) {
-        shuffle_blocked_add(st, sink->stage,
-                "waiting for a new sink: the sink on node %" PRIu64
-                " has exited or detached; its own messages, or weft info there, show why",
-                st->options.id);
+        shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_LOST, st->options.id);
         answer_cut(st, false);
     }
 }

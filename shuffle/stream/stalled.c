@@ -1,7 +1,5 @@
 #include "shuffle/stream/stalled.h"
 
-#include <stdio.h>
-
 #include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_send.h"
@@ -14,6 +12,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
+#include "shuffle/flow/wait_reason.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/wire/record.h"
 
@@ -27,13 +26,13 @@ static bool is_stalled_since(const struct shuffle_streams *st, uint64_t progress
     return st->now_ms >= progress_ms + WAIT_MIN_MS;
 }
 
-/* Names a sink whose program has stopped reading. */
-static void name_sink(
-        const struct shuffle_stage *stage, uint64_t node, char text[static SHUFFLE_WAIT_BYTES])
+static void add_wait(const struct shuffle_streams *st, struct shuffle_waits *found,
+        const struct shuffle_stage *stage, struct shuffle_wait_reason reason)
 {
-    (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-            "waiting for the sink of stage %s on node %llu, which is not reading its records",
-            stage->name, (unsigned long long)node);
+    char text[SHUFFLE_WAIT_BYTES];
+
+    shuffle_waits_add(found, bytes_text(stage->name), "%s",
+            shuffle_wait_reason_text(st, stage, reason, text));
 }
 
 /* ---- sources ---- */
@@ -60,56 +59,54 @@ static const struct shuffle_outstream *find_stalled_stream(
     return NULL;
 }
 
-/* The stage gets another placement. */
-static bool find_rotation(const struct shuffle_source *source, char text[static SHUFFLE_WAIT_BYTES])
-{
-    if (source->spill.is_held) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for a checkpoint that moves stage %s to other sinks", source->stage->name);
-    } else if (source->opening.unanswered > 0) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for the new sinks of stage %s to respond",
-                source->stage->name);
-    }
-    return source->spill.is_held || source->opening.unanswered > 0;
-}
-
-/* A stage whose last sink has ended has no cut, which would report that. */
-static bool find_lost_sink(
-        const struct shuffle_source *source, char text[static SHUFFLE_WAIT_BYTES])
+/* A stage that has lost its last sink is not cut, so no epoch would report the loss. */
+static struct shuffle_wait_reason find_lost_sink(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
-        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
-            (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                    "waiting for a new sink: the sink on node %llu has exited or detached; its own "
-                    "messages, or weft info there, show why",
-                    (unsigned long long)source->streams[i]->sink.node);
-            return true;
+        const struct shuffle_outstream *out = source->streams[i];
+
+        if (out->state == SHUFFLE_OUT_LOST) {
+            return (struct shuffle_wait_reason){SHUFFLE_WAIT_SINK_LOST, out->sink.node};
         }
     }
-    return false;
+    return (struct shuffle_wait_reason){.code = SHUFFLE_WAIT_NONE};
 }
 
-/* Why an established source does not continue. */
-static bool find_obstacle(const struct shuffle_streams *st, struct shuffle_source *source,
-        char text[static SHUFFLE_WAIT_BYTES])
+/* Returns what an established at-most-once source is waiting for. */
+static struct shuffle_wait_reason find_stall(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     const struct shuffle_outstream *out = find_stalled_stream(st, source);
+    struct shuffle_wait_reason reason = {.code = SHUFFLE_WAIT_NONE};
 
-    if (source->mode == &shuffle_exactly_once) {
-        return shuffle_stage_why_no_epochs(st, source->stage, text) != NULL ||
-               find_lost_sink(source, text);
-    }
-    if (out != NULL && out->state != SHUFFLE_OUT_OPEN) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for a connection to node %llu, which has a sink of stage %s",
-                (unsigned long long)out->sink.node, source->stage->name);
-        return true;
-    }
     if (out != NULL) {
-        name_sink(source->stage, out->sink.node, text);
+        reason.code = out->state == SHUFFLE_OUT_OPEN ? SHUFFLE_WAIT_SINK_NOT_READING
+                                                     : SHUFFLE_WAIT_SINK_UNREACHABLE;
+        reason.node = out->sink.node;
+    } else if (source->spill.is_held) {
+        reason.code = SHUFFLE_WAIT_ROTATION;
+    } else if (source->opening.unanswered > 0) {
+        reason.code = SHUFFLE_WAIT_NEW_SINKS;
+    }
+    return reason;
+}
+
+/* If the established source is stalled, writes the reason to `text` and returns true. */
+static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
+        char text[static SHUFFLE_WAIT_BYTES])
+{
+    bool is_exactly_once = source->mode == &shuffle_exactly_once;
+    struct shuffle_wait_reason reason;
+
+    if (is_exactly_once && shuffle_stage_why_no_epochs(st, source->stage, text) != NULL) {
         return true;
     }
-    return find_rotation(source, text);
+    reason = is_exactly_once ? find_lost_sink(source) : find_stall(st, source);
+    if (reason.code == SHUFFLE_WAIT_NONE) {
+        return false;
+    }
+    (void)shuffle_wait_reason_text(st, source->stage, reason, text);
+    return true;
 }
 
 static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
@@ -189,8 +186,8 @@ static void update_sink(
         (void)shuffle_workers_why_waiting(st, sink, text);
         shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
     } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
-        name_sink(sink->stage, st->options.id, text);
-        shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
+        add_wait(st, found, sink->stage,
+                (struct shuffle_wait_reason){SHUFFLE_WAIT_SINK_NOT_READING, st->options.id});
     }
 }
 
@@ -199,19 +196,19 @@ static void update_sink(
 static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *found)
 {
     const struct shuffle_laminar *l = st->laminar;
-    struct bytes stage = bytes_text(l->stage.name);
 
     if (l->is_paused && l->stage.sink == NULL) {
-        shuffle_waits_add(found, stage, "waiting for a sink on node %llu, whose buffer is full",
-                (unsigned long long)st->options.id);
+        add_wait(st, found, &l->stage,
+                (struct shuffle_wait_reason){SHUFFLE_WAIT_BUFFER_FULL, st->options.id});
     }
     for (size_t i = 0; i < l->sources_count; i++) {
         const struct shuffle_laminar_source *source = &l->sources[i];
         bool is_offering = source->asked_bytes > 0;
 
         if ((is_offering || source->is_drained) && is_stalled_since(st, source->progress_ms)) {
-            shuffle_waits_add(found, stage, "waiting for node %llu, which is not accepting records",
-                    (unsigned long long)(is_offering ? source->asked_peer : source->peer));
+            add_wait(st, found, &l->stage,
+                    (struct shuffle_wait_reason){SHUFFLE_WAIT_PEER_NOT_ACCEPTING,
+                            is_offering ? source->asked_peer : source->peer});
         }
     }
 }
