@@ -2,8 +2,8 @@
  * yet. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
+#include "base/array.h"
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
@@ -70,7 +70,7 @@ struct shuffle_barriers_early *shuffle_barriers_early(
     if (at < b->early_count) {
         discard(st, b->early[at].checkpoint);
     }
-    b->early = shuffle_allocated(realloc(b->early, (b->early_count + 1) * sizeof(*b->early)));
+    b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
     b->early[b->early_count++] = (struct shuffle_barriers_early){
             .checkpoint = checkpoint, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, expires_ms(st));

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/programs.h"
@@ -89,7 +90,7 @@ struct shuffle_laminar_link *shuffle_laminar_link_of(
     if (known != NULL) {
         return known;
     }
-    l->links = shuffle_allocated(realloc(l->links, (l->links_count + 1) * sizeof(*l->links)));
+    l->links = array_grow(l->links, l->links_count, sizeof(*l->links));
     l->links[l->links_count] = (struct shuffle_laminar_link){.link = link, .peer = peer};
     return &l->links[l->links_count++];
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/list.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
@@ -437,15 +438,10 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    struct shuffle_sink **at = &st->sinks;
-
     while (sink->streams != NULL) {
         shuffle_instream_free(st, sink->streams);
     }
-    while (*at != sink) {
-        at = &(*at)->next;
-    }
-    *at = sink->next;
+    LIST_REMOVE(shuffle_sink, &st->sinks, sink, next);
     shuffle_workers_close(st, sink);
     shuffle_programs_remove_sink(st, sink);
     sink->stage->sink = NULL;

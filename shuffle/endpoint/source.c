@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/list.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/flow/context.h"
@@ -51,17 +52,8 @@ void shuffle_source_attach(
 
 void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    struct shuffle_source **at = &st->sources;
-    struct shuffle_source **at_stage = &source->stage->sources;
-
-    while (*at != source) {
-        at = &(*at)->next;
-    }
-    *at = source->next;
-    while (*at_stage != source) {
-        at_stage = &(*at_stage)->next_of_stage;
-    }
-    *at_stage = source->next_of_stage;
+    LIST_REMOVE(shuffle_source, &st->sources, source, next);
+    LIST_REMOVE(shuffle_source, &source->stage->sources, source, next_of_stage);
     shuffle_programs_remove_source(st, source);
     shuffle_open_send_close(st, source);
     shuffle_route_close(source);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/list.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/compat.h"
@@ -29,17 +30,14 @@ uint32_t shuffle_workers_open(struct shuffle_sink *sink)
 static struct shuffle_worker *new_worker(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client, uint32_t number)
 {
-    struct shuffle_worker **at = &sink->workers->first;
+
     struct shuffle_worker *worker = shuffle_allocated(calloc(1, sizeof(*worker)));
 
     worker->number = number;
     worker->sink = sink;
     worker->program = (struct shuffle_program){.client = client, .worker = worker};
     shuffle_program_add(st, &worker->program);
-    while (*at != NULL) {
-        at = &(*at)->next;
-    }
-    *at = worker;
+    LIST_APPEND(shuffle_worker, &sink->workers->first, worker, next);
     sink->workers->count++;
     return worker;
 }
@@ -48,12 +46,8 @@ static struct shuffle_worker *new_worker(
 static void free_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_workers *all = worker->sink->workers;
-    struct shuffle_worker **at = &all->first;
 
-    while (*at != worker) {
-        at = &(*at)->next;
-    }
-    *at = worker->next;
+    LIST_REMOVE(shuffle_worker, &all->first, worker, next);
     all->count--;
     for (size_t slot = 0; slot < SHUFFLE_WORKER_SLOTS; slot++) {
         if (all->slots[slot] == worker) {

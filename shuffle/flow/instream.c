@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/list.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
@@ -22,16 +23,13 @@ static struct shuffle_instream **instream_bucket(
 
 static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    struct shuffle_instream **at = instream_bucket(st, in->link, in->number);
+
     uint32_t link = in->link;
 
     if (link == 0) {
         return;
     }
-    while (*at != in) {
-        at = &(*at)->next_in_bucket;
-    }
-    *at = in->next_in_bucket;
+    LIST_REMOVE(shuffle_instream, instream_bucket(st, link, in->number), in, next_in_bucket);
     in->link = 0;
     shuffle_streams_use_link(st, link, false);
 }
@@ -74,12 +72,8 @@ struct shuffle_instream *shuffle_instream_of_source(
 /* Frees a stream that has already been removed from its sink or from the remembered streams. */
 static void free_instream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    struct shuffle_instream **at = &st->source_buckets[source_bucket(&in->source)];
-
-    while (*at != in) {
-        at = &(*at)->next_of_source;
-    }
-    *at = in->next_of_source;
+    LIST_REMOVE(
+            shuffle_instream, &st->source_buckets[source_bucket(&in->source)], in, next_of_source);
     free(in);
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/frame.h"
+#include "base/list.h"
 #include "shuffle/flow/compat.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/send.h"
@@ -41,16 +42,6 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
     out->next_in_bucket = *first;
     *first = out;
     return out;
-}
-
-static void remove_from_bucket(struct shuffle_streams *st, struct shuffle_outstream *out)
-{
-    struct shuffle_outstream **at = outstream_bucket(st, out->number);
-
-    while (*at != out) {
-        at = &(*at)->next_in_bucket;
-    }
-    *at = out->next_in_bucket;
 }
 
 static void set_link(struct shuffle_streams *st, struct shuffle_outstream *out, uint32_t link,
@@ -254,7 +245,7 @@ void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream
 {
     drop_kept(st, out, UINT64_MAX);
     set_link(st, out, 0, SHUFFLE_OUT_DONE);
-    remove_from_bucket(st, out);
+    LIST_REMOVE(shuffle_outstream, outstream_bucket(st, out->number), out, next_in_bucket);
     remove_unsent(out);
     block_free(out->filling);
     block_free(out->full);

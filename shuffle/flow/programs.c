@@ -1,5 +1,6 @@
 #include "shuffle/flow/programs.h"
 
+#include "base/list.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
@@ -63,13 +64,8 @@ void shuffle_program_rest(struct shuffle_streams *st, struct shuffle_program *pr
 
 void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program)
 {
-    struct shuffle_program **at = program_bucket(st, program->client);
-
     shuffle_program_rest(st, program);
-    while (*at != program) {
-        at = &(*at)->next_in_bucket;
-    }
-    *at = program->next_in_bucket;
+    LIST_REMOVE(shuffle_program, program_bucket(st, program->client), program, next_in_bucket);
 }
 
 void shuffle_programs_make_due(struct shuffle_streams *st)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/list.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
@@ -36,12 +37,8 @@ void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
 
 static void remove_idle_stage(struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    struct shuffle_stage **at = &st->stage_buckets[stage_bucket(bytes_text(stage->name))];
-
-    while (*at != stage) {
-        at = &(*at)->next_in_bucket;
-    }
-    *at = stage->next_in_bucket;
+    LIST_REMOVE(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
+            next_in_bucket);
 }
 
 static bool is_unused(const struct shuffle_stage *stage)
