@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "shuffle/cut/blocked.h"
 #include "shuffle/cut/cuts.h"
+#include "shuffle/cut/demand.h"
 #include "shuffle/cut/modes.h"
 #include "shuffle/cut/pace.h"
 #include "shuffle/endpoint/named.h"
@@ -17,7 +18,6 @@
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/outstream.h"
-#include "shuffle/flow/programs.h"
 #include "shuffle/flow/route.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
@@ -30,10 +30,6 @@
 #include "shuffle/state/names.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/state/waits.h"
-
-enum {
-    WANT_MIN_MS = 50, /* until an urgent request is repeated for the first time */
-};
 
 /* ---- placements ---- */
 
@@ -619,168 +615,6 @@ void shuffle_streams_commit_waiting(
     }
 }
 
-/* ---- asking for epochs ---- */
-
-enum need {
-    NONE,
-    SOON, /* some records are not committed */
-    NOW, /* a program is waiting for the next epoch */
-};
-
-/* True if the stage cannot be cut, so that requesting an epoch for it would be useless. */
-static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    return shuffle_waits_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
-}
-
-static const struct shuffle_outstream *find_lost(const struct shuffle_source *source)
-{
-    for (size_t i = 0; i < source->streams_count; i++) {
-        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
-            return source->streams[i];
-        }
-    }
-    return NULL;
-}
-
-static enum need need_of_source(
-        const struct shuffle_streams *st, const struct shuffle_source *source)
-{
-    enum need need = NONE;
-
-    if (source->mode == &shuffle_at_most_once || shuffle_source_is_lingering(source) ||
-            source->spill.replay.head != NULL || find_lost(source) != NULL ||
-            is_blocked(st, source->stage)) {
-        return NONE;
-    }
-    if (!shuffle_source_is_established(source)) {
-        /* The source may have been refused because this node or the sink's node has missed an
-         * epoch. Nodes learn what they have missed when the next epoch begins. */
-        return source->opening.retry_ms == 0 ? NONE : SOON;
-    }
-    for (size_t i = 0; i < source->streams_count; i++) {
-        const struct shuffle_outstream *out = source->streams[i];
-
-        if (out->routed_records > out->committed_records) {
-            need = SOON;
-        }
-    }
-    if (need == SOON &&
-            (source->has_replayed ||
-                    source->stage->kept_bytes >= shuffle_outstream_room(st, source->stage) / 2)) {
-        need = NOW;
-    }
-    return shuffle_source_has_read_all(source) && !shuffle_route_is_spilled(source) ? NOW : need;
-}
-
-/* A sink with an open stream requests nothing, because the source's node does so. */
-static enum need need_of_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_clean(sink) ||
-            is_blocked(st, sink->stage)) {
-        return NONE;
-    }
-    return shuffle_sink_is_run_over(sink) ? NOW : SOON;
-}
-
-static enum need most(enum need a, enum need b)
-{
-    return a > b ? a : b;
-}
-
-/* The next cut would probably leave the stage out again, so its need is not urgent. The leader
- * begins an epoch by itself as soon as the stage can be cut. */
-static enum need unless_skipped(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
-{
-    return need == NOW && shuffle_waits_find(&st->commit->skipped, bytes_text(stage->name)) != NULL
-                   ? SOON
-                   : need;
-}
-
-/* Returns the most urgent need. Only due programs are searched, because a program that needs an
- * epoch stays due. */
-static enum need find_need(struct shuffle_streams *st)
-{
-    enum need need = NONE;
-
-    for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
-        if (p->source != NULL) {
-            need = most(need, unless_skipped(st, p->source->stage, need_of_source(st, p->source)));
-        } else if (p->sink->mode == &shuffle_exactly_once) {
-            need = most(need, unless_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
-        }
-    }
-    return need;
-}
-
-static void want(struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
-{
-    uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
-    struct writer w = writer_of(copied, sizeof(copied));
-    const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_COMMIT_WANTED, .stage = stage, .on = lost != NULL};
-
-    writer_put(&w, stage);
-    if (lost != NULL) {
-        shuffle_wire_put_sink(&w, lost);
-    }
-    shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
-}
-
-static bool has_lost_sink(struct shuffle_streams *st)
-{
-    const struct shuffle_program *p = shuffle_programs_due(st);
-
-    while (p != NULL && (p->source == NULL || find_lost(p->source) == NULL)) {
-        p = p->next_due;
-    }
-    return p != NULL;
-}
-
-/* Reports a loss at once, and then every second. This has a timer of its own, because a stage may
- * lack its sinks for hours, and must not affect when the others get their epochs. */
-static void report_lost(struct shuffle_streams *st)
-{
-    if (!has_lost_sink(st)) {
-        return;
-    }
-    if (st->now_ms < st->commit->report_lost_ms) {
-        shuffle_streams_arm(st, st->commit->report_lost_ms);
-        return;
-    }
-    st->commit->report_lost_ms = st->now_ms + SHUFFLE_COMMIT_MS;
-    shuffle_streams_arm(st, st->commit->report_lost_ms);
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        for (size_t i = 0; i < s->streams_count; i++) {
-            if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
-                want(st, bytes_text(s->stage->name), &s->streams[i]->sink);
-            }
-        }
-    }
-}
-
-static void ask_for_epoch(struct shuffle_streams *st)
-{
-    struct shuffle_commit *commit = st->commit;
-    enum need need = find_need(st);
-    uint64_t due_ms = commit->wanted_ms + (need == NOW ? commit->repeat_ms : SHUFFLE_COMMIT_MS);
-
-    if (need == NONE) {
-        return;
-    }
-    if (st->now_ms < due_ms) {
-        shuffle_streams_arm(st, due_ms);
-        return;
-    }
-    commit->wanted_ms = st->now_ms;
-    commit->repeat_ms = commit->repeat_ms == 0                  ? WANT_MIN_MS
-                        : commit->repeat_ms < SHUFFLE_COMMIT_MS ? 2 * commit->repeat_ms
-                                                                : SHUFFLE_COMMIT_MS;
-    want(st, bytes_text(""), NULL);
-    shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
-}
-
 /* ---- turns ---- */
 
 /* Fails the cut if a stage is blocked or late, so that the next cut can skip that stage. */
@@ -804,8 +638,7 @@ void shuffle_commit_flush(struct shuffle_streams *st)
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
     if (!shuffle_cut_is_running(&st->commit->cut)) {
-        report_lost(st);
-        ask_for_epoch(st);
+        shuffle_demand_flush(st);
     } else if (shuffle_cut_is_written(st, &st->commit->cut)) {
         answer_cut(st, true);
     } else {
