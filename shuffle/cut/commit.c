@@ -215,6 +215,7 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
 {
     const struct shuffle_sink_id id = shuffle_sink_id(st, sink);
 
+    assert(sink->cut.state == SHUFFLE_SINK_CUT_PENDING);
     if (!shuffle_cut_is_running(&st->commit->cut)) {
         return false;
     }

@@ -276,6 +276,7 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
+    assert(sink->mode->retains_records);
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
             (unsigned long long)st->options.id, why);
     sink->stage->evicted_ended =
@@ -343,6 +344,7 @@ void shuffle_sink_fail_streams(
 {
     struct shuffle_instream *next;
 
+    assert(!sink->mode->retains_records);
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
         bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
 

@@ -1,4 +1,5 @@
 /* The placement in force at a sink: all its streams name the same one. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -63,6 +64,7 @@ struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink)
 bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_open *open)
 {
+    assert(!sink->mode->is_placed_by_epochs);
     if (any_open(sink) != NULL) {
         if (sink->placement.id == open->placement_id) {
             return true;
@@ -100,6 +102,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     bool was_in = sink->placement.packed != NULL && shuffle_sink_is_in(st, sink, &before);
     bool is_in = shuffle_sink_is_in(st, sink, sinks);
 
+    assert(!sink->mode->is_placed_by_epochs);
     if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
         return; /* applied already */
     }

@@ -370,6 +370,7 @@ bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_out
 
 void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source *source)
 {
+    assert(source->mode->ends_with_commit && source->cut.is_final);
     if (source->input.state == SHUFFLE_INPUT_ABANDONED) {
         end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->input.abandon_reason);
         return;

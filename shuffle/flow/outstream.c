@@ -195,6 +195,7 @@ bool shuffle_outstream_resume(
 void shuffle_outstream_committed(
         struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
 {
+    assert(out->source->mode->retains_records);
     out->committed_records = records;
     drop_kept(st, out, records);
 }
@@ -202,6 +203,7 @@ void shuffle_outstream_committed(
 bool shuffle_outstream_take_back(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block_list *to)
 {
+    assert(out->source->mode->retains_records);
     while (out->kept != NULL) {
         uint64_t first = out->kept->first_record;
         size_t end = out->kept->frame_start + out->kept->frame_size;

@@ -498,6 +498,7 @@ bool shuffle_route_mark(struct shuffle_streams *st, struct shuffle_source *sourc
 
 void shuffle_route_hold(struct shuffle_source *source, size_t offset)
 {
+    assert(source->state == SHUFFLE_SOURCE_RUNNING);
     source->spill.hold_offset = offset;
     source->spill.is_held = true;
 }
