@@ -2,7 +2,6 @@
 
 enum {
     STEP_US = 100, /* minimum duration of a step */
-    RETRY_US = 500000, /* between two requests for an unknown outcome */
 };
 
 static void on_turn(struct world *w, const struct world_event *event);
@@ -19,6 +18,18 @@ static void schedule(struct world *w, struct world_recv *r, uint64_t after_us)
     if (at_us < r->at_us) {
         r->at_us = at_us;
         world_at(w, at_us, on_turn)->about = number;
+    }
+}
+
+static uint64_t now_ms(const struct world *w)
+{
+    return w->now_us / 1000;
+}
+
+static void schedule_at(struct world *w, struct world_recv *r, uint64_t at_ms)
+{
+    if (at_ms != UINT64_MAX) {
+        schedule(w, r, at_ms > now_ms(w) ? at_ms * 1000 - w->now_us : STEP_US);
     }
 }
 
@@ -82,6 +93,7 @@ static void perform(struct world *w, struct world_recv *r, const struct commit_s
         world_check_name(w, r, s->to);
         world_directory_change(d, s->name, s->to);
         world_check_files(w, r->stage);
+        r->latest = s->file.epoch > r->latest.epoch ? s->file : r->latest;
         break;
     case COMMIT_MARK:
     case COMMIT_RESUME:
@@ -170,12 +182,13 @@ static void on_outcome(
 {
     struct world_recv *r = c->owner;
     enum shuffle_outcome_code code = (enum shuffle_outcome_code)outcome->code;
+    struct error err;
 
     world_check_decision(w, r->node, outcome->epoch, outcome->checkpoint, code);
-    commit_files_outcome(&r->files, outcome->checkpoint, code);
-    if (code == SHUFFLE_OUTCOME_COMMITTED && r->files.earliest != UINT64_MAX) {
-        schedule(w, r, STEP_US); /* earlier epochs are decided too */
+    if (settle_own_outcome(&r->life.settle, outcome->epoch, outcome->checkpoint, code, &err) != 0) {
+        world_fail(w, r->node, "recv: %s", err.text);
     }
+    schedule_at(w, r, r->life.settle.due_ms);
 }
 
 static void on_number(struct world *w, struct world_program *c, uint32_t number)
@@ -183,8 +196,8 @@ static void on_number(struct world *w, struct world_program *c, uint32_t number)
     struct world_recv *r = c->owner;
 
     r->number = number;
-    commit_files_set_worker(&r->files, number);
-    schedule(w, r, STEP_US); /* for the pass that this needs */
+    settle_set_worker(&r->life.settle, number);
+    schedule_at(w, r, r->life.settle.due_ms);
 }
 
 /* One of its connections has ended. */
@@ -222,118 +235,194 @@ bool world_recv_is_settled(const struct world_recv *r)
     return r->sink != NULL;
 }
 
-/* --- the files of earlier runs ---------------------------------------------------------- */
+/* --- requests --- */
 
-static void request(struct world *w, struct world_recv *r)
+static void request(struct world *w, struct world_recv *r, const struct commit_file *file)
 {
     char json[128];
 
     (void)snprintf(json, sizeof(json),
             "{\"cmd\":\"outcome\",\"epoch\":\"%" PRIu64 "\",\"checkpoint\":\"%" PRIu64 "\"}",
-            r->file.epoch, r->file.checkpoint);
+            file->epoch, file->checkpoint);
     r->call = world_program(w, world_call(w, r->node, json));
     r->call->owner = r;
     r->call->on.ended = on_end;
 }
 
-/* The first request, for epoch 0, is for the id of the node. */
-static void begin(struct world *w, struct world_recv *r)
+static void on_node_answer(struct world *w, struct world_recv *r, const struct world_program *call)
 {
-    commit_files_init(
-            &r->files, bytes_text(r->stage), w->nodes[r->node]->settings.id, prng_u64(&w->rng));
+    struct outcome_node node;
+
+    if (call->state != WORLD_DONE || !outcome_read_node(bytes_text(call->text), &node)) {
+        end(w, r, call->text);
+        return;
+    }
+    lifecycle_node_answered(&r->life, &node, prng_u64(&w->rng));
     r->earlier = r->files;
-    r->file = (struct commit_file){.epoch = 0};
-    r->name[0] = '\0';
-    r->is_any_unknown = false;
-    request(w, r);
-}
-
-/* Sets `name` and `file`; false if this was the last one. */
-static bool find_next(struct world_recv *r)
-{
-    const struct world_entries *now = &r->directory.now;
-    const char *next = "";
-
-    for (size_t i = 0; i < now->count; i++) {
-        const char *name = now->items[i].name;
-
-        if (strcmp(name, r->name) > 0 && (next[0] == '\0' || strcmp(name, next) < 0) &&
-                commit_files_parse(&r->file, bytes_text(r->stage), name) &&
-                !commit_files_owns(&r->files, &r->file)) {
-            next = name;
-        }
-    }
-    (void)snprintf(r->name, sizeof(r->name), "%s", next);
-    return next[0] != '\0' && commit_files_parse(&r->file, bytes_text(r->stage), r->name);
-}
-
-static void settle(struct world *w, struct world_recv *r, enum shuffle_outcome_code code)
-{
-    if (code == SHUFFLE_OUTCOME_UNKNOWN) {
-        r->is_any_unknown = true;
-    } else {
-        world_check_decision(w, r->node, r->file.epoch, r->file.checkpoint, code);
-        commit_files_settle(&r->earlier, &r->file, code);
-    }
-    schedule(w, r, STEP_US);
 }
 
 static void read_answer(struct world *w, struct world_recv *r)
 {
-    const struct world_program *c = r->call;
-    enum shuffle_outcome_code code =
-            strstr(c->text, "\"committed\"") != NULL ? SHUFFLE_OUTCOME_COMMITTED
-            : strstr(c->text, "\"aborted\"") != NULL ? SHUFFLE_OUTCOME_ABORTED
-                                                     : SHUFFLE_OUTCOME_UNKNOWN;
+    const struct world_program *call = r->call;
+    struct bytes json = bytes_text(call->text);
+    struct lifecycle *l = &r->life;
+    struct error err;
 
     r->call = NULL;
-    if (r->name[0] != '\0') {
-        settle(w, r, code);
-    } else if (c->state == WORLD_DONE) {
+    if (l->step == LIFECYCLE_ASK_NODE) {
+        on_node_answer(w, r, call);
+    } else if (l->settle.step != SETTLE_ASK) {
+        lifecycle_outcome_answered(l, now_ms(w), outcome_read(json, l->question.epoch));
+    } else if (settle_answered(&l->settle, outcome_read(json, l->settle.file.epoch), &err) != 0) {
+        world_fail(w, r->node, "recv: %s", err.text);
+    }
+    if (r->is_running) {
         schedule(w, r, STEP_US);
-    } else {
-        end(w, r, c->text);
     }
 }
 
-/* The later files wait for one without an outcome. The sink attaches meanwhile. */
-static void end_pass(struct world *w, struct world_recv *r)
-{
-    bool is_any_left;
+/* --- the files of earlier runs --- */
 
-    r->is_any_unknown = false;
-    r->name[0] = '\0';
-    is_any_left = find_next(r);
-    r->name[0] = '\0';
+/* Queues the steps of `earlier`, which run_pass performs before it lists the directory again. */
+static void finish_file(struct world *w, struct world_recv *r, enum shuffle_outcome_code code)
+{
+    struct settle *s = &r->life.settle;
+
+    world_check_decision(w, r->node, s->file.epoch, s->file.checkpoint, code);
+    commit_files_settle(&r->earlier, &s->file, code);
+    settle_performed(s, now_ms(w));
+}
+
+/* Starts a pass if one is due, or continues it. Returns false if it needs another turn. */
+static bool run_pass(struct world *w, struct world_recv *r)
+{
+    struct settle *s = &r->life.settle;
+
+    if (s->step == SETTLE_IDLE) {
+        settle_start(s, now_ms(w));
+    }
+    while (!step(w, r, &r->earlier)) {
+        switch (s->step) {
+        case SETTLE_IDLE:
+            return true;
+        case SETTLE_LIST:
+            for (size_t i = 0; i < r->directory.now.count; i++) {
+                settle_offer(s, r->directory.now.items[i].name);
+            }
+            settle_listed(s);
+            break;
+        case SETTLE_LOCK:
+            settle_locked(s, SETTLE_LOCK_TAKEN);
+            break;
+        case SETTLE_ASK:
+            request(w, r, &s->file);
+            return false;
+        case SETTLE_PUBLISH:
+            finish_file(w, r, SHUFFLE_OUTCOME_COMMITTED);
+            break;
+        case SETTLE_REMOVE:
+            finish_file(w, r, SHUFFLE_OUTCOME_ABORTED);
+            break;
+        case SETTLE_LEAVE:
+            settle_performed(s, now_ms(w));
+            break;
+        }
+    }
+    schedule(w, r, STEP_US + world_random(w, w->options.store_us));
+    return false;
+}
+
+/* --- the life cycle --- */
+
+static bool has_reached(struct world *w, struct world_recv *r, uint64_t at_ms)
+{
+    if (now_ms(w) < at_ms) {
+        schedule_at(w, r, at_ms);
+        return false;
+    }
+    return true;
+}
+
+static bool settle_step(struct world *w, struct world_recv *r)
+{
+    if (!run_pass(w, r)) {
+        return false;
+    }
+    lifecycle_settled(&r->life, now_ms(w));
+    return true;
+}
+
+static void stay_attached(struct world *w, struct world_recv *r)
+{
     if (r->sink == NULL) {
         attach(w, r);
     }
-    commit_files_passed(&r->files, is_any_left ? r->file.epoch : UINT64_MAX);
-    if (is_any_left) {
-        schedule(w, r, RETRY_US);
+    if (r->files.steps_first < r->files.steps_count) {
+        schedule(w, r, STEP_US); /* The command does one thing at a time. */
+    } else if (run_pass(w, r)) {
+        schedule_at(w, r, r->life.settle.due_ms);
     }
 }
 
-static void settle_next(struct world *w, struct world_recv *r)
+/* Returns true if the next step can follow in the same turn. */
+static bool perform_step(struct world *w, struct world_recv *r)
 {
-    if (step(w, r, &r->earlier)) {
-        schedule(w, r, STEP_US + world_random(w, w->options.store_us));
-    } else if (r->files.steps_first < r->files.steps_count) {
-        schedule(w, r, STEP_US); /* the command does one thing at a time */
-    } else if (!w->nodes[r->node]->is_up) {
-        if (r->sink == NULL) {
-            end(w, r, "there is no node");
+    struct lifecycle *l = &r->life;
+
+    switch (l->step) {
+    case LIFECYCLE_ASK_NODE:
+        request(w, r, &(struct commit_file){.epoch = 0});
+        break;
+    case LIFECYCLE_READ_DIRECTORY:
+        lifecycle_directory_read(l, now_ms(w), &r->latest, r->latest.epoch);
+        return true;
+    case LIFECYCLE_PROBE:
+    case LIFECYCLE_CHECK_CUT:
+        request(w, r, &l->question);
+        break;
+    case LIFECYCLE_BEGIN_RUN:
+        lifecycle_run_begun(l, now_ms(w), LIFECYCLE_RUN_OPEN);
+        return true;
+    case LIFECYCLE_SETTLE:
+        return settle_step(w, r);
+    case LIFECYCLE_ATTACH:
+        stay_attached(w, r);
+        break;
+    case LIFECYCLE_WAIT:
+        if (has_reached(w, r, l->wake_ms)) {
+            lifecycle_woken(l);
+            return true;
         }
-    } else if (r->is_any_unknown || !find_next(r)) {
-        end_pass(w, r);
-    } else if (r->file.epoch == 0) {
-        settle(w, r, SHUFFLE_OUTCOME_ABORTED);
-    } else {
-        request(w, r);
+        break;
+    case LIFECYCLE_SETTLE_LAST:
+        return has_reached(w, r, l->wake_ms) && settle_step(w, r);
+    case LIFECYCLE_ENDED:
+        end(w, r, "the input has ended");
+        break;
+    case LIFECYCLE_UNSETTLED:
+        end(w, r, "a file is still unfinished");
+        break;
+    case LIFECYCLE_TIMED_OUT:
+    case LIFECYCLE_FAILED:
+        end(w, r, l->message.text);
+        break;
     }
+    return false;
 }
 
-/* --- its life ----------------------------------------------------------------------------- */
+static void on_sink_over(struct world *w, struct world_recv *r)
+{
+    const struct world_program *sink = r->sink;
+
+    r->sink = NULL;
+    if (sink->is_excluded) {
+        lifecycle_detached(&r->life);
+    } else if (sink->state == WORLD_DONE) {
+        lifecycle_input_ended(&r->life, now_ms(w), false);
+    } else {
+        end(w, r, sink->text);
+    }
+}
 
 static bool is_over(const struct world_program *c)
 {
@@ -348,15 +437,26 @@ static void on_turn(struct world *w, const struct world_event *event)
         return; /* world_recv_hang continues it */
     }
     r->at_us = UINT64_MAX;
-    if (is_over(r->sink) && r->sink->is_excluded && w->nodes[r->node]->is_up) {
-        r->sink = NULL;
-        begin(w, r);
-    } else if (is_over(r->sink)) {
-        end(w, r, r->sink->text);
-    } else if (is_over(r->call)) {
-        read_answer(w, r);
-    } else if (r->call == NULL) {
-        settle_next(w, r);
+    if (!w->nodes[r->node]->is_up) {
+        if (r->sink == NULL || is_over(r->sink)) {
+            end(w, r, r->sink == NULL ? "there is no node" : r->sink->text);
+        }
+        return;
+    }
+    if (r->call != NULL) {
+        if (is_over(r->call)) {
+            read_answer(w, r);
+        }
+        return;
+    }
+    if (is_over(r->sink)) {
+        /* The command notices the end of its sink only between two passes. */
+        if (r->life.settle.step != SETTLE_IDLE && !run_pass(w, r)) {
+            return;
+        }
+        on_sink_over(w, r);
+    }
+    while (r->is_running && perform_step(w, r)) {
     }
 }
 
@@ -390,7 +490,8 @@ struct world_recv *world_recv_beside(
     r->hangs = false;
     r->number = 0;
     r->at_us = UINT64_MAX;
-    begin(w, r);
+    lifecycle_init(&r->life, lifecycle_recv_options(), "DIR", bytes_text(r->stage), &r->files);
+    (void)perform_step(w, r);
     return r;
 }
 

@@ -1,14 +1,12 @@
-/* `weft recv --commit-to` on a simulated host: the steps of clients/c/files/commit_files.h in a
- * directory that a crash of the host sets back.
+/* `weft recv --commit-to` on a simulated host.
  *
- *   request ──► files of earlier runs ──► sink ──► end
- *      ▲          ▲ outcome unknown: again │
- *      │          └─── every 500 ms ◄──────┤
- *      └────────────── left out ◄──────────┘
+ * It drives the same cores as the command, clients/c/lifecycle/lifecycle.h and
+ * clients/c/files/commit_files.h, in a directory that loses its unsynced changes when the host
+ * crashes. It has no run markers, and no other process locks its files.
  *
- * Each step takes time, so that a fault can happen between any two. A run ends as the
- * command does: with its node, its host, or the end of the input. The caller starts the
- * next one, which finds the files of the last.
+ * Each step takes time, so that a fault can happen between any two. Like the command, it exits
+ * when its node or its host fails, or at the end of the input. The caller starts the next one,
+ * which finds the files of the previous one.
  *
  *   struct recvs all;
  *
@@ -23,6 +21,7 @@
  * The files and the decided epochs are checked all the time, by check.c and agreement.c. */
 #pragma once
 
+#include "clients/c/lifecycle/lifecycle.h"
 #include "tests/sim/commits/agreement.h"
 #include "tests/sim/commits/directory.h"
 
@@ -46,12 +45,10 @@ struct world_recv {
     uint32_t number; /* on its node; 0: none yet */
     struct shuffle_wire_mark mark; /* to return to the node */
 
-    /* Files of earlier runs, in the order of their names. */
-    struct world_program *call; /* that requests an outcome; NULL: none */
-    struct commit_files earlier;
-    struct commit_file file; /* the present one */
-    char name[COMMIT_NAME_BYTES]; /* of it; empty: none */
-    bool is_any_unknown;
+    struct lifecycle life;
+    struct world_program *call; /* The pending request for an outcome, or NULL. */
+    struct commit_files earlier; /* Settles the files of earlier runs. */
+    struct commit_file latest; /* The directory's marker, which outlives the command. */
 };
 
 /* What became of a cut through the committing stages. */
