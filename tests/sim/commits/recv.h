@@ -27,16 +27,16 @@
 
 struct world_recv {
     uint64_t node;
-    size_t place; /* among those of the same node and stage */
+    size_t place; /* its index among the commands of the same node and stage */
     char stage[WORLD_STAGE_BYTES];
     struct world_directory directory;
 
     bool is_running;
     bool hangs;
-    uint64_t write_us; /* that it needs more to sync new records */
-    uint64_t mark_us; /* and for each mark, also without new records */
-    bool has_records; /* since the latest mark */
-    /* of its next step, but for those of the sink; UINT64_MAX: none */
+    uint64_t write_us; /* the extra time that syncing new records takes */
+    uint64_t mark_us; /* the extra time that each mark takes, even without new records */
+    bool has_records; /* Records have arrived since the latest mark. */
+    /* The time of its next turn, or UINT64_MAX. The sink's steps are scheduled separately. */
     uint64_t at_us;
 
     /* The sink. */
@@ -51,7 +51,7 @@ struct world_recv {
     struct commit_file latest; /* The directory's marker, which outlives the command. */
 };
 
-/* What became of a cut through the committing stages. */
+/* The outcome of a cut through the committing stages. */
 struct world_decision {
     uint64_t epoch;
     uint64_t cut;
@@ -80,30 +80,30 @@ static inline struct recvs *recvs_of(const struct world *w)
     return w->options.owner;
 }
 
-/* Starts the command at a node that is up, with the directory that this node and stage
- * had before. It must have ended there. */
+/* Starts the command on a node that is up, with the directory that this node and stage had before.
+ * The previous command in that directory must have exited. */
 struct world_recv *world_recv(struct world *w, uint64_t node, const char *stage);
-/* The same for one of several, each with its directory. */
+/* Starts one of several commands on a node, each of which has its own directory. */
 struct world_recv *world_recv_beside(
         struct world *w, uint64_t node, const char *stage, size_t place);
 void world_recv_kill(struct world *w, struct world_recv *r);
 void world_recv_hang(struct world *w, struct world_recv *r, bool hangs);
 
-/* It is attached, and all files have their final names. */
+/* Returns true if the sink is attached and all files have their final names. */
 bool world_recv_is_settled(const struct world_recv *r);
 
 /* --- check.c --- */
 
-/* The log of the node's decided epochs. */
+/* Checks the node's log of decided epochs. */
 void world_check_log(struct world *w, struct world_node *n);
-/* A program received this outcome of a cut. */
+/* Checks an outcome that a program has received against all earlier reports of that cut. */
 void world_check_decision(struct world *w, uint64_t node, uint64_t epoch, uint64_t cut,
         enum shuffle_outcome_code code);
-/* The files with final names. */
+/* Checks the files that have their final names. */
 void world_check_files(struct world *w, const char *stage);
-/* A file gets its final name. */
+/* Checks a final name just before a file receives it. */
 void world_check_name(struct world *w, const struct world_recv *r, const char *name);
 /* Checks the outcomes and the end of a source whose sinks are all such commands. */
 void world_recv_check_source(struct world *w, size_t source);
-/* At the end of a run each command has settled its files. */
+/* Checks that each command has settled its files at the end of a run. */
 void recvs_check_end(const struct recvs *all);
