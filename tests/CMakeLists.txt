@@ -274,6 +274,12 @@ add_test(NAME layers COMMAND Python3::Interpreter -B
 add_test(NAME layers_test COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers_test.py)
 
+# Each field of a source or sink has one writer, and the test of that can fail.
+add_test(NAME owners COMMAND Python3::Interpreter -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/layers/owners.py ${PROJECT_SOURCE_DIR})
+add_test(NAME owners_test COMMAND Python3::Interpreter -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/layers/owners_test.py)
+
 # The manual's links must resolve, and the names in docs/architecture.md must exist.
 add_test(NAME docs COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
