@@ -1,4 +1,4 @@
-/* The replicated table of source names (shuffle/stream/named.h).
+/* The replicated table of source names (shuffle/endpoint/named.h).
  *
  * The table changes only through decided epochs, so all nodes hold the same table at the same
  * epoch. An epoch without a cut grants names to sources and removes names

@@ -15,7 +15,7 @@
  * same way.
  *
  * Why each key has one owner. A sink's node accepts the streams of only one placement at a time
- * (shuffle/stream/open_accept.h), so two placements can be in force together only if they share
+ * (shuffle/endpoint/open_accept.h), so two placements can be in force together only if they share
  * no sink. Each list has a ballot, as in Paxos: a member that has answered a list rejects lower
  * ballots of other nodes, which then retry. All members therefore answer two lists in the same
  * order, and the later list contains every sink of the earlier one that still exists.

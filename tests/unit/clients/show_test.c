@@ -2,7 +2,7 @@
 
 #include "base/text/format.h"
 #include "clients/commands/show.h"
-#include "node/core/report_json.h"
+#include "node/core/report/report_json.h"
 #include "tests/cmocka.h"
 
 enum {
