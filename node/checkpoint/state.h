@@ -330,14 +330,8 @@ struct checkpoint {
     bool is_fenced;
     struct checkpoint_pause pause;
     struct checkpoint_drain drain;
-    union { /* former name */
-        size_t sinks_count; /* former name */
-        struct checkpoint_own_sinks sinks;
-    }; /* former name */
-    union { /* former name */
-        size_t clients_count; /* former name */
-        struct checkpoint_requests requests;
-    }; /* former name */
+    struct checkpoint_own_sinks sinks;
+    struct checkpoint_requests requests;
 
     /* --- The other members (members.c) --- */
 

@@ -237,8 +237,5 @@ enum commit_trouble {
  * needed for a commit has no trouble. */
 enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why);
 
-#define commit_must_stay commit_delays_shutdown /* former name */
-#define commit_keeper_must_remain commit_keeper_rule_is_required /* former name */
-
 /* Asserts the invariants. */
 void commit_check(const struct commit *c);

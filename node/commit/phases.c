@@ -110,7 +110,6 @@ static void end_election(struct commit *c, uint64_t now_ms)
     c->lead.change = commit_voters_choose(c, &c->lead.roster);
     c->lead.state = COMMIT_LEADING;
     c->lead.tenure = COMMIT_ELECTED;
-    c->lead.is_new = true; /* former name */
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
         struct control_commit r = commit_read_value(c, value);
 
@@ -249,7 +248,6 @@ void commit_phase_decide(struct commit *c, uint64_t now_ms)
     r.step = CONTROL_DECIDED;
     if (c->lead.tenure == COMMIT_OPENING) {
         c->lead.tenure = COMMIT_ESTABLISHED;
-        c->lead.is_new = false; /* former name */
     }
     c->lead.state = COMMIT_LEADING;
     c->lead.begin_ms = now_ms;

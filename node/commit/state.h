@@ -168,7 +168,6 @@ struct commit_lead {
     /* The number of values that this generation has proposed. It identifies the latest cut. */
     uint64_t attempts;
     enum commit_tenure tenure;
-    bool is_new; /* former name */
     /* This term is a forced recovery, in which all responding participants replace the majority. */
     bool is_forced;
     /* What the first epoch of this term does to the roster, and the new roster if it changes. Both
@@ -362,13 +361,7 @@ struct commit {
     /* --- Every node --- */
 
     struct commit_acceptor acceptor;
-    union { /* former name */
-        struct { /* former name */
-            bool is_storing; /* former name */
-            bool has_changed; /* former name */
-        }; /* former name */
-        struct commit_disk disk;
-    }; /* former name */
+    struct commit_disk disk;
     struct commit_part part;
     struct commit_startup startup;
     struct commit_histories histories;

@@ -361,7 +361,7 @@ bool node_advance(struct node *n)
     case NODE_ACTIVE:
         break;
     case NODE_DRAINING:
-        if ((shuffle_streams_is_idle(&n->streams) && !commit_must_stay(&n->commit)) ||
+        if ((shuffle_streams_is_idle(&n->streams) && !commit_delays_shutdown(&n->commit)) ||
                 stopping_ms >= DRAIN_MS) {
             publish_left(n);
         }

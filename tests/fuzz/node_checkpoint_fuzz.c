@@ -224,7 +224,7 @@ static void step(struct fuzz *f)
     for (uint64_t id = 1; id <= f->w->options.nodes; id++) {
         if (!world_is_down(f->w, id)) {
             assert(core(f->w, id)->peers_count <= PEERS_MAX);
-            assert(core(f->w, id)->clients_count <= CHECKPOINT_CLIENTS_MAX);
+            assert(core(f->w, id)->requests.clients_count <= CHECKPOINT_CLIENTS_MAX);
         }
     }
 }

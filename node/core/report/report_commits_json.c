@@ -19,8 +19,8 @@ void report_add_voters(struct json_object *object, const struct node *n)
         json_add_digits(row, "id", roster->voters[i].id);
         json_add_flag(row, "present", commit_quorum_is_present(&n->commit, &roster->voters[i]));
     }
-    json_add_text_or_null(
-            object, "voters_obstacle", commit_keeper_must_remain(&n->commit, &why) ? why.text : "");
+    json_add_text_or_null(object, "voters_obstacle",
+            commit_keeper_rule_is_required(&n->commit, &why) ? why.text : "");
 }
 
 /* The majority may have returned, or may have been lost, while the request was waiting. */

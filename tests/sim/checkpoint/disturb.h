@@ -112,6 +112,6 @@ static inline void disturb_end(struct trouble *t)
         assert_int_equal(ended->leader, 1);
         assert_int_equal(ended->members_count, t->nodes);
         assert_int_equal(c->contradictions, 0);
-        assert_int_equal(c->clients_count, 0);
+        assert_int_equal(c->requests.clients_count, 0);
     }
 }

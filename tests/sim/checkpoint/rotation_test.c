@@ -40,7 +40,7 @@ TAP_TEST(an_ack_lists_the_current_sinks_of_all_rotated_stages)
     world_run(w, 100);
     assert_int_equal(seen(1)->places_count, 2);
     world_kill_program(w, sink);
-    assert_int_equal(core(converge(w), 2)->sinks_count, 1);
+    assert_int_equal(core(converge(w), 2)->sinks.count, 1);
     begin_rotation(w, 1, "lines");
     world_run(w, 100);
     assert_int_equal(seen(1)->places_count, 1);

@@ -23,9 +23,9 @@ bool operator_has_stable_voters(struct world *w, uint64_t unused)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct commit *c = &w->nodes[i]->core.commit;
 
-        if (w->nodes[i]->is_up &&
-                (!commit_self(c)->active || c->lead.is_new || c->lead.state == COMMIT_ELECTING ||
-                        c->roster.history != a->roster.history)) {
+        if (w->nodes[i]->is_up && (!commit_self(c)->active || commit_term_is_new(c) ||
+                                          c->lead.state == COMMIT_ELECTING ||
+                                          c->roster.history != a->roster.history)) {
             return false;
         }
     }
