@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void *check(void *memory)
+void *xmalloc_check(void *memory)
 {
     if (memory == NULL) {
         (void)fputs("weft: out of memory\n", stderr);
@@ -21,23 +21,23 @@ static size_t at_least_one(size_t size)
 
 void *xmalloc(size_t size)
 {
-    return check(malloc(at_least_one(size)));
+    return xmalloc_check(malloc(at_least_one(size)));
 }
 
 void *xcalloc(size_t count, size_t size)
 {
-    return check(calloc(at_least_one(count), at_least_one(size)));
+    return xmalloc_check(calloc(at_least_one(count), at_least_one(size)));
 }
 
 void *xrealloc(void *memory, size_t size)
 {
-    return check(realloc(memory, at_least_one(size)));
+    return xmalloc_check(realloc(memory, at_least_one(size)));
 }
 
 void *xreallocarray(void *memory, size_t count, size_t size)
 {
     if (size > 0 && count > SIZE_MAX / size) {
-        return check(NULL);
+        return xmalloc_check(NULL);
     }
     return xrealloc(memory, count * size);
 }

@@ -15,3 +15,6 @@ void *xrealloc(void *memory, size_t size);
 
 /* Like xrealloc for `count` items. A total size that overflows is treated as lack of memory. */
 void *xreallocarray(void *memory, size_t count, size_t size);
+
+/* Returns `memory`, the result of another allocator. If it is NULL, exits like xmalloc. */
+void *xmalloc_check(void *memory);

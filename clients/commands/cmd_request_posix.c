@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/text/read_json.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/commands/show.h"

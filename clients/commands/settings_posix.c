@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/commands/cmd.h"
 #include "clients/protocol/socket_path_posix.h"
 #include "conf/key_file_posix.h"

@@ -12,8 +12,8 @@
 
 #include "base/text/format.h"
 #include "base/text/read_json.h"
-#include "base/text/xmalloc.h"
 #include "base/writer.h"
+#include "base/xmalloc.h"
 
 #define COUNT(rows) (sizeof(rows) / sizeof((rows)[0]))
 

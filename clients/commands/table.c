@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/text/format.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "shuffle/wire/wire.h"
 
 enum {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/edit.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/formats/block.h"
 
 enum {

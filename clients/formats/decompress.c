@@ -11,7 +11,7 @@
 #include <zstd_errors.h>
 
 #include "base/text/format.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 
 enum {
     /* Added to zlib's window size, this selects the gzip header and trailer. */

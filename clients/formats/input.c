@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/reader.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/formats/block.h"
 
 static void grow(struct input *in, size_t capacity)

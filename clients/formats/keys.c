@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/formats/input.h"
 #include "clients/formats/keys_json.h"
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text/xmalloc.h"
 #include "base/writer.h"
+#include "base/xmalloc.h"
 
 void output_init(struct output *o, enum output_mode mode)
 {

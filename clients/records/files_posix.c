@@ -10,7 +10,7 @@
 
 #include "base/hash.h"
 #include "base/text/format.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/c/source_posix.h"
 #include "clients/records/suggestion_posix.h"
 #include "shuffle/wire/record.h"

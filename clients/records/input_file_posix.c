@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 
 enum {
     BUFFER_BYTES = 128 << 10,

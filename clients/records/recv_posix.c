@@ -8,7 +8,7 @@
 
 #include "base/text/columns.h"
 #include "base/text/format.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/c/sink_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"

@@ -10,7 +10,7 @@
 
 #include "base/text/format.h"
 #include "base/text/read_json.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/settings_posix.h"

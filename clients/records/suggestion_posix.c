@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/commands/cli.h"
 #include "clients/records/input_file_posix.h"
 

@@ -21,8 +21,6 @@ static inline bool checkpoint_takes_part(const struct checkpoint *c)
 
 /* --- send.c: actions, and the highest known epoch --- */
 
-/* Returns zeroed memory, or aborts. */
-void *checkpoint_allocate(size_t count, size_t bytes);
 void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action);
 void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, ...)
         __attribute__((format(printf, 3, 4)));

@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "base/xmalloc.h"
+
 /* --- a LaminarDB server as the leader --- */
 
 static bool is_active(const struct checkpoint_peer *peer)
@@ -19,7 +21,7 @@ static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
         const struct control_announcement *a)
 {
     size_t max = c->peers_count + 1;
-    uint64_t *ids = checkpoint_allocate(2 * max, sizeof(*ids));
+    uint64_t *ids = xcalloc(2 * max, sizeof(*ids));
     struct control_announcement prepare = *a;
 
     prepare.members = ids;

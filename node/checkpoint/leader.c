@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/writer.h"
+#include "base/xmalloc.h"
 
 enum {
     /* The time that an automatic attempt allows after `left_ms` for refusals to arrive. */
@@ -45,7 +46,7 @@ static struct control_announcement draft_prepare(
         const struct checkpoint *c, struct draft *d, bool is_automatic)
 {
     size_t max = c->peers_count + 1;
-    uint64_t *ids = checkpoint_allocate(3 * max, sizeof(*ids));
+    uint64_t *ids = xcalloc(3 * max, sizeof(*ids));
     uint64_t *excluded = ids + 2 * max;
     uint64_t align_ms = c->options.align_timeout_ms;
     struct control_announcement prepare = {
@@ -68,7 +69,7 @@ static struct control_announcement draft_prepare(
     }
     prepare.members_count = checkpoint_list_members(c, checkpoint_is_eligible, ids, ids + max);
     d->ids = ids;
-    d->asked = checkpoint_allocate(max, sizeof(*d->asked));
+    d->asked = xcalloc(max, sizeof(*d->asked));
     for (size_t i = 0; i < c->peers_count; i++) {
         const struct checkpoint_peer *peer = &c->peers[i];
 
@@ -115,8 +116,8 @@ static void start_attempt(
     checkpoint_attempt_copy(&lead->attempt, prepare);
     free(lead->replies);
     free(lead->sinks);
-    lead->replies = checkpoint_allocate(members, 1);
-    lead->sinks = checkpoint_allocate(members * prepare->rotate_count, sizeof(uint64_t));
+    lead->replies = xcalloc(members, 1);
+    lead->sinks = xcalloc(members * prepare->rotate_count, sizeof(uint64_t));
     lead->state = LEADER_WAITING;
     lead->acks = 0;
     lead->replied = 0;
@@ -254,7 +255,7 @@ static struct shuffle_cut_placement *build_places(
     const struct control_announcement *attempt = &lead->attempt;
     size_t list = stages_max * sizeof(struct shuffle_cut_placement);
     size_t packed = stages_max * attempt->members_count * SHUFFLE_SINK_BYTES;
-    uint8_t *memory = checkpoint_allocate(list + packed, 1);
+    uint8_t *memory = xcalloc(list + packed, 1);
     struct shuffle_cut_placement *places = (void *)memory;
     struct writer w = writer_of(memory + list, packed);
 
@@ -561,7 +562,7 @@ static void abort_late(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_lead *lead = &c->lead;
     size_t members = lead->attempt.members_count;
-    uint64_t *ids = checkpoint_allocate(members, sizeof(*ids));
+    uint64_t *ids = xcalloc(members, sizeof(*ids));
     size_t count = 0;
 
     for (size_t i = 0; i < members; i++) {

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
+
 enum {
     /* A Prepare can give a member at most this multiple of the member's own `align_timeout`. */
     LEFT_MAX = 8,
@@ -116,8 +118,7 @@ static bool is_exact(const struct checkpoint *c, uint64_t now_us)
 static void begin_cut(struct checkpoint *c, uint64_t now_us)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
-    struct shuffle_cut_member *members =
-            checkpoint_allocate(attempt->members_count, sizeof(*members));
+    struct shuffle_cut_member *members = xcalloc(attempt->members_count, sizeof(*members));
     size_t count = 0;
 
     for (size_t i = 0; i < attempt->members_count; i++) {

@@ -6,15 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-void *checkpoint_allocate(size_t count, size_t bytes)
-{
-    void *memory = calloc(count > 0 ? count : 1, bytes);
-
-    if (memory == NULL) {
-        abort(); /* an attempt that has begun must end */
-    }
-    return memory;
-}
+#include "base/xmalloc.h"
 
 /* --- actions, which copy everything that they point to except an answer's entry --- */
 
@@ -150,7 +142,7 @@ void checkpoint_announce(struct checkpoint *c)
 void checkpoint_copy_text(char **copy, const char *text)
 {
     free(*copy);
-    *copy = strcpy(checkpoint_allocate(strlen(text) + 1, 1), text);
+    *copy = strcpy(xcalloc(strlen(text) + 1, 1), text);
 }
 
 void checkpoint_keep_record(

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/xmalloc.h"
 #include "node/commit/stages.h"
 
 enum {
@@ -433,7 +434,7 @@ static void ask_silent(struct commit *c)
  * that a stage that was held up by a silent member can proceed. */
 static void report_waiting(struct commit *c)
 {
-    uint64_t *ids = shuffle_allocated(calloc(c->members->count + 1, sizeof(*ids)));
+    uint64_t *ids = xcalloc(c->members->count + 1, sizeof(*ids));
     struct control_commit blocked = {.step = CONTROL_BLOCKED,
             .round = c->lead.term.round,
             .by = c->lead.term.leader,

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/xmalloc.h"
 #include "node/control/leader.h"
 
 /* --- nodes --- */
@@ -105,8 +106,7 @@ void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silen
     struct commit_lead *lead = &c->lead;
 
     free(lead->participants);
-    lead->participants =
-            shuffle_allocated(calloc(c->members->count + 1, sizeof(*lead->participants)));
+    lead->participants = xcalloc(c->members->count + 1, sizeof(*lead->participants));
     lead->participants_count = 0;
     lead->answers = 0;
     for (size_t i = 0; i <= c->members->count; i++) {

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "base/xmalloc.h"
+
 enum {
     ROUND_RANDOM_BITS = 24,
 };
@@ -182,7 +184,7 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
 {
     struct control_commit r = commit_read_value(c, &c->lead.value);
     size_t count = c->lead.participants_count;
-    uint64_t *ids = shuffle_allocated(calloc(count, sizeof(*ids)));
+    uint64_t *ids = xcalloc(count, sizeof(*ids));
 
     for (size_t i = 0; i < count; i++) {
         ids[i] = c->lead.participants[i].id;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "node/commit/stages.h"
 
 enum {
@@ -53,7 +54,7 @@ void commit_set_places(struct commit *c, const struct shuffle_cut_placement *pla
         struct commit_place *place =
                 (struct commit_place *)(uintptr_t)commit_find_place(c, places[i].stage);
         struct bytes packed = places[i].sinks.packed;
-        uint8_t *copy = shuffle_allocated(malloc(packed.size + 1));
+        uint8_t *copy = xmalloc(packed.size + 1);
 
         memcpy(copy, packed.data, packed.size);
         if (place == NULL) {
@@ -408,7 +409,7 @@ void commit_plan(struct commit *c, struct commit_plan *plan)
     struct writer w;
 
     *plan = (struct commit_plan){.has_sinks = count > 0};
-    plan->memory = shuffle_allocated(malloc(PLAN_BYTES));
+    plan->memory = xmalloc(PLAN_BYTES);
     w = writer_of(plan->memory, PLAN_BYTES);
     remove_lost(c, &w);
     for (int has_cut = 0; has_cut < 2 && plan->count == 0; has_cut++) {

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
+
 void commit_free_value(struct commit_accepted *value)
 {
     free(value->text);
@@ -142,7 +144,7 @@ bool commit_copy_value(
         return false;
     }
     commit_free_value(value);
-    value->text = strcpy(shuffle_allocated(malloc(strlen(c->text) + 1)), c->text);
+    value->text = strcpy(xmalloc(strlen(c->text) + 1), c->text);
     value->epoch = r->epoch;
     value->keeper = r->keeper;
     value->term = commit_term_of(r);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/xmalloc.h"
 
 enum {
     /* The longest random delay before a rejected list is retried. */
@@ -53,7 +54,7 @@ static void add_members(const struct placement *p, struct placement_list *list)
     const struct shuffle_members *m = p->members;
     bool is_own_put = false;
 
-    list->members = shuffle_allocated(calloc(m->count + 1, sizeof(*list->members)));
+    list->members = xcalloc(m->count + 1, sizeof(*list->members));
     for (size_t i = 0; i <= m->count; i++) {
         const struct shuffle_member_entry *entry = i < m->count ? &m->items[i] : NULL;
 
@@ -123,7 +124,7 @@ static void note_in_force(struct placement_list *list, const struct shuffle_wire
         }
     }
     if (list->in_force_count < PLACEMENT_FORCES_MAX) {
-        copy = shuffle_allocated(malloc(sinks->packed.size));
+        copy = xmalloc(sinks->packed.size);
         memcpy(copy, sinks->packed.data, sinks->packed.size);
         list->in_force[list->in_force_count++] =
                 (struct placement_in_force){{sinks->epoch, bytes_of(copy, sinks->packed.size)}, 1};
@@ -298,7 +299,7 @@ static void keep_placed(struct placement *p, uint64_t now_ms, const struct place
     }
     p->kept = array_grow(p->kept, p->kept_count, sizeof(*p->kept));
     kept = &p->kept[p->kept_count++];
-    copy = shuffle_allocated(malloc(sinks->packed.size));
+    copy = xmalloc(sinks->packed.size);
     memcpy(copy, sinks->packed.data, sinks->packed.size);
     *kept = (struct placement_kept){
             .until_ms = now_ms + PLACEMENT_KEPT_MS, .packed = bytes_of(copy, sinks->packed.size)};
@@ -327,7 +328,7 @@ static void finish_list(struct placement *p, uint64_t now_ms, size_t at)
     const struct shuffle_wire_sinks *in_force = latest_in_force(&list);
     size_t most = list.members_count * SHUFFLE_SINK_BYTES;
     size_t more = in_force == NULL ? 0 : in_force->packed.size;
-    uint8_t *memory = shuffle_allocated(malloc(most + more));
+    uint8_t *memory = xmalloc(most + more);
     struct writer w = writer_of(memory, most);
     struct shuffle_wire_sinks sinks = list_sinks(p, &list, &w);
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/xmalloc.h"
 
 void placement_init(struct placement *p, const struct placement_options *options,
         const struct shuffle_members *members)
@@ -56,7 +57,7 @@ static void take_copies(struct placement *p, struct placement_action *action)
 {
     struct bytes *parts[] = {&action->message.stage, &action->place.sinks.packed};
     size_t size = parts[0]->size + parts[1]->size;
-    uint8_t *copy = shuffle_allocated(malloc(size + 1));
+    uint8_t *copy = xmalloc(size + 1);
     struct writer w = writer_of(copy, size);
 
     for (size_t i = 0; i < 2; i++) {

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/text/format.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/commands/progress_posix.h"
 #include "node/core/node_options.h"
 #include "node/program/program.h"

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 
 enum {
     DEFAULT_NODES = 3,

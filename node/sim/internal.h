@@ -8,7 +8,7 @@
 
 #include "base/frame.h"
 #include "base/prng.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "node/sim/world.h"
 
 enum {

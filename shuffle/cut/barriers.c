@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/sort.h"
+#include "base/xmalloc.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
 #include "shuffle/cut/modes.h"
@@ -278,7 +279,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->has_failed_source = false;
     b->retry_ms = 0;
     b->peers_count = order->members_count;
-    b->peers = shuffle_allocated(realloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers)));
+    b->peers = xrealloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers));
     for (size_t i = 0; i < order->members_count; i++) {
         assert(i == 0 || order->members[i - 1].id < order->members[i].id);
         b->peers[i] = (struct shuffle_barriers_peer){.id = order->members[i].id,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/xmalloc.h"
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
@@ -197,8 +198,8 @@ void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut
     if (!shuffle_cut_is_running(cut)) {
         return;
     }
-    st->barriers->blockers = shuffle_allocated(realloc(st->barriers->blockers,
-            (st->barriers->peers_count + st->instreams_count + 1) * sizeof(uint64_t)));
+    st->barriers->blockers = xrealloc(st->barriers->blockers,
+            (st->barriers->peers_count + st->instreams_count + 1) * sizeof(uint64_t));
     blockers->nodes = st->barriers->blockers;
     if (cut->phase == SHUFFLE_PHASE_ALIGNING) {
         add_barriers(&a);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/xmalloc.h"
 #include "shuffle/cut/blocked.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/demand.h"
@@ -127,7 +128,7 @@ static void list_names(struct shuffle_streams *st)
 static void set_members(struct shuffle_commit *commit, const uint64_t *members, size_t count)
 {
     free(commit->members);
-    commit->members = shuffle_allocated(calloc(count + 1, sizeof(*commit->members)));
+    commit->members = xcalloc(count + 1, sizeof(*commit->members));
     commit->members_count = count;
     for (size_t i = 0; i < count; i++) {
         commit->members[i] = members[i];

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/xmalloc.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
@@ -37,8 +38,7 @@ static bool add_deferred(struct shuffle_streams *st, uint32_t link, uint64_t pee
         return false;
     }
     if (deferred->items == NULL) {
-        deferred->items =
-                shuffle_allocated(calloc(SHUFFLE_DEFERRED_MAX, sizeof(deferred->items[0])));
+        deferred->items = xcalloc(SHUFFLE_DEFERRED_MAX, sizeof(deferred->items[0]));
     }
     copy = block_new(st->options.blocks, payload.size);
     if (copy == NULL) {

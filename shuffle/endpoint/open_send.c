@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/endpoint/places.h"
 #include "shuffle/endpoint/sink.h"
@@ -224,7 +225,7 @@ void shuffle_open_send_latest(const struct shuffle_streams *st, const struct shu
 
 static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
 {
-    uint8_t *copy = shuffle_allocated(malloc(sinks->packed.size));
+    uint8_t *copy = xmalloc(sinks->packed.size);
 
     memcpy(copy, sinks->packed.data, sinks->packed.size);
     free(source->opening.hint);
@@ -387,7 +388,7 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
         const struct shuffle_wire_sinks *sinks)
 {
     size_t most = shuffle_wire_sinks_count(sinks) + source->streams_count;
-    struct plan plan = {.streams = shuffle_allocated(calloc(most, sizeof(*plan.streams)))};
+    struct plan plan = {.streams = xcalloc(most, sizeof(*plan.streams))};
 
     shuffle_placement_init(&plan.placement, st->options.vnodes, sinks);
     for (size_t i = 0; i < plan.placement.sinks_count; i++) {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/members.h"
@@ -21,7 +22,7 @@ void shuffle_places_set(struct shuffle_streams *st, const struct shuffle_cut_pla
 {
     struct shuffle_place **at = &st->places;
     size_t size = p->sinks.packed.size;
-    struct shuffle_place *place = shuffle_allocated(calloc(1, sizeof(*place) + size));
+    struct shuffle_place *place = xcalloc(1, sizeof(*place) + size);
 
     while (*at != NULL && !bytes_equal_text(p->stage, (*at)->stage)) {
         at = &(*at)->next;

@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "base/hash.h"
+#include "base/xmalloc.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
@@ -240,7 +241,7 @@ static void add_record(struct shuffle_streams *st, struct shuffle_worker *worker
     }
     if (worker->part == NULL) {
         worker->part =
-                shuffle_allocated(block_new(&st->windows, size > share_bytes ? size : share_bytes));
+                xmalloc_check(block_new(&st->windows, size > share_bytes ? size : share_bytes));
     }
     w = writer_of(block_end(worker->part), block_room(worker->part));
     shuffle_record_put_whole(&w, body);

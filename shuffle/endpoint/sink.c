@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "base/xmalloc.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
@@ -125,7 +126,7 @@ void shuffle_sink_attach(
                 "node.data_dir");
         return;
     }
-    sink = shuffle_allocated(calloc(1, sizeof(*sink)));
+    sink = xcalloc(1, sizeof(*sink));
     sink->stage = stage;
 
     sink->number = ++st->last_sink_number;

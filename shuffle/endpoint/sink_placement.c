@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
@@ -24,7 +25,7 @@ static const struct shuffle_instream *any_open(const struct shuffle_sink *sink)
 void shuffle_sink_place(
         struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
 {
-    uint8_t *packed = shuffle_allocated(malloc(sinks->packed.size));
+    uint8_t *packed = xmalloc(sinks->packed.size);
 
     memcpy(packed, sinks->packed.data, sinks->packed.size);
     free(sink->placement.packed);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "base/xmalloc.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/flow/context.h"
@@ -28,7 +29,7 @@ enum {
 void shuffle_source_attach(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach)
 {
-    struct shuffle_source *source = shuffle_allocated(calloc(1, sizeof(*source)));
+    struct shuffle_source *source = xcalloc(1, sizeof(*source));
 
     source->stage = shuffle_stage_of(st, attach->stage);
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/list.h"
+#include "base/xmalloc.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/compat.h"
@@ -23,7 +24,7 @@
 
 uint32_t shuffle_workers_open(struct shuffle_sink *sink)
 {
-    sink->workers = shuffle_allocated(calloc(1, sizeof(*sink->workers)));
+    sink->workers = xcalloc(1, sizeof(*sink->workers));
     return SHUFFLE_CLIENT_SHARED + (uint32_t)(sink->number % SHUFFLE_CLIENT_SHARED);
 }
 
@@ -31,7 +32,7 @@ static struct shuffle_worker *new_worker(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client, uint32_t number)
 {
 
-    struct shuffle_worker *worker = shuffle_allocated(calloc(1, sizeof(*worker)));
+    struct shuffle_worker *worker = xcalloc(1, sizeof(*worker));
 
     worker->number = number;
     worker->sink = sink;
@@ -246,7 +247,7 @@ bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct 
 static void keep_header(struct shuffle_workers *all, struct bytes text)
 {
     free(all->header);
-    all->header = shuffle_allocated(malloc(text.size + 1));
+    all->header = xmalloc(text.size + 1);
     all->header_bytes = text.size;
     if (text.size > 0) {
         memcpy(all->header, text.data, text.size);

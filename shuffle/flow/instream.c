@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/list.h"
+#include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
@@ -279,7 +280,7 @@ void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes heade
     if (in->header != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
         return;
     }
-    in->header = shuffle_allocated(malloc(header.size));
+    in->header = xmalloc(header.size);
     in->header_bytes = header.size;
     in->header_hash = hash_xxh3(header);
     memcpy(in->header, header.data, header.size);

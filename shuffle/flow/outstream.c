@@ -5,6 +5,7 @@
 
 #include "base/frame.h"
 #include "base/list.h"
+#include "base/xmalloc.h"
 #include "shuffle/flow/compat.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/send.h"
@@ -30,7 +31,7 @@ static struct shuffle_outstream **outstream_bucket(struct shuffle_streams *st, u
 struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
         struct shuffle_source *source, const struct shuffle_sink_id *sink)
 {
-    struct shuffle_outstream *out = shuffle_allocated(malloc(sizeof(*out)));
+    struct shuffle_outstream *out = xmalloc(sizeof(*out));
     struct shuffle_outstream **first;
 
     *out = (struct shuffle_outstream){.source = source,

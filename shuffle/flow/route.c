@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/reader.h"
+#include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/send.h"
@@ -107,7 +108,7 @@ bool shuffle_route_header(
     if (header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
         return true;
     }
-    source->input.header = shuffle_allocated(malloc(header.size));
+    source->input.header = xmalloc(header.size);
     source->input.header_bytes = header.size;
     memcpy(source->input.header, header.data, header.size);
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -265,7 +266,7 @@ static struct block *new_spill(struct shuffle_streams *st, size_t bytes)
     size_t capacity = bytes + SHUFFLE_CLIENT_READ_MAX;
     struct block *block = block_new(st->options.blocks, capacity);
 
-    return block != NULL ? block : shuffle_allocated(block_new(&st->windows, capacity));
+    return block != NULL ? block : xmalloc_check(block_new(&st->windows, capacity));
 }
 
 /* The bytes that its hash adds to a record of this stream. */

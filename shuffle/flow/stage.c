@@ -7,6 +7,7 @@
 
 #include "base/hash.h"
 #include "base/list.h"
+#include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
@@ -78,7 +79,7 @@ struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes 
         return stage;
     }
     evict_stage(st);
-    stage = shuffle_allocated(calloc(1, sizeof(*stage)));
+    stage = xcalloc(1, sizeof(*stage));
     memcpy(stage->name, name.data, name.size);
     shuffle_stage_add(st, stage);
     while ((*at)->next != NULL) {

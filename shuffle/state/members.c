@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/sort.h"
+#include "base/xmalloc.h"
 
 static void free_facts(struct shuffle_member_entry *entry)
 {
@@ -38,14 +39,6 @@ struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *
     return at < m->count && m->items[at].facts.id == id ? &m->items[at] : NULL;
 }
 
-void *shuffle_allocated(void *memory)
-{
-    if (memory == NULL) {
-        abort();
-    }
-    return memory;
-}
-
 struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, uint64_t id)
 {
     struct shuffle_member_entry *known = shuffle_members_find(m, id);
@@ -56,7 +49,7 @@ struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, ui
     }
     if (m->count == m->capacity) {
         m->capacity = m->capacity == 0 ? 16 : m->capacity * 2;
-        m->items = shuffle_allocated(realloc(m->items, m->capacity * sizeof(*m->items)));
+        m->items = xrealloc(m->items, m->capacity * sizeof(*m->items));
     }
     memmove(m->items + at + 1, m->items + at, (m->count - at) * sizeof(*m->items));
     m->items[at] = (struct shuffle_member_entry){.facts = {.id = id}};
@@ -93,7 +86,7 @@ static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_
     size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);
     size_t places_bytes = member->places_count * sizeof(*member->places);
     size_t bytes = sinks_bytes + places_bytes + texts_bytes(member);
-    uint8_t *memory = shuffle_allocated(malloc(bytes + 1));
+    uint8_t *memory = xmalloc(bytes + 1);
     struct shuffle_member_sink *sinks = (void *)memory;
     struct shuffle_member_placement *places = (void *)(memory + sinks_bytes);
     struct writer w = writer_of(memory, bytes);

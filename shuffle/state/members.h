@@ -73,10 +73,6 @@ struct shuffle_members {
     size_t capacity;
 };
 
-/* Returns `memory`, the result of an allocation that must not fail; aborts if it
- * is NULL. */
-void *shuffle_allocated(void *memory);
-
 void shuffle_members_close(struct shuffle_members *m);
 
 /* NULL when unknown. The pointer is valid until a member is added or

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "shuffle/state/members.h"
 
 bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b)
@@ -50,7 +51,7 @@ static struct shuffle_name copy_of(const struct shuffle_name *name)
 {
     struct shuffle_name copy = *name;
     size_t size = name->stage.size + name->name.size + name->position.size + 1;
-    struct writer w = writer_of(shuffle_allocated(malloc(size)), size);
+    struct writer w = writer_of(xmalloc(size), size);
 
     copy.stage = put_copy(&w, name->stage);
     copy.name = put_copy(&w, name->name);
@@ -69,7 +70,7 @@ static struct shuffle_name *append_name(struct shuffle_names *names)
     if ((names->count & (names->count - 1)) == 0) {
         size_t most = names->count == 0 ? 1 : 2 * names->count;
 
-        names->items = shuffle_allocated(realloc(names->items, most * sizeof(*names->items)));
+        names->items = xrealloc(names->items, most * sizeof(*names->items));
     }
     return &names->items[names->count++];
 }

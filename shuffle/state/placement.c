@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/xmalloc.h"
 #include "shuffle/state/members.h"
 
 static_assert(SHUFFLE_SINKS_MAX <= UINT16_MAX,
@@ -70,8 +71,8 @@ void shuffle_placement_init(
 
     assert(vnodes > 0 && count > 0 && count <= SHUFFLE_SINKS_MAX);
     *p = (struct shuffle_placement){.epoch = sinks->epoch, .vnodes = vnodes, .sinks_count = count};
-    p->packed = shuffle_allocated(malloc(sinks->packed.size));
-    p->owners = shuffle_allocated(malloc(vnodes * sizeof(*p->owners)));
+    p->packed = xmalloc(sinks->packed.size);
+    p->owners = xmalloc(vnodes * sizeof(*p->owners));
     memcpy(p->packed, sinks->packed.data, sinks->packed.size);
     p->id = shuffle_placement_id(vnodes, sinks);
     p->vnode_mask = (vnodes & (vnodes - 1)) == 0 ? vnodes - 1 : 0;

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/xmalloc.h"
 #include "shuffle/state/members.h"
 
 enum {
@@ -42,8 +43,8 @@ static void grow(struct shuffle_waits *r)
     if (2 * (r->count + 1) > r->slots_count) {
         free(r->slots);
         r->slots_count = r->slots_count == 0 ? FIRST_SLOTS : 2 * r->slots_count;
-        r->slots = shuffle_allocated(calloc(r->slots_count, sizeof(*r->slots)));
-        r->items = shuffle_allocated(realloc(r->items, r->slots_count / 2 * sizeof(*r->items)));
+        r->slots = xcalloc(r->slots_count, sizeof(*r->slots));
+        r->items = xrealloc(r->items, r->slots_count / 2 * sizeof(*r->items));
         for (size_t i = 0; i < r->count; i++) {
             *slot_of(r, r->items[i].stage) = (uint32_t)i + 1;
         }
@@ -60,7 +61,7 @@ static void add_wait(struct shuffle_waits *r, struct bytes stage, struct bytes t
         return;
     }
     grow(r);
-    copy = shuffle_allocated(malloc(stage.size + text.size + 1));
+    copy = xmalloc(stage.size + text.size + 1);
     memcpy(copy, stage.data, stage.size);
     if (text.size > 0) {
         memcpy(copy + stage.size, text.data, text.size);

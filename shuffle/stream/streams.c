@@ -99,8 +99,8 @@ void shuffle_streams_init(
     shuffle_actions_init(&st->actions);
     block_pool_init(&st->windows, &st->window_budget, KEPT_BYTES);
     block_pool_init(&st->granted, &st->granted_budget, 0);
-    st->scratch = shuffle_allocated(malloc(SCRATCH_BYTES));
-    st->inner = shuffle_allocated(malloc(SCRATCH_BYTES));
+    st->scratch = xmalloc(SCRATCH_BYTES);
+    st->inner = xmalloc(SCRATCH_BYTES);
 }
 
 void shuffle_streams_close(struct shuffle_streams *st)

@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
-#include "base/text/xmalloc.h"
 #include "base/files/writeback_posix.h"
+#include "base/xmalloc.h"
 #include "clients/commands/cmd.h"
 
 enum {

@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/text/xmalloc.h"
-#include "clients/c/files/batch_files_posix.h"
+#include "base/xmalloc.h"
 #include "clients/c/batches_posix.h"
+#include "clients/c/files/batch_files_posix.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"

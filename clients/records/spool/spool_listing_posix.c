@@ -12,7 +12,7 @@
 
 #include "base/array.h"
 #include "base/files/entries_posix.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "clients/protocol/client_posix.h"
 #include "clients/records/spool/spool_names_posix.h"
 

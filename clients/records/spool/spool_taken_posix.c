@@ -9,7 +9,7 @@
 
 #include "base/files/entries_posix.h"
 #include "base/files/rename_posix.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 
 enum {
     NUMBER_BYTES = 20, /* digits of RECORDS, and of SERIAL */

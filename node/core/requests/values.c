@@ -5,6 +5,7 @@
 
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
+#include "base/xmalloc.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
 
@@ -62,7 +63,7 @@ void node_values_init(struct node *n)
 int node_values_restore(struct node *n, struct error *err)
 {
     struct bytes stored = bytes_text(n->options.values == NULL ? "{}" : n->options.values);
-    uint8_t *room = shuffle_allocated(malloc(stored.size + 1));
+    uint8_t *room = xmalloc(stored.size + 1);
     bool is_restored;
 
     n->options.values = NULL;
@@ -104,7 +105,7 @@ static char *format(const struct node *n)
 {
     size_t size =
             ESCAPED_MAX * bytes_without(n, ALL) + AROUND_BYTES * (n->values.names.visible + 1);
-    char *text = shuffle_allocated(malloc(size));
+    char *text = xmalloc(size);
     struct writer w = writer_of((uint8_t *)text, size);
     const char *before = "{";
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 #include "conf/table.h"
 #include "conf/text.h"
 #include "conf/value.h"

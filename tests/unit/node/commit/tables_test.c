@@ -1,4 +1,5 @@
 /* The tables of the commit core at their limits, in clusters too large for a quick simulation. */
+#include "base/xmalloc.h"
 #include "node/commit/internal.h"
 #include "node/commit/stages.h"
 #include "tests/cmocka.h"
@@ -18,7 +19,7 @@ static int set_up(void **state)
             .align_timeout_ms = 10000,
             .voters_max = CONTROL_VOTERS_MAX,
             .has_disk = true};
-    struct leader *l = shuffle_allocated(calloc(1, sizeof(*l)));
+    struct leader *l = xcalloc(1, sizeof(*l));
 
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
         (void)snprintf(l->names[i], sizeof(l->names[i]), "s%zu", i);

@@ -1,4 +1,0 @@
-/* The former path of base/xmalloc.h. New code includes that header directly. */
-#pragma once
-
-#include "base/xmalloc.h"
