@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/edit.h"
+#include "base/macros.h"
 #include "clients/protocol/request.h"
 #include "conf/text.h"
 #include "shuffle/wire/wire.h"
@@ -67,7 +68,7 @@ static const char *nearest_verb(const char *name)
     const char *nearest;
     size_t count = 0;
 
-    for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(synonyms); i++) {
         if (strcmp(name, synonyms[i].name) == 0) {
             return synonyms[i].verb;
         }
@@ -378,7 +379,7 @@ static const struct rule {
 
 static int check_rules(const struct cli *cli, struct error *err)
 {
-    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rules); i++) {
         const struct rule *rule = &rules[i];
 
         if (cli->flag[rule->flag].given && cli->flag[rule->other].given != rule->together) {
@@ -553,7 +554,7 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--raw needs --to ID, the node that receives the records"},
     };
 
-    for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(checks); i++) {
         if (checks[i].is_wrong) {
             return error_set(err, ERR_INVALID, "%s", checks[i].sentence);
         }
@@ -585,7 +586,7 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     if (cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given) {
         return rc;
     }
-    for (size_t i = 0; rc == 0 && i < sizeof(checks) / sizeof(checks[0]); i++) {
+    for (size_t i = 0; rc == 0 && i < COUNT_OF(checks); i++) {
         rc = checks[i](cli, err);
     }
     return rc;

@@ -10,12 +10,11 @@
 
 #include <json-c/json.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "base/writer.h"
 #include "base/xmalloc.h"
-
-#define COUNT(rows) (sizeof(rows) / sizeof((rows)[0]))
 
 enum {
     HEARD_RECENTLY_MS = 2000,
@@ -197,7 +196,7 @@ void show_keyring(struct json_object *answer, const struct columns_style *style,
             {{"MISSING", true, 0}, "missing", cell_count},
     };
 
-    put_table(out, answer, shown, COUNT(shown), style);
+    put_table(out, answer, shown, COUNT_OF(shown), style);
 }
 
 /* --- members --- */
@@ -259,7 +258,7 @@ void show_members(struct json_object *answer, const struct columns_style *style,
             {{"KEYS", true, 1}, "keys", NULL},
     };
 
-    put_table(out, answer, shown, COUNT(shown), style);
+    put_table(out, answer, shown, COUNT_OF(shown), style);
 }
 
 static bool is_active(struct json_object *member)
@@ -524,11 +523,11 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
             "{memory.remote_bytes} of {memory.max_remote_bytes}\n"
             "loop       longest turn {loop.longest_turn_us}, latest round {loop.latest_round_ms} "
             "late\n");
-    put_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT(peers_shown), style);
-    put_rows(out, json_field(answer, "stages"), stages_shown, COUNT(stages_shown), style);
+    put_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT_OF(peers_shown), style);
+    put_rows(out, json_field(answer, "stages"), stages_shown, COUNT_OF(stages_shown), style);
     put_obstacles(out, json_field(answer, "stages"));
     put_programs(out, json_field(answer, "programs"));
-    put_rows(out, json_field(answer, "commits.names"), names_shown, COUNT(names_shown), style);
+    put_rows(out, json_field(answer, "commits.names"), names_shown, COUNT_OF(names_shown), style);
 }
 
 /* --- checkpoints --- */
@@ -575,7 +574,7 @@ void show_checkpoints(struct json_object *answer, const struct columns_style *st
             {{"REASON", false, 0}, "reason", NULL},
     };
 
-    put_table(out, answer, shown, COUNT(shown), style);
+    put_table(out, answer, shown, COUNT_OF(shown), style);
 }
 
 /* --- KV entries and health --- */
@@ -595,7 +594,7 @@ void show_keys(struct json_object *answer, const struct columns_style *style, FI
             {{"VALUE", false, 0}, "value", cell_text},
     };
 
-    put_table(out, answer, shown, COUNT(shown), style);
+    put_table(out, answer, shown, COUNT_OF(shown), style);
 }
 
 void show_value(struct json_object *answer, const struct columns_style *style, FILE *out)

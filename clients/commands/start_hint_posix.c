@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 
 static const char machine_socket[] = "/run/weft/weft.sock";
@@ -24,10 +25,10 @@ bool start_hint_has_service(void)
     };
     size_t i = 0;
 
-    while (i < sizeof(units) / sizeof(units[0]) && !exists(units[i])) {
+    while (i < COUNT_OF(units) && !exists(units[i])) {
         i++;
     }
-    return i < sizeof(units) / sizeof(units[0]) && exists("/run/systemd/system");
+    return i < COUNT_OF(units) && exists("/run/systemd/system");
 }
 
 /* Appends a flag to the suggested `weft run`, so that the node starts where this command looks

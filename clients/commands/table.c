@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/wire/wire.h"
@@ -443,7 +444,7 @@ static void print_program(FILE *out)
             "weft dev.",
             0);
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
-    for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sections); i++) {
         (void)fprintf(out, "\n%s:\n", sections[i].heading);
         for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
             if ((sections[i].verbs & BIT(id)) != 0) {

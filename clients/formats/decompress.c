@@ -10,6 +10,7 @@
 #include <zstd.h>
 #include <zstd_errors.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 
@@ -32,7 +33,7 @@ static const struct signature {
 
 enum compression decompress_detect(struct bytes begin, bool is_last)
 {
-    for (size_t i = 0; i < sizeof(signatures) / sizeof(signatures[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(signatures); i++) {
         const struct signature *s = &signatures[i];
         size_t equal = 0;
 

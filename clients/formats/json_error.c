@@ -1,5 +1,6 @@
 #include "clients/formats/json_error.h"
 
+#include "base/macros.h"
 #include "base/text/json_walk.h"
 
 #define NOT_FINITE "JSON does not allow NaN or Infinity; write null or a string"
@@ -53,8 +54,7 @@ static const char *token_cause(
     if (bytes_starts_with(rest, bytes_text("//")) || bytes_starts_with(rest, bytes_text("/*"))) {
         return "JSON does not allow comments";
     }
-    for (size_t i = 0;
-            error.fault == JSON_WALK_BAD_VALUE && i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
+    for (size_t i = 0; error.fault == JSON_WALK_BAD_VALUE && i < COUNT_OF(mistakes); i++) {
         if (bytes_starts_with(rest, bytes_text(mistakes[i].text))) {
             return mistakes[i].cause;
         }

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/macros.h"
+
 enum {
     /* How much of a zip file is searched for the names that identify a spreadsheet. */
     SPREADSHEET_SEARCH_BYTES = 1024,
@@ -68,11 +70,11 @@ static bool is_spreadsheet(struct bytes begin)
     if (begin.size > SPREADSHEET_SEARCH_BYTES) {
         begin.size = SPREADSHEET_SEARCH_BYTES;
     }
-    while (i < sizeof(spreadsheet_markers) / sizeof(spreadsheet_markers[0]) &&
+    while (i < COUNT_OF(spreadsheet_markers) &&
             !contains(begin, bytes_text(spreadsheet_markers[i]))) {
         i++;
     }
-    return begin.data[0] == 'P' && i < sizeof(spreadsheet_markers) / sizeof(spreadsheet_markers[0]);
+    return begin.data[0] == 'P' && i < COUNT_OF(spreadsheet_markers);
 }
 
 static const struct magic tar = ROW("",
@@ -139,7 +141,7 @@ enum magic_status magic_find(
 {
     enum magic_status status = MAGIC_NONE;
 
-    for (size_t i = 0; status == MAGIC_NONE && i < sizeof(magics) / sizeof(magics[0]); i++) {
+    for (size_t i = 0; status == MAGIC_NONE && i < COUNT_OF(magics); i++) {
         *found = &magics[i];
         status = compare(begin, *found);
     }

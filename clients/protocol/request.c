@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/text/write_json.h"
 
 enum {
@@ -39,7 +40,7 @@ static const char *const names[] = {
 
 const char *request_name(enum request_command command)
 {
-    return (size_t)command < sizeof(names) / sizeof(names[0]) ? names[command] : NULL;
+    return (size_t)command < COUNT_OF(names) ? names[command] : NULL;
 }
 
 int request_read_node(struct bytes text, uint64_t *id, struct error *err)

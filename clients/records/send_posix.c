@@ -8,6 +8,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
@@ -365,7 +366,7 @@ static void wait_and_act(struct send *s)
             {s->state == GIVING_UP ? -1 : s->options->stop_fd, POLLIN, 0},
     };
 
-    if (poll(fds, sizeof(fds) / sizeof(fds[0]), wait_ms(s)) < 0) {
+    if (poll(fds, COUNT_OF(fds), wait_ms(s)) < 0) {
         return;
     }
     if (fds[2].revents != 0) {

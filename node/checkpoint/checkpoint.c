@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
+
 struct checkpoint_options checkpoint_defaults(void)
 {
     return (struct checkpoint_options){
@@ -300,7 +302,7 @@ uint64_t checkpoint_deadline_us(const struct checkpoint *c)
     };
     uint64_t first_us = UINT64_MAX;
 
-    for (size_t i = 0; i < sizeof(due_us) / sizeof(due_us[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(due_us); i++) {
         first_us = due_us[i] < first_us ? due_us[i] : first_us;
     }
     return first_us;

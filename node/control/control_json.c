@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/text/base64.h"
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
@@ -81,7 +82,6 @@ struct field {
     unsigned phases;
 };
 
-#define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 #define A(member) offsetof(struct control_announcement, member)
 #define K(member) offsetof(struct control_ack, member)
 #define R(member) offsetof(struct control_request, member)

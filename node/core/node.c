@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/deadline.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/encrypt.h"
@@ -424,11 +425,6 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_expire_questions(n);
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Rounds up, because a tick before the deadline would do nothing and be repeated at once. */
 static uint64_t checkpoint_deadline_ms(const struct node *n)
 {
@@ -439,12 +435,14 @@ static uint64_t checkpoint_deadline_ms(const struct node *n)
 
 uint64_t node_deadline_ms(const struct node *n)
 {
-    uint64_t cores = earlier(earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n)),
-            earlier(n->pool.deadline_ms, shuffle_streams_deadline_ms(&n->streams)));
+    uint64_t cores = deadline_earlier(
+            deadline_earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n)),
+            deadline_earlier(n->pool.deadline_ms, shuffle_streams_deadline_ms(&n->streams)));
 
-    cores = earlier(cores, placement_deadline_ms(&n->placement));
-    cores = earlier(cores, node_commit_deadline_ms(n));
-    return earlier(cores, earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
+    cores = deadline_earlier(cores, placement_deadline_ms(&n->placement));
+    cores = deadline_earlier(cores, node_commit_deadline_ms(n));
+    return deadline_earlier(
+            cores, deadline_earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
 }
 
 bool node_next_exit(struct node *n, struct node_action *action)

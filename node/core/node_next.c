@@ -22,6 +22,7 @@
 
 #include <stdio.h>
 
+#include "base/macros.h"
 #include "node/core/cluster/encrypt.h"
 #include "node/core/state/output.h"
 
@@ -180,7 +181,7 @@ bool node_next(struct node *n, struct node_action *action)
             next_of_checkpoint, next_of_life, next_of_local, next_of_end};
     size_t i = 0;
 
-    while (i < sizeof(cores) / sizeof(cores[0])) {
+    while (i < COUNT_OF(cores)) {
         switch (cores[i](n, action)) {
         case QUIET:
             i++;

@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/files/owner_posix.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "conf/key_file_posix.h"
 
@@ -190,7 +191,7 @@ static int read_all(struct store *s, const char *dir, struct error *err)
 {
     int code = 0;
 
-    for (size_t i = 0; code == 0 && i < sizeof(files) / sizeof(files[0]); i++) {
+    for (size_t i = 0; code == 0 && i < COUNT_OF(files); i++) {
         code = read_file(s, dir, &files[i], err);
     }
     if (code == 0 && fsync(s->dir_fd) != 0) {

@@ -1,5 +1,7 @@
 #include "node/http/microhttpd_posix.h"
 
+#include "base/macros.h"
+
 #ifdef WEFT_STATIC
 
 int microhttpd_load(struct microhttpd *mhd, struct error *err)
@@ -29,7 +31,7 @@ int microhttpd_load(struct microhttpd *mhd, struct error *err)
 {
     void *library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);
 
-    for (size_t i = 0; i < sizeof(functions) / sizeof(functions[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(functions); i++) {
         void *found = library == NULL ? NULL : dlsym(library, functions[i].name);
 
         if (found == NULL) {

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/addr_posix.h"
+#include "base/macros.h"
 #include "node/core/report/report_json.h"
 #include "node/http/call_uv.h"
 #include "node/http/usage_uv.h"
@@ -160,7 +161,7 @@ static bool is_of_proxy(const char *name)
     static const char *const names[] = {"Forwarded", "Via", "X-Real-IP"};
     static const char prefix[] = "X-Forwarded-";
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
         if (strcasecmp(name, names[i]) == 0) {
             return true;
         }

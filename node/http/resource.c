@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/addr.h"
+#include "base/macros.h"
 
 /* These arrays are generated from console.html and console.js. */
 static const uint8_t console_html[] = {
@@ -55,7 +56,7 @@ const struct admin_resource *admin_resource_find(const char *method, const char 
     if (strcmp(method, "HEAD") == 0) {
         method = "GET";
     }
-    for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(resources); i++) {
         if (is_at(&resources[i], path) && strcmp(method, resources[i].method) == 0) {
             return &resources[i];
         }
@@ -68,7 +69,7 @@ bool admin_resource_methods(const char *path, char methods[static ADMIN_METHODS_
     size_t size = 0;
 
     methods[0] = '\0';
-    for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(resources); i++) {
         const char *method = resources[i].method;
 
         if (is_at(&resources[i], path)) {

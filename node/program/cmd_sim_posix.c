@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "clients/commands/progress_posix.h"
@@ -176,7 +177,7 @@ static void write_replay(const struct sim *sim, uint64_t seed, char text[COMMAND
     for (size_t i = 0; i < cli->sets_count; i++) {
         (void)fprintf(out, " --set %s", format_shell_word(cli->sets[i], word, sizeof(word)));
     }
-    for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(flags); i++) {
         if (cli->flag[flags[i]].given) {
             (void)fprintf(out, " --%s %s", cli_flags[flags[i]].name,
                     format_shell_word(cli->flag[flags[i]].text, word, sizeof(word)));
@@ -252,7 +253,7 @@ int cmd_sim(const struct cli *cli)
         (void)fputs(conf_report_text(&report), stderr);
         code = CLI_EXIT_CONFIG;
     }
-    for (size_t i = 0; code == CLI_EXIT_DONE && i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; code == CLI_EXIT_DONE && i < COUNT_OF(steps); i++) {
         code = steps[i](sim);
     }
     scenario_result_close(&sim->all);

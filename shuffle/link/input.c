@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "base/macros.h"
 #include "base/reader.h"
 
 /* ---- what is allowed ---- */
@@ -172,7 +173,7 @@ static const struct rule {
 
 static const struct rule *find_rule(enum phase phase, uint8_t tag)
 {
-    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rules); i++) {
         if (rules[i].tag == tag && (rules[i].phases & phase) != 0) {
             return &rules[i];
         }

@@ -4,10 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
+#include "base/macros.h"
 
 static void end_timed_out(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *what, uint64_t ms)
@@ -130,8 +127,7 @@ static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link
                 SHUFFLE_UNFINISHED_MAX_MS);
         return true;
     }
-    shuffle_pool_arm(
-            pool, earlier(link->received_ms, link->sample.at_ms) + SHUFFLE_UNFINISHED_MAX_MS);
+    shuffle_pool_arm(pool, MIN(link->received_ms, link->sample.at_ms) + SHUFFLE_UNFINISHED_MAX_MS);
     return false;
 }
 
@@ -178,7 +174,7 @@ static uint64_t silent_since_ms(const struct shuffle_link *link)
 static void tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
-    uint64_t quiet_ms = earlier(link->received_ms, link->progress_ms);
+    uint64_t quiet_ms = MIN(link->received_ms, link->progress_ms);
     bool awaits = !link->outgoing || link->ping_ms != 0;
 
     if (link->state != SHUFFLE_LINK_UP || !is_in_use(link) ||
@@ -196,7 +192,7 @@ static void tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
         awaits = true;
     }
     shuffle_pool_arm(pool, awaits ? silent_since_ms(link) + timeout_ms
-                                  : quiet_ms + earlier(SHUFFLE_PING_AFTER_MS, timeout_ms));
+                                  : quiet_ms + MIN(SHUFFLE_PING_AFTER_MS, timeout_ms));
 }
 
 /* Requests another write if the last one found no memory for encrypting the output. */

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stddef.h>
 
+#include "base/macros.h"
 #include "shuffle/wire/record.h"
 
 /* True for the tags of Weft, and for Close. */
@@ -303,7 +304,7 @@ static bool has_optional_u32(const struct item *item, const void *frame)
 
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
 {
-    assert(tag < sizeof(layouts) / sizeof(layouts[0]));
+    assert(tag < COUNT_OF(layouts));
     for (const struct item *i = layouts[tag]; i->field != END; i++) {
         const void *value = (const uint8_t *)frame + i->at;
 
@@ -421,7 +422,7 @@ bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame)
 {
     struct reader r = reader_of(payload);
 
-    assert(tag < sizeof(layouts) / sizeof(layouts[0]));
+    assert(tag < COUNT_OF(layouts));
     for (const struct item *i = layouts[tag]; i->field != END; i++) {
         if (!get_item(&r, i, (uint8_t *)frame + i->at)) {
             return false;

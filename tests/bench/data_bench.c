@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "bench/bench_raw.h"
 #include "shuffle/link/tcp_uv.h"
 #include "shuffle/stream/streams.h"
@@ -534,7 +535,7 @@ int main(int argc, char **argv)
     bench_parse(&settings, argc, argv);
     if (settings.numbers_count == 0) {
         memcpy(settings.numbers, sizes, sizeof(sizes));
-        settings.numbers_count = sizeof(sizes) / sizeof(sizes[0]);
+        settings.numbers_count = COUNT_OF(sizes);
     }
     for (size_t i = 0; i < settings.numbers_count; i++) {
         run_size(&settings, settings.numbers[i]);

@@ -4,6 +4,7 @@
  * The input is the kind of file, the key's field, the size of a read, and the bytes. */
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/writer.h"
 #include "clients/formats/input.h"
 #include "clients/formats/json_error.h"
@@ -128,7 +129,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             {.kind = KEYS_CSV, .format = {',', '\\'}, .name = "b"},
     };
     struct reader r = reader_of(bytes_of(data, size));
-    size_t kind = fuzz_below(&r, sizeof(KINDS) / sizeof(KINDS[0]));
+    size_t kind = fuzz_below(&r, COUNT_OF(KINDS));
     size_t cut = 1 + (size_t)reader_u8(&r);
     struct result *whole = malloc(sizeof(*whole));
     struct result *parts = malloc(sizeof(*parts));

@@ -14,6 +14,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/reader.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -46,7 +47,7 @@ static inline uint64_t fuzz_number(struct reader *r)
     if (choice < 0xe0) {
         return choice % 32;
     }
-    if (choice - 0xe0U < sizeof(edges) / sizeof(edges[0])) {
+    if (choice - 0xe0U < COUNT_OF(edges)) {
         return edges[choice - 0xe0U];
     }
     return reader_u64le(r);

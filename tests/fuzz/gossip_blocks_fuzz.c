@@ -7,6 +7,7 @@
  * longer than predicted. */
 #include <string.h>
 
+#include "base/macros.h"
 #include "gossip/wire/blocks.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -18,7 +19,7 @@ enum {
 static const size_t bounds[] = {0, 1, 100, 4096, 65535, 65536, PLAIN_MAX};
 
 enum {
-    BOUNDS = sizeof(bounds) / sizeof(bounds[0]),
+    BOUNDS = COUNT_OF(bounds),
 };
 
 struct fuzz {

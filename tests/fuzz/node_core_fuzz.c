@@ -10,6 +10,7 @@
 
 #include <json-c/json.h>
 
+#include "base/macros.h"
 #include "base/text/read_json.h"
 #include "clients/commands/show.h"
 #include "gossip/wire/encode.h"
@@ -560,8 +561,8 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}",
             "{\"cmd\":\"forget_source\",\"stage\":\"words\",\"name\":\"a\"}",
             "{\"cmd\":\"forget_node\",\"nodes\":[\"2\",\"3\"],\"force\":true}"};
-    const struct shuffle_wire_call call = {.id = 1,
-            .json = bytes_text(calls[fuzz_below(&f->r, sizeof(calls) / sizeof(calls[0]))])};
+    const struct shuffle_wire_call call = {
+            .id = 1, .json = bytes_text(calls[fuzz_below(&f->r, COUNT_OF(calls))])};
 
     world_put(f->w, add_program(f, n), SHUFFLE_TAG_CALL, &call);
 }

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/macros.h"
+
 static const char OFFICE_PREFIX[] = "~$";
 static const char *const SUFFIXES[] = {"~", ".part", ".filepart", ".partial", ".tmp", ".temp",
         ".crdownload", ".download", ".opdownload", ".swp", ".swx", ".uploading", ".inprogress",
@@ -39,7 +41,7 @@ bool spool_names_is_temporary(const char *name, const char *include)
 {
     size_t size = strnlen(name, SPOOL_NAME_BYTES - 1);
 
-    for (size_t i = 0; i < sizeof(SUFFIXES) / sizeof(SUFFIXES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(SUFFIXES); i++) {
         size_t suffix = strlen(SUFFIXES[i]);
 
         if (size >= suffix && strcasecmp(name + size - suffix, SUFFIXES[i]) == 0 &&

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/members.h"
@@ -323,7 +324,7 @@ static void put_peers(struct writer *w, const struct node *n)
     };
     struct shuffle_info peer;
 
-    for (size_t m = 0; m < sizeof(metrics) / sizeof(metrics[0]); m++) {
+    for (size_t m = 0; m < COUNT_OF(metrics); m++) {
         put_family(w, metrics[m].name, metrics[m].type, metrics[m].help);
         for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
             if (peer.outgoing) {
@@ -408,7 +409,7 @@ static void put_stages(struct writer *w, const struct node *n)
     struct shuffle_stage_info stage;
     uint64_t value;
 
-    for (size_t m = 0; m < sizeof(stage_metrics) / sizeof(stage_metrics[0]); m++) {
+    for (size_t m = 0; m < COUNT_OF(stage_metrics); m++) {
         const struct stage_metric *metric = &stage_metrics[m];
 
         if (metric->help != NULL) {

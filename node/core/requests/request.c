@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "clients/protocol/request.h"
 #include "clients/protocol/request_json.h"
 #include "node/core/cluster/health.h"
@@ -147,7 +148,7 @@ static void answer_key(
 
 const char *node_reserved_prefix(struct bytes key)
 {
-    for (size_t i = 0; i < sizeof(own_prefixes) / sizeof(own_prefixes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(own_prefixes); i++) {
         if (bytes_starts_with(key, bytes_text(own_prefixes[i]))) {
             return own_prefixes[i];
         }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "conf/table.h"
 #include "conf/text.h"
 #include "conf/value.h"
@@ -408,7 +409,7 @@ static const struct verb {
 /* clang-format on */
 
 enum {
-    VERBS = sizeof(verbs) / sizeof(verbs[0]),
+    VERBS = COUNT_OF(verbs),
 };
 
 /* Elements begin at the first word with an equals sign. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/text/write_json.h"
 
@@ -81,7 +82,7 @@ static void print_table(
     char text[FORMAT_TEXT_BYTES];
     struct columns c;
 
-    columns_init(&c, heads, sizeof(heads) / sizeof(heads[0]), style);
+    columns_init(&c, heads, COUNT_OF(heads), style);
     for (enum scenario_measure m = 0; m < SCENARIO_MEASURES; m++) {
         struct statistics found = statistics_of(&all->samples[m]);
 

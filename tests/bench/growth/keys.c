@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/frame.h"
+#include "base/macros.h"
 #include "bench/bench_gossip.h"
 #include "node/core/node.h"
 
@@ -284,7 +285,7 @@ void growth_keys(const struct bench_settings *settings)
             {"one key to kv watch", "keys", "us CPU", {10, 100, 1000, 10000, 100000}, watched_us},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         growth_print(settings, &rows[i]);
     }
 }

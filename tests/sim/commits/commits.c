@@ -1,5 +1,7 @@
 #include "tests/sim/commits/commits.h"
 
+#include "base/macros.h"
+
 enum {
     LARGE_BYTES = 300 << 10, /* of a record without credit */
     /* between two epochs: random disks and links take their time */
@@ -514,7 +516,7 @@ static bool is_excused(const struct world_program *source)
     static const char *const reasons[] = {"committed an epoch without",
             "had already declared this source lost", "its name was released", "memory"};
 
-    for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(reasons); i++) {
         if (strstr(source->text, reasons[i]) != NULL) {
             return true;
         }

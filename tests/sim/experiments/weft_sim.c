@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "tests/sim/experiments/tally.h"
 
 enum {
@@ -101,7 +102,7 @@ static void print_help(void)
 
 static void list(void)
 {
-    for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(groups); i++) {
         for (const struct experiment *s = groups[i]; s->name != NULL; s++) {
             printf("%-5s %-18s %s\n", s->promise, s->name, s->claim);
         }
@@ -269,7 +270,7 @@ static void add_experiments(struct run *r)
 {
     const char *name = r->settings.scenario;
 
-    for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(groups); i++) {
         for (const struct experiment *s = groups[i]; s->name != NULL; s++) {
             if (name == NULL || strcmp(name, s->name) == 0) {
                 add_experiment(r, s);

@@ -3,6 +3,7 @@
  * An old node (chitchat before 0.12) is simulated by a Weft node on v0 behind a
  * network that drops V1 to it. Old nodes and newer chitchat nodes lack the key
  * that identifies a Weft node. */
+#include "base/macros.h"
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
@@ -81,7 +82,7 @@ static const enum kind EVERY_KIND[] = {
         OLD, NEW, WEFT_V0, WEFT_V1, WEFT_AUTO, OLD, NEW, WEFT_V0, WEFT_V1, WEFT_AUTO, WEFT_AUTO};
 
 enum {
-    EVERY_KIND_COUNT = sizeof(EVERY_KIND) / sizeof(EVERY_KIND[0]),
+    EVERY_KIND_COUNT = COUNT_OF(EVERY_KIND),
     MINUTE_MS = 60000,
 };
 

@@ -1,4 +1,5 @@
 /* How a node becomes active, meets others with its id, and leaves. */
+#include "base/macros.h"
 #include "gossip/wire/encode.h"
 #include "tests/sim/stories.h"
 
@@ -147,7 +148,7 @@ TEST(keys_written_while_joining_survive_a_new_generation)
 
     world_isolate(w, 1);
     world_restart(w, 2, false);
-    for (size_t i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(calls); i++) {
         (void)ask(w, 2, calls[i], &result);
         assert_int_equal(result.exit, 0);
     }

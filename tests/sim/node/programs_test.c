@@ -1,4 +1,5 @@
 /* What a node answers to its programs, and what it logs for its operator. */
+#include "base/macros.h"
 #include "shuffle/wire/record.h"
 #include "tests/sim/stories.h"
 
@@ -186,7 +187,7 @@ TEST(program_waits_for_one_thing_at_a_time)
     size_t program = call(w, 1, "{\"cmd\":\"kv_watch\",\"prefix\":\"w/\"}");
     struct shuffle_wire_result result;
 
-    for (size_t i = 0; i < sizeof(more) / sizeof(more[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(more); i++) {
         call_again(w, program, 8, more[i]);
         (void)expect_result(w, program, &result);
         assert_int_equal(result.id, 8);
@@ -233,7 +234,7 @@ TEST(calls_are_answered_with_their_exit_code)
     };
     struct world *w = story_begin(1, NULL);
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct shuffle_wire_result result;
         const char *json = ask(w, 1, rows[i].json, &result);
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "tests/sim/scenario/fixture.h"
 
 static const char full[] = "[scenario]\n"
@@ -329,7 +330,7 @@ static const struct {
 
 TEST(every_error_is_reported_with_its_line)
 {
-    for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(mistakes); i++) {
         struct fixture *f = fixture_open();
 
         print_message("%s\n", mistakes[i].text);

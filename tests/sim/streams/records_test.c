@@ -1,6 +1,8 @@
 /* Streams between nodes (docs/wire.md, "Streams"): waiting, formats and placement. */
 #include "tests/sim/streams/cluster.h"
 
+#include "base/macros.h"
+
 /* ---- without faults ---- */
 
 CLUSTER_TEST(every_record_arrives_once_at_its_owner, 3)
@@ -128,7 +130,7 @@ TEST(records_of_every_size_pass)
             SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_WHOLE_HEAD_BYTES, SHUFFLE_RECORD_COMMON_MAX,
             1 << 20, (2 << 20) - 100};
 
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         struct script *sinks[2];
         struct script *source;
 
@@ -243,7 +245,7 @@ CLUSTER_TEST(a_refused_client_gets_the_reason, 1)
             {"laminar", 1, "the stage laminar requires record format 3"},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct script *c = script_attach(1, SHUFFLE_ROLE_SOURCE, rows[i].format, 1, rows[i].stage);
 
         assert_int_equal(c->state, SHUFFLE_STATE_REFUSED);

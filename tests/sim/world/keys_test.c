@@ -3,6 +3,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "tests/cmocka.h"
 #include "tests/sim/harness.h"
 
@@ -270,7 +271,7 @@ TEST(violated_invariants_abort_with_the_seed)
             {pass_the_budget, "bytes in its memory budget"},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         assert_found_out(rows[i].spoil, rows[i].sentence);
     }
 }

@@ -1,4 +1,5 @@
 #include "base/addr_posix.h"
+#include "base/macros.h"
 #include "tests/cmocka.h"
 
 #include <errno.h>
@@ -23,7 +24,7 @@ TEST(an_address_round_trips_through_sockaddr)
     static const char *const texts[] = {"0.0.0.0:0", "127.0.0.1:7741", "255.1.2.3:65535", "[::]:0",
             "[2001:db8::1]:7742", "[::ffff:10.0.0.1]:1"};
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         struct addr addr = addr_of(texts[i]);
         struct sockaddr_storage storage;
         struct addr again;
@@ -88,7 +89,7 @@ static void remove_ipv6(void)
             BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EAFNOSUPPORT),
             BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    struct sock_fprog program = {.len = sizeof(rules) / sizeof(rules[0]), .filter = rules};
+    struct sock_fprog program = {.len = COUNT_OF(rules), .filter = rules};
 
     assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
     assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program), 0);

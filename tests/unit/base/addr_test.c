@@ -1,6 +1,7 @@
 /* docs/wire.md, "Addresses as text". */
 #include "base/addr.h"
 
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 
@@ -82,7 +83,7 @@ TEST(texts_are_parsed_or_rejected)
     char text[ADDR_TEXT_BYTES];
     struct addr addr;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         bool is_one = addr_parse(bytes_text(rows[i].text), &addr);
 
         print_message("\"%s\"\n", rows[i].text);
@@ -143,7 +144,7 @@ TEST(a_host_is_parsed_without_port_and_brackets)
     assert_string_equal(addr_format(&addr, text), "10.0.0.2:0");
     assert_true(addr_parse_host(bytes_text("2001:db8::1"), &addr));
     assert_string_equal(addr_format(&addr, text), "[2001:db8::1]:0");
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("\"%s\"\n", wrong[i]);
         assert_false(addr_parse_host(bytes_text(wrong[i]), &addr));
     }
@@ -180,7 +181,7 @@ TEST(address_kinds_are_distinguished)
             {"[fe80::1]:1", false, false, false, true},
     };
 
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(kinds); i++) {
         struct addr addr;
 
         print_message("%s\n", kinds[i].text);
@@ -198,7 +199,7 @@ TEST(addresses_have_a_total_order)
     static const char *const sorted[] = {"1.2.3.4:80", "1.2.3.4:81", "1.2.3.5:1", "255.0.0.1:1",
             "[::1]:1", "[::1]:2", "[2001::]:1"};
     enum {
-        COUNT = sizeof(sorted) / sizeof(sorted[0])
+        COUNT = COUNT_OF(sorted)
     };
     struct addr addrs[COUNT];
 

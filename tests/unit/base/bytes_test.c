@@ -1,4 +1,5 @@
 #include "base/bytes.h"
+#include "base/macros.h"
 #include "tests/cmocka.h"
 
 struct text {
@@ -14,7 +15,7 @@ TEST(well_formed_utf8_is_accepted)
             {"above the surrogates", "\xee\x80\x80"}, {"the last of three", "\xef\xbf\xbf"},
             {"the first of four", "\xf0\x90\x80\x80"}, {"the last of all", "\xf4\x8f\xbf\xbf"}};
 
-    for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(right); i++) {
         print_message("%s\n", right[i].name);
         assert_true(bytes_is_utf8(bytes_text(right[i].bytes)));
     }
@@ -33,7 +34,7 @@ TEST(malformed_utf8_is_rejected)
             {"cut after three of four", "\xf0\x9f\x92"}, {"no continuation", "\xc2x"},
             {"one short", "\xe2\x82x"}};
 
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%s\n", wrong[i].name);
         assert_false(bytes_is_utf8(bytes_text(wrong[i].bytes)));
     }
@@ -49,7 +50,7 @@ TEST(only_canonical_digits_are_a_number)
     assert_int_equal(value, 0);
     assert_true(bytes_to_u64(bytes_text("18446744073709551615"), &value));
     assert_int_equal(value, UINT64_MAX);
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("\"%s\"\n", wrong[i]);
         assert_false(bytes_to_u64(bytes_text(wrong[i]), &value));
         assert_int_equal(value, UINT64_MAX);
@@ -60,7 +61,7 @@ TEST(a_prefix_comes_before_the_longer)
 {
     static const char *const sorted[] = {"", "a", "ab", "b", "\x7f", "\xff"};
     enum {
-        COUNT = sizeof(sorted) / sizeof(sorted[0])
+        COUNT = COUNT_OF(sorted)
     };
 
     for (size_t i = 0; i < COUNT; i++) {

@@ -1,4 +1,5 @@
 #include "base/edit.h"
+#include "base/macros.h"
 #include "tests/cmocka.h"
 
 struct row {
@@ -14,7 +15,7 @@ TEST(distance_is_the_number_of_edits)
             {"ab", "bca", 3}, {"kitten", "sitting", 3}, {"flaw", "lawn", 2}, {"abc", "xyz", 3},
             {"Weft", "weft", 0}, {"max-value", "max_value", 0}};
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         print_message("%s, %s\n", rows[i].a, rows[i].b);
         assert_int_equal(edit_distance(rows[i].a, rows[i].b), rows[i].distance);
         assert_int_equal(edit_distance(rows[i].b, rows[i].a), rows[i].distance);
@@ -32,8 +33,8 @@ TEST(the_nearest_name_is_suggested_if_unique)
             {"cucumbers", NULL}, {"reconnect_man", NULL}, {"reconnect_mn", "reconnect_min"},
             {"reconnect", NULL}, {"ot", NULL}, {"", NULL}};
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        const char *nearest = edit_nearest(rows[i].word, names, sizeof(names) / sizeof(names[0]));
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
+        const char *nearest = edit_nearest(rows[i].word, names, COUNT_OF(names));
 
         print_message("%s\n", rows[i].word);
         if (rows[i].meant == NULL) {

@@ -1,5 +1,6 @@
 /* docs/wire.md, "Placement": the published values. */
 #include "base/hash.h"
+#include "base/macros.h"
 #include "tests/cmocka.h"
 
 struct row {
@@ -16,7 +17,7 @@ TEST(hashes_match_the_published_values)
             {"user-42", UINT64_C(0x50fe4b21cf7b09cd)},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         print_message("\"%s\"\n", rows[i].key);
         assert_int_equal(hash_xxh3(bytes_text(rows[i].key)), rows[i].hash);
     }

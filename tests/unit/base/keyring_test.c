@@ -1,5 +1,6 @@
 /* Keys: the file, the derived keys and the order. */
 #include "base/keyring.h"
+#include "base/macros.h"
 #include "tests/cmocka.h"
 
 #define KEY_A "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
@@ -26,7 +27,7 @@ TEST(a_file_is_read_as_people_save_it)
             "\n" KEY_B "\n" KEY_A,
     };
 
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(files); i++) {
         struct keyring ring = make_ring("weft", files[i]);
 
         assert_int_equal(ring.count, 2);
@@ -47,7 +48,7 @@ TEST(a_mistake_is_named_without_the_key)
             "g0112233445566778899aabbccddeeff00112233445566778899aabbccddeeff",
     };
 
-    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(lines); i++) {
         struct keyring ring = make_ring("weft", "");
         struct error err;
         char text[256];

@@ -1,3 +1,4 @@
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 
@@ -11,7 +12,7 @@ TEST(the_generator_is_xoshiro256_starstar)
             8476171486693032832, UINT64_C(10595114339597558777), 2904607092377533576};
     struct prng p = {.state = {1, 2, 3, 4}};
 
-    for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(expected); i++) {
         assert_int_equal(prng_u64(&p), expected[i]);
     }
 }

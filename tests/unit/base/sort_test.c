@@ -1,3 +1,4 @@
+#include "base/macros.h"
 #include "base/sort.h"
 #include "tests/cmocka.h"
 
@@ -11,7 +12,7 @@ TEST(position_is_the_first_that_is_not_below_the_key)
     const size_t positions[] = {0, 0, 1, 1, 3, 3};
     const size_t size = sizeof(items[0]);
 
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(keys); i++) {
         assert_int_equal(sort_position(&keys[i], items, 4, size, sort_compare_id), positions[i]);
     }
     assert_int_equal(sort_position(&keys[4], items, 3, size, sort_compare_id), 3);

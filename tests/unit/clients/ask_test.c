@@ -1,5 +1,7 @@
 #include "tests/unit/clients/ask.h"
 
+#include "base/macros.h"
+
 /* A closed connection stays in the listen backlog until it is accepted. */
 static void fill_backlog(const struct fake_node *f)
 {
@@ -156,7 +158,7 @@ static void expect_error(struct fake_node *f, int code, const char *error)
 
 TEST(a_request_prints_its_answer)
 {
-    for (size_t i = 0; i < sizeof(questions) / sizeof(questions[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(questions); i++) {
         const struct question *row = &questions[i];
         struct fake_node f;
 
@@ -227,8 +229,8 @@ TEST(an_unreadable_answer_fails_every_command)
             "{\"error\":\"a sentence, and exit 0\"}",
     };
 
-    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
-        for (size_t j = 0; j < sizeof(answers) / sizeof(answers[0]); j++) {
+    for (size_t i = 0; i < COUNT_OF(lines); i++) {
+        for (size_t j = 0; j < COUNT_OF(answers); j++) {
             expect_unreadable(lines[i], (i + j) % 2 == 0 ? "text" : "json", answers[j]);
         }
     }
@@ -239,7 +241,7 @@ TEST(a_missing_node_gives_exit_code_3_and_the_path)
     static const char *const lines[] = {
             "members", "info", "kv get a", "kv watch", "health", "barrier", "leave"};
 
-    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(lines); i++) {
         struct fake_node f;
 
         ask_nobody(&f, lines[i]);
@@ -289,7 +291,7 @@ TEST(a_silent_node_and_a_long_wait_have_different_exit_codes)
             {"kv watch --timeout 50ms", CLI_EXIT_TIMED_OUT},
     };
 
-    for (size_t i = 0; i < sizeof(silences) / sizeof(silences[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(silences); i++) {
         struct fake_node f;
 
         ask(&f, silences[i].line);
@@ -314,7 +316,7 @@ TEST(the_wait_for_a_busy_node_ends_at_the_timeout)
     open_fake(&f);
     listen_here(&f);
     fill_backlog(&f);
-    for (size_t i = 0; i < sizeof(silences) / sizeof(silences[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(silences); i++) {
         print_message("  %s\n", silences[i].line);
         start_program(&f, program, silences[i].line);
         peer_expect_error(&f.p, silences[i].exit, "50ms");

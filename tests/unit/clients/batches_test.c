@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/macros.h"
 #include "clients/c/weft.h"
 #include "tests/cmocka.h"
 
@@ -176,7 +177,7 @@ TEST_WITH(damaged_file_is_reported, begin, end)
             {(const uint8_t *)"", 0},
     };
 
-    for (size_t i = 0; i < sizeof(damaged) / sizeof(damaged[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(damaged); i++) {
         struct weft_batches *batches;
         struct weft_record record;
         uint64_t number;

@@ -1,5 +1,6 @@
 #include "clients/commands/cli.h"
 
+#include "base/macros.h"
 #include "tests/unit/typos.h"
 
 enum {
@@ -92,7 +93,7 @@ static const struct accepted accepted[] = {
 
 TEST(flags_are_accepted_before_and_after_arguments)
 {
-    for (size_t i = 0; i < sizeof(accepted) / sizeof(accepted[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(accepted); i++) {
         const struct accepted *row = &accepted[i];
         struct line line;
         bool has_flag;
@@ -197,7 +198,7 @@ static const struct refused refused[] = {
 
 TEST(wrong_usage_is_rejected_with_a_hint)
 {
-    for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(refused); i++) {
         struct line line;
 
         print_message("  %s\n", refused[i].line);
@@ -418,7 +419,7 @@ TEST(help_as_a_word_equals_the_flag)
     char word_help[8192];
     char help[8192];
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         help_of(ROWS[i][0], word_help, sizeof(word_help));
         help_of(ROWS[i][1], help, sizeof(help));
         assert_string_equal(word_help, help);

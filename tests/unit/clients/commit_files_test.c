@@ -1,5 +1,6 @@
 /* Exactly-once output into files: the steps of each event, and random runs on a model
  * disk that loses what was not synced. */
+#include "base/macros.h"
 #include "base/prng.h"
 #include "clients/c/files/commit_files.h"
 #include "tests/cmocka.h"
@@ -69,7 +70,7 @@ TEST(final_names_in_an_output_directory_may_have_any_suffix)
     };
     struct commit_file file;
 
-    for (size_t i = 0; i < sizeof(CASES) / sizeof(CASES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(CASES); i++) {
         assert_int_equal(commit_files_parse_output(&file, bytes_text("a.b"), CASES[i].name),
                 CASES[i].is_final);
         assert_true(!CASES[i].is_final ||
@@ -194,7 +195,7 @@ TEST(only_unfinished_files_of_the_stage_are_found)
             {"w", "..w-000000000002-3.4", UINT64_MAX},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct commit_file file;
         bool is_found = commit_files_parse(&file, bytes_text(rows[i].stage), rows[i].name);
 
@@ -238,7 +239,7 @@ TEST(files_are_visited_by_node_and_epoch)
             {.node = 3, .worker = 2, .epoch = 5, .checkpoint = 1},
             {.node = 20, .epoch = 6, .checkpoint = 1},
     };
-    const size_t count = sizeof(files) / sizeof(files[0]);
+    const size_t count = COUNT_OF(files);
 
     for (size_t i = 0; i < count; i++) {
         for (size_t j = 0; j < count; j++) {

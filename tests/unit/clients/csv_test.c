@@ -1,4 +1,5 @@
 /* CSV text as RFC 4180 and spreadsheets have it. */
+#include "base/macros.h"
 #include "clients/formats/csv_end.h"
 #include "tests/cmocka.h"
 
@@ -56,7 +57,7 @@ TEST(every_split_of_a_text_gives_the_same_records)
             {"", ""},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         for (size_t first = 0; first <= strlen(rows[i].input); first++) {
             char got[TEXT_BYTES];
 
@@ -88,7 +89,7 @@ TEST(fields_are_split_outside_quotes_and_unquoted)
             {"a;b\tc", "a;b\tc|"},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct csv_fields fields = csv_fields_of(bytes_text(rows[i].record), COMMA);
         char got[TEXT_BYTES] = "";
         struct bytes field;
@@ -144,7 +145,7 @@ TEST(a_column_is_found_by_its_name)
                     "separated by another character, set --delimiter"},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct error err = {""};
         struct csv_header header;
         uint64_t number = 0;

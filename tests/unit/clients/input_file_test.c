@@ -9,6 +9,7 @@
 #include <zlib.h>
 #include <zstd.h>
 
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 
@@ -99,7 +100,7 @@ static void expect(struct bytes file, struct bytes text, const char *why)
     static const size_t sizes[][2] = {
             {1, 4}, {1, 999}, {2, 5}, {3, 9}, {7, 43}, {PIPE_BYTES, PIPE_BYTES}};
 
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         struct result r = read_pipe(file, sizes[i][0], sizes[i][1], true);
 
         assert_true(bytes_equal(r.text, text));
@@ -114,7 +115,7 @@ TEST(uncompressed_bytes_are_unchanged_even_if_they_begin_like_a_magic_number)
 {
     static const char *const texts[] = {"", "a", "(", "P*M", "P*M\n", "\x1F\x8B", "(\xB5/x", LINES};
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         expect(bytes_text(texts[i]), bytes_text(texts[i]), NULL);
     }
 }

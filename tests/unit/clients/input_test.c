@@ -1,5 +1,6 @@
 #include "clients/formats/input.h"
 
+#include "base/macros.h"
 #include "clients/c/packer.h"
 #include "clients/formats/output.h"
 #include "tests/cmocka.h"
@@ -251,7 +252,7 @@ TEST(an_unclosed_quote_is_reported_with_its_line)
             {"\"1\n\",\"678", INPUT_TOO_LONG, 2},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         char got[TEXT_BYTES] = "";
         struct input in;
 
@@ -322,7 +323,7 @@ TEST(csv_records_are_skipped_with_their_quoted_line_feeds)
             {"a,b\n\"1\n2345\n6789\n", INPUT_CUT, "a,b|", 2},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         for (size_t portion = 1; portion <= strlen(rows[i].text); portion++) {
             enum input_status status;
             char got[TEXT_BYTES];
@@ -402,7 +403,7 @@ TEST(fields_are_found_by_their_number)
             {"a,", 2, ""},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct bytes line = bytes_text(rows[i].line);
         const char *expected = rows[i].field;
         struct bytes field;

@@ -1,6 +1,7 @@
 /* The same key in every kind of file, and what JSON values become as keys. */
 #include "clients/formats/keys.h"
 
+#include "base/macros.h"
 #include "clients/formats/csv_end.h"
 #include "tests/cmocka.h"
 
@@ -36,7 +37,7 @@ TEST(a_text_is_the_same_key_in_every_kind_of_file)
                     " { \"id\" : 1 , \"c\\u0069ty\" : \"M\\u00fcnchen\" } "},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct bytes key;
         struct keys keys;
 
@@ -65,7 +66,7 @@ TEST(an_empty_field_is_not_missing)
             {KEYS_CSV, "", KEYS_MISSING},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct keys_options options = {.kind = rows[i].kind, .field = 2, .format.delimiter = ','};
         struct bytes key;
         struct keys keys;
@@ -119,7 +120,7 @@ TEST(a_json_value_is_compared_as_text)
     struct keys keys;
 
     keys_init(&keys, &options);
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct bytes key;
 
         assert_int_equal(find(&keys, rows[i].line, &key), rows[i].status);

@@ -1,3 +1,4 @@
+#include "base/macros.h"
 #include "clients/formats/magic.h"
 #include "tests/cmocka.h"
 
@@ -26,7 +27,7 @@ TEST(compressed_files_are_recognized)
     };
     const struct magic *magic;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         assert_int_equal(magic_find(rows[i].begin, false, false, &magic), MAGIC_FOUND);
         assert_string_equal(magic->command, rows[i].command);
         for (size_t size = 0; size < magic->size; size++) {
@@ -43,7 +44,7 @@ TEST(text_is_recognized_at_the_first_different_byte)
             "BZhx1AY&SY", "(\n", "\xEF\xBB\xBF", "\xC3\xA4"};
     const struct magic *magic;
 
-    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(lines); i++) {
         assert_int_equal(magic_find(bytes_text(lines[i]), false, false, &magic), MAGIC_NONE);
     }
 }
@@ -57,7 +58,7 @@ TEST(lines_with_carriage_returns_alone_are_rejected)
             {"10%\r20%\n", MAGIC_NONE}, {"", MAGIC_NONE}, {"PK", MAGIC_NONE}};
     const struct magic *magic;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         assert_int_equal(magic_find(bytes_text(rows[i].text), true, false, &magic), rows[i].status);
     }
 }
@@ -85,7 +86,7 @@ TEST(other_formats_than_lines_are_recognized)
     };
     const struct magic *magic;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         bool is_found = magic_find(rows[i].begin, false, rows[i].is_json, &magic) == MAGIC_FOUND;
 
         assert_int_equal(is_found, rows[i].what != NULL);
@@ -98,7 +99,7 @@ TEST(tar_archives_are_recognized_but_text_that_mentions_them_is_not)
     static const char *const magics[] = {"ustar", "ustar  ", "ustar is text"};
     const struct magic *magic;
 
-    for (size_t i = 0; i < sizeof(magics) / sizeof(magics[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(magics); i++) {
         char header[512] = "orders.csv";
 
         memcpy(header + 257, magics[i], strlen(magics[i]) + 1);

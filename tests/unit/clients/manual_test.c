@@ -1,5 +1,6 @@
 /* The manual page contains every command, flag and counter. Its settings are generated
  * from their table. */
+#include "base/macros.h"
 #include "clients/commands/cli.h"
 #include "gossip/wire/counters.h"
 #include "shuffle/wire/count.h"
@@ -55,7 +56,7 @@ TEST(every_counter_is_in_the_manual)
     static const char *const others[] = {
             "truncated", "udp_receive", "udp_refused", "udp_send", "udp_full", "accept"};
 
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(others); i++) {
         expect(*state, "\n.It Ic ", others[i], "\n");
     }
     for (int why = GOSSIP_DROP_NONE + 1; why < GOSSIP_DROP_COUNT; why++) {

@@ -1,4 +1,5 @@
 /* One JSON string: what is escaped, and where a text is cut. */
+#include "base/macros.h"
 #include "base/text/write_json.h"
 #include "tests/cmocka.h"
 
@@ -29,7 +30,7 @@ TEST(every_text_becomes_one_json_string)
             {"cut off inside", "a\xe2\x82", 3, "\"a\xef\xbf\xbd\xef\xbf\xbd\""},
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         char out[64];
 
         printf("%s\n", ROWS[i].name);
@@ -46,7 +47,7 @@ TEST(a_long_text_is_cut_between_characters)
     } ROWS[] = {{3, "\"\""}, {4, "\"a\""}, {5, "\"a\""}, {6, "\"a\xc3\xa9\""}, {7, "\"a\xc3\xa9\""},
             {8, "\"a\xc3\xa9\\n\""}};
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         char out[16];
 
         memset(out, 'x', sizeof(out));

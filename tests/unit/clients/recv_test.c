@@ -2,6 +2,7 @@
 
 #include "tests/unit/clients/peer.h"
 
+#include "base/macros.h"
 #include "clients/c/marks.h"
 #include "clients/commands/cli.h"
 #include "clients/records/recv_posix.h"
@@ -253,7 +254,7 @@ TEST(records_are_written_complete_and_in_order)
             {3 << 20, 1, 9}, /* larger than the credit */
     };
 
-    for (size_t i = 0; i < sizeof(flows) / sizeof(flows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(flows); i++) {
         size_t size = flows[i].size;
         size_t a_frame = flows[i].a_frame;
         size_t count = a_frame * flows[i].frames;

@@ -1,4 +1,5 @@
 /* Parsing of CALL requests, and the messages for invalid ones. */
+#include "base/macros.h"
 #include "clients/protocol/request_json.h"
 #include "tests/cmocka.h"
 
@@ -26,7 +27,7 @@ TEST(every_command_is_understood)
     struct request r;
     struct error err;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i].json);
         assert_int_equal(request_parse(&r, bytes_text(ROWS[i].json), &err), 0);
         assert_int_equal(r.command, ROWS[i].command);
@@ -77,7 +78,7 @@ TEST(value_that_is_no_string_is_rejected)
     struct request r;
     struct error err;
 
-    for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(values); i++) {
         (void)snprintf(
                 json, sizeof(json), "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":%s}", values[i]);
         assert_int_equal(request_parse(&r, bytes_text(json), &err), ERR_INVALID);
@@ -102,7 +103,7 @@ TEST(text_of_any_script_is_read)
             {"\U0010ffff\x7f", "\U0010ffff\x7f"},
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         char json[256];
         struct request r;
         struct error err;
@@ -134,7 +135,7 @@ TEST(a_key_of_the_cluster_is_read_into_the_request)
     };
     static const struct request closed = {.document = NULL};
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct request r;
         struct error err;
 
@@ -200,7 +201,7 @@ TEST(invalid_requests_are_rejected_with_a_message)
             {"{\"cmd\":\"kv_get\",\"key\":\"\x1b\"}", "object"},
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct request r;
         struct error err = {.text = ""};
 

@@ -2,6 +2,7 @@
  * there is a message. */
 #include "clients/formats/rows.h"
 
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
@@ -98,7 +99,7 @@ TEST(rows_that_do_not_fit_the_header_are_named)
             {"city\nUlm\n\"U,lm\"\n", 0, "Ulm|U,lm|", 0, NULL},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct rows_options options = csv("city", ',', rows[i].escape);
 
         for (size_t portion = 1; portion < 90; portion += 11) {
@@ -170,7 +171,7 @@ TEST(keys_of_other_shapes_are_found)
                     "has an array or an object"},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct result *r = malloc(sizeof(*r));
 
         read_rows(r, &rows[i].options, rows[i].text, TEXT_BYTES);
@@ -202,7 +203,7 @@ TEST(key_has_all_of_its_fields_however_many_there_are)
         (void)sprintf(key + strlen(key), "%d%s", i, i < FIELDS ? "\x1F" : "|");
     }
     (void)snprintf(table, sizeof(table), "%s\n%s\n", list, list);
-    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(options); i++) {
         read_rows(r, &options[i], table, TEXT_BYTES);
         assert_string_equal(r->keys, key);
     }
@@ -240,7 +241,7 @@ TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
     };
     struct result *r = malloc(sizeof(*r));
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         const struct rows_options options = {.keys = {.kind = KEYS_FIELD,
                                                      .format = {(uint8_t)rows[i].delimiter, 0},
                                                      .numbers = rows[i].fields}};
@@ -288,7 +289,7 @@ TEST(invalid_json_is_rejected_with_its_cause_and_column)
     const struct rows_options options = {.keys = {.kind = KEYS_JSON, .name = "k"}};
     struct result *r = malloc(sizeof(*r));
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         read_rows(r, &options, rows[i].text, TEXT_BYTES);
         if (r->rc != ERR_INVALID || strstr(r->err.text, rows[i].why) == NULL) {
             fail_msg("%s: %s", rows[i].text, r->err.text);
@@ -400,7 +401,7 @@ TEST(any_table_gives_its_keys)
     };
 
     for (struct seeds s = seeds_from(1, 400); seeds_next(&s);) {
-        const struct writing *w = &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
+        const struct writing *w = &writings[s.seed % (COUNT_OF(writings))];
         struct rows_options options = csv("k", w->delimiter, w->escape);
         struct table *t = calloc(1, sizeof(*t));
         struct result *r = malloc(sizeof(*r));
@@ -429,7 +430,7 @@ TEST(a_wrong_key_is_never_silent)
     unsigned right = 0;
 
     for (struct seeds s = seeds_from(1, 2000); seeds_next(&s);) {
-        const struct writing *w = &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
+        const struct writing *w = &writings[s.seed % (COUNT_OF(writings))];
         struct rows_options options = csv("k", ',', 0);
         struct table *t = calloc(1, sizeof(*t));
         struct result *r = malloc(sizeof(*r));

@@ -6,6 +6,7 @@
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 
+#include "base/macros.h"
 #include "clients/commands/cli.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/records/send_posix.h"
@@ -171,7 +172,7 @@ static const struct text_case text_cases[] = {
 /* The portions of the input do not change the records. */
 TEST(lines_become_records_in_portions_of_any_size)
 {
-    for (size_t i = 0; i < sizeof(text_cases) / sizeof(text_cases[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(text_cases); i++) {
         const struct text_case *row = &text_cases[i];
         struct send_options options = USUAL;
         size_t size = strlen(row->input);
@@ -272,7 +273,7 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
                     "line 3 of standard input has an array or an object"},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct peer p;
 
         assert_int_equal(send_text(&p, rows[i].keys, rows[i].input), rows[i].exit);
@@ -643,7 +644,7 @@ TEST(an_unreadable_report_of_sinks_is_an_error)
 {
     static const char *const reports[] = {"rubbish", "[{\"node\":", "[7]"};
 
-    for (size_t i = 0; i < sizeof(reports) / sizeof(reports[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(reports); i++) {
         struct peer p;
 
         start_report(&p, "");

@@ -1,5 +1,6 @@
 #include "base/text/columns.h"
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/commands/show.h"
 #include "node/core/report/report_json.h"
@@ -44,7 +45,7 @@ TEST(numbers_are_formatted_for_people)
             {format_us, 2000000, "2.0 s"},
     };
 
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(numbers); i++) {
         char text[FORMAT_TEXT_BYTES];
 
         assert_string_equal(numbers[i].format(numbers[i].value, text), numbers[i].text);
@@ -335,7 +336,7 @@ TEST(an_answer_without_fields_is_still_printed)
 {
     static const char *const texts[] = {"{}", "[]", "[{}]", "null", "", "x"};
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         char text[TEXT_BYTES];
         FILE *out = open_text();
 
@@ -387,7 +388,7 @@ TEST(missing_members_are_named_with_the_reason)
                     "is joining"},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         char text[TEXT_BYTES];
         FILE *out = open_text();
 

@@ -1,6 +1,8 @@
 /* Flags, and the rules between settings. */
 #include "tests/unit/conf/fixture.h"
 
+#include "base/macros.h"
+
 static void flag(struct fixture *f, const char *assignment)
 {
     conf_set(&f->conf, assignment, &f->report);
@@ -89,7 +91,7 @@ TEST(a_loopback_port_needs_no_permission)
     static const char *const binds[] = {
             "gossip.bind=127.0.0.1:0", "gossip.bind=127.3.2.1:7741", "gossip.bind=[::1]:7741"};
 
-    for (size_t i = 0; i < sizeof(binds) / sizeof(binds[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(binds); i++) {
         struct fixture *f = fixture_open();
 
         flag(f, binds[i]);
@@ -149,7 +151,7 @@ TEST(a_limit_above_its_budget_is_a_mistake)
                     "because shuffle.reconnect_max is 10s\n"},
     };
 
-    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rules); i++) {
         struct fixture *f = fixture_open();
 
         print_message("%s\n", rules[i].refused);
@@ -176,7 +178,7 @@ TEST(a_conflict_is_reported_at_the_latest_origin)
                     "t.ini:3: shuffle.max_frame: "},
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct fixture *f = fixture_open();
 
         fixture_parse(f, ROWS[i].text);

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "conf/table.h"
 
 enum {
@@ -117,7 +118,7 @@ TEST(a_variable_that_resembles_no_setting_gets_only_a_warning)
             "WEFT_GOSSIP_PORT=7741", "WEFT_PORTS=1", "WEFT_SERVICE=1", "WEFT_NODE_ID_PORT_X=1",
             "WEFT_X=_SERVICE_", "WEFT_Y=_PORT=://"};
 
-    for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(unknown); i++) {
         struct fixture *f = read_env(unknown[i], NULL, NULL);
 
         print_message("%s\n", unknown[i]);
@@ -164,7 +165,7 @@ TEST(variables_of_kubernetes_are_ignored)
             "weft_node_id=1", "WEFT_NOTHING"};
     struct fixture *f;
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
         print_message("%s\n", names[i]);
         f = read_env(names[i], NULL, NULL);
         assert_int_equal(warning_bytes(names[i]), 0);

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "conf/ini.h"
 
 FIXTURE_TEST(the_defaults_are_those_of_the_manual)
@@ -161,7 +162,7 @@ static const struct trap traps[] = {
 
 TEST(a_line_that_inih_would_misread_is_rejected)
 {
-    for (size_t i = 0; i < sizeof(traps) / sizeof(traps[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(traps); i++) {
         struct fixture *f = fixture_open();
 
         print_message("%s\n", traps[i].name);
@@ -181,7 +182,7 @@ TEST(common_variations_of_a_file_are_accepted)
             "[node]\n\xc2\xa0id\xc2\xa0=\xc2\xa0 7\nname = alpha\xc2\xa0\n",
             "# B\xfcro\x01\n[node]\nid = 7\nname = alpha\n"};
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         struct fixture *f = fixture_open();
 
         print_message("%s\n", texts[i]);
@@ -218,7 +219,7 @@ TEST(a_wide_encoding_is_one_mistake)
             {"[\0x\0]\0\n\0", 8, "UTF-16"}, {"\0[\0x\0]\0\n", 8, "UTF-16"},
             {"\xff\xfe\0\0[\0\0\0", 8, "UTF-32"}, {"\0\0\xfe\xff\0\0\0[", 8, "UTF-32"}};
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct fixture *f = fixture_open();
 
         fixture_parse_bytes(f, rows[i].text, rows[i].size);
@@ -305,7 +306,7 @@ TEST(an_empty_file_sets_nothing)
 {
     static const char *const texts[] = {"", "\n", "\r\n", "\n\n"};
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         struct fixture *f = fixture_open();
 
         fixture_parse(f, texts[i]);

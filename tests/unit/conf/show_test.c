@@ -1,5 +1,6 @@
 #include "tests/unit/conf/fixture.h"
 
+#include "base/macros.h"
 #include "conf/conf.h"
 #include "docs/settings_text.h"
 
@@ -84,7 +85,7 @@ TEST(each_value_is_shown_with_its_origin)
     struct fixture *f = from_every_source();
     char *text = shown(&f->conf);
 
-    for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(expected); i++) {
         print_message("%s", expected[i]);
         assert_contains(text, expected[i]);
     }

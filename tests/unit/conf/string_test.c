@@ -2,6 +2,8 @@
  * system's. */
 #include "tests/unit/conf/fixture.h"
 
+#include "base/macros.h"
+
 #ifdef __x86_64__
 #define memchr static_memchr
 #define memcmp static_memcmp
@@ -35,7 +37,7 @@ TEST(overlapping_bytes_are_moved)
     uint8_t moved[ALL];
     uint8_t expected[ALL];
 
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         for (size_t from = 0; from < 40; from++) {
             for (size_t to = 0; to < 40; to++) {
                 fill(moved);

@@ -1,5 +1,6 @@
 #include "conf/text.h"
 
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 
@@ -16,12 +17,12 @@ TEST(durations_and_sizes_are_read_in_their_units)
             {"3GiB", 3221225472}, {"2TiB", 2199023255552}, {"18446744073709551615", UINT64_MAX}};
     uint64_t value;
 
-    for (size_t i = 0; i < sizeof(durations) / sizeof(durations[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(durations); i++) {
         print_message("%s\n", durations[i].text);
         assert_true(conf_text_to_duration(bytes_text(durations[i].text), &value));
         assert_int_equal(value, durations[i].value);
     }
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         print_message("%s\n", sizes[i].text);
         assert_true(conf_text_to_size(bytes_text(sizes[i].text), &value));
         assert_int_equal(value, sizes[i].value);
@@ -39,12 +40,12 @@ TEST(usual_spellings_of_units_are_read)
             {"17 bytes", 17}, {"17B", 17}};
     uint64_t value;
 
-    for (size_t i = 0; i < sizeof(durations) / sizeof(durations[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(durations); i++) {
         print_message("%s\n", durations[i].text);
         assert_true(conf_text_to_duration(bytes_text(durations[i].text), &value));
         assert_int_equal(value, durations[i].value);
     }
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         print_message("%s\n", sizes[i].text);
         assert_true(conf_text_to_size(bytes_text(sizes[i].text), &value));
         assert_int_equal(value, sizes[i].value);
@@ -59,7 +60,7 @@ TEST(an_invalid_duration_is_rejected)
             "18446744073709551615s", "5124095576030432h"};
     uint64_t value;
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         print_message("\"%s\"\n", texts[i]);
         assert_false(conf_text_to_duration(bytes_text(texts[i]), &value));
     }
@@ -71,7 +72,7 @@ TEST(an_invalid_size_is_rejected)
             "1,5KiB", "0.1", "18446744073709551616", "16777216TiB", "18014398509481984KiB"};
     uint64_t value;
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         print_message("\"%s\"\n", texts[i]);
         assert_false(conf_text_to_size(bytes_text(texts[i]), &value));
     }
@@ -87,7 +88,7 @@ TEST(ratios_are_plain_decimals)
     assert_true(ratio == 8.0);
     assert_true(conf_text_to_ratio(bytes_text("8.25"), &ratio));
     assert_true(ratio == 8.25);
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("\"%s\"\n", wrong[i]);
         assert_false(conf_text_to_ratio(bytes_text(wrong[i]), &ratio));
     }

@@ -1,5 +1,6 @@
 #include "tests/unit/conf/fixture.h"
 
+#include "base/macros.h"
 #include "conf/text.h"
 
 static int parse(struct fixture *f, const char *section, const char *key, const char *text)
@@ -107,11 +108,11 @@ FIXTURE_TEST(a_text_that_no_file_can_hold_is_rejected)
     static const char *const right[] = {"a;b", "a#b", "a = b", "[x]", "na\xc3\xafve", "a b"};
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%zu: %s\n", i, wrong[i]);
         assert_int_equal(parse(f, "node", "name", wrong[i]), ERR_INVALID);
     }
-    for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(right); i++) {
         print_message("%s\n", right[i]);
         assert_int_equal(parse(f, "node", "name", right[i]), 0);
         assert_string_equal(f->conf.node.name, right[i]);
@@ -132,7 +133,7 @@ FIXTURE_TEST(space_and_quotes_around_a_text_are_removed)
             {"\xc2\xabx\xc2\xbb", "x"}, {"o'hara", "o'hara"}, {"5\" disk", "5\" disk"}};
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         print_message("%s\n", rows[i].text);
         assert_int_equal(parse(f, "node", "name", rows[i].text), 0);
         assert_string_equal(f->conf.node.name, rows[i].value);
@@ -156,7 +157,7 @@ FIXTURE_TEST(a_path_that_needs_a_shell_is_rejected)
     static const char *const wrong[] = {"~", "~/weft", "~ann/weft", "$HOME/weft", "\"~/weft\""};
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "node", "data_dir", wrong[i]), ERR_INVALID);
         assert_int_equal(parse(f, "node", "socket", wrong[i]), ERR_INVALID);
@@ -188,12 +189,12 @@ FIXTURE_TEST(a_bind_address_is_numeric)
     struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(right); i++) {
         assert_int_equal(parse(f, "gossip", "bind", right[i]), 0);
         assert_string_equal(
                 conf_value_format(&f->conf, conf_find("gossip", "bind"), 0, text), right[i]);
     }
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "gossip", "bind", wrong[i]), ERR_INVALID);
     }
@@ -209,12 +210,12 @@ FIXTURE_TEST(an_advertised_address_is_one_that_others_can_reach)
     struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(right); i++) {
         print_message("%s\n", right[i]);
         assert_int_equal(parse(f, "shuffle", "advertise", right[i]), 0);
         assert_string_equal(conf_value_format(&f->conf, setting, 0, text), right[i]);
     }
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "shuffle", "advertise", wrong[i]), ERR_INVALID);
     }
@@ -231,13 +232,13 @@ FIXTURE_TEST(a_seed_is_a_name_or_an_address_with_a_port)
     struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(right); i++) {
         print_message("%s\n", right[i]);
         assert_int_equal(parse(f, "cluster", "seed", right[i]), 0);
         assert_string_equal(conf_value_format(&f->conf, setting, i, text), right[i]);
     }
     assert_string_equal(f->conf.cluster.seed.items[3].host, "2001:db8::1");
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "cluster", "seed", wrong[i]), ERR_INVALID);
     }
@@ -269,7 +270,7 @@ FIXTURE_TEST(a_peer_is_an_id_and_a_numeric_address)
     assert_int_equal(parse(f, "shuffle", "peer", "18446744073709551615@10.0.0.2:7742"), 0);
     assert_int_equal(f->conf.shuffle.peer.items[0].id, UINT64_MAX);
     assert_true(addr_equal(&f->conf.shuffle.peer.items[0].addr, &expected));
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "shuffle", "peer", wrong[i]), ERR_INVALID);
     }
@@ -304,7 +305,7 @@ FIXTURE_TEST(a_choice_is_one_of_its_words)
     static const char *const wrong[] = {"", "2", "maybe", "yes no", "no ", "v2", "trace"};
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         char text[CONF_VALUE_BYTES];
 
         print_message("%s\n", rows[i].text);
@@ -313,7 +314,7 @@ FIXTURE_TEST(a_choice_is_one_of_its_words)
                 conf_value_format(&f->conf, conf_find(rows[i].section, rows[i].key), 0, text),
                 rows[i].value);
     }
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "log", "level", wrong[i]), ERR_INVALID);
         assert_int_equal(parse(f, "gossip", "protocol", wrong[i]), ERR_INVALID);

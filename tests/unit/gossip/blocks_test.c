@@ -3,6 +3,7 @@
 
 #include <zstd.h>
 
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
@@ -310,7 +311,7 @@ TEST(stream_is_cut_every_16384_bytes)
     struct prng chance;
 
     prng_init(&chance, 44);
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct bytes stream;
         struct writer item;
 
@@ -382,7 +383,7 @@ TEST(stream_is_read_up_to_its_bound)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct writer w = writer_of(f->build, sizeof(f->build));
         struct bytes plain;
         struct reader r;

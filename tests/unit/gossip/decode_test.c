@@ -2,6 +2,7 @@
  * malformed", with the reason that is counted. */
 #include "gossip/wire/decode.h"
 
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
@@ -12,7 +13,7 @@
 #define ZERO "0000000000000000"
 #define ONE "0100000000000000"
 #define TWO "0200000000000000"
-#define MAX "ffffffffffffffff"
+#define MAX_HEX "ffffffffffffffff"
 #define WEFT "040077656674"
 #define ENTRY1 ID1 ONE ZERO TWO
 #define ENTRY2 ID2 ONE ZERO TWO
@@ -157,7 +158,7 @@ TEST(headers_and_digests_of_every_row)
                     "53b000000100"
                     "0300610062" ONE "040a0000010000" ONE ZERO TWO WEFT,
                     OK},
-            {"S14 absurd numbers", "53b000000100" ID1 MAX MAX MAX WEFT, OK},
+            {"S14 absurd numbers", "53b000000100" ID1 MAX_HEX MAX_HEX MAX_HEX WEFT, OK},
 
             {"D1 no digest", "53b00100", GOSSIP_DROP_BLOCK},
             {"D2 no end tag",
@@ -242,7 +243,7 @@ TEST(headers_and_digests_of_every_row)
                     GOSSIP_DROP_BLOCK_TAG},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         assert_reason(rows[i].name, decode_hex(*state, rows[i].hex), rows[i].why);
     }
 }
@@ -275,9 +276,9 @@ TEST(S11_D12_last_entry_of_a_duplicate_member_counts)
         const char *name;
         const char *hex;
     } rows[] = {
-            {"V0", "53b000000400" ENTRY2 ENTRY1 ID2 TWO ONE MAX ENTRY1 WEFT},
+            {"V0", "53b000000400" ENTRY2 ENTRY1 ID2 TWO ONE MAX_HEX ENTRY1 WEFT},
             {"V1", "53b00100"
-                   "02bc00" ENTRY2 ENTRY1 ID2 TWO ONE MAX ENTRY1 "00" WEFT},
+                   "02bc00" ENTRY2 ENTRY1 ID2 TWO ONE MAX_HEX ENTRY1 "00" WEFT},
     };
     struct fixture *f = *state;
 
@@ -552,8 +553,8 @@ TEST(block_streams_of_every_row)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        for (size_t j = 0; j < sizeof(places) / sizeof(places[0]); j++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
+        for (size_t j = 0; j < COUNT_OF(places); j++) {
             printf(" %s:", places[j].name);
             assert_reason(rows[i].name,
                     decode_stream(f, &places[j], rows[i].put_stream, rows[i].plain_bytes,
@@ -666,7 +667,7 @@ TEST(operations_of_every_row)
                     NODE1 KEY_VALUE TWO "00"
                                         "02" TWO,
                     OK},
-            {"O10 version below from_excluded", "00" ID1 ZERO MAX KEY_VALUE ONE "00", OK},
+            {"O10 version below from_excluded", "00" ID1 ZERO MAX_HEX KEY_VALUE ONE "00", OK},
             {"O11 one key twice", NODE1 KEY_VALUE ONE "00" KEY_VALUE TWO "00", OK},
             {"O12 tombstone with a value", NODE1 KEY_VALUE ONE "01", OK},
             {"O13 empty key",
@@ -680,7 +681,7 @@ TEST(operations_of_every_row)
                           "0300e282ac"
                           "0000" ONE "00",
                     OK},
-            {"X3 X4 the largest version", NODE1 KEY_VALUE MAX "00", OK},
+            {"X3 X4 the largest version", NODE1 KEY_VALUE MAX_HEX "00", OK},
             {"a Node with family 5",
                     "00"
                     "0000" ONE "050a0000010a1f" ZERO ZERO,
@@ -691,7 +692,7 @@ TEST(operations_of_every_row)
                     GOSSIP_DROP_TEXT},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         assert_reason(rows[i].name, decode_ops(*state, rows[i].ops), rows[i].why);
     }
 }

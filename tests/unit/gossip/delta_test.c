@@ -1,6 +1,8 @@
 /* Ranking and writing of deltas. */
 #include "tests/unit/gossip/fixture.h"
 
+#include "base/macros.h"
+
 enum {
     GRACE_MS = 1000,
 };
@@ -438,7 +440,7 @@ FIXTURE_TEST(reset_peer_gets_its_own_last_gc)
     for (const char *key = "abcd"; *key != '\0'; key++) {
         put(n[0], (char[]){*key, '\0'}, "1");
     }
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct gossip_digest_entry lines[] = {digest_entry_of(n[0], ROWS[i].gc, ROWS[i].max)};
         struct gossip_message m = delta_for(t, lines, 1, 1000);
 

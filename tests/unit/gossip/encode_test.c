@@ -2,6 +2,7 @@
  * its datagram. */
 #include "gossip/wire/encode.h"
 
+#include "base/macros.h"
 #include "base/prng.h"
 #include "gossip/wire/decode.h"
 #include "tests/cmocka.h"
@@ -152,7 +153,7 @@ TEST(operations_that_fit_small_budgets)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         size_t delta_bytes;
 
         printf("  %s\n", rows[i].name);
@@ -196,7 +197,7 @@ TEST(reset_is_written_only_with_an_entry)
     struct fixture *f = *state;
     struct gossip_id id = id_27("node-10001");
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct gossip_entry entry =
                 entry_of("key_a", "this value takes forty-two bytes altogether", 2);
 
@@ -285,7 +286,7 @@ TEST(fullest_messages_fit_a_datagram)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct bytes datagram;
         size_t members = 0;
         size_t nodes = 0;

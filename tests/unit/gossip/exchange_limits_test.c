@@ -1,6 +1,7 @@
 /* Exchanges at the limits of a datagram, of the member table and of memory. */
 #include <inttypes.h>
 
+#include "base/macros.h"
 #include "tests/unit/gossip/fixture.h"
 
 /* The reply to a Syn of a new node, decoded. */
@@ -259,7 +260,7 @@ TEST(v1_digest_uses_the_room_gained_by_compression)
             {4000, 1200, 1400, 1200, 1400},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct world w = {0};
         struct gossip *g = world_add(&w, 1, reference_options());
 

@@ -1,4 +1,5 @@
 /* Key-value state over gossip, and its watches. */
+#include "base/macros.h"
 #include "gossip/kv.h"
 #include "gossip/wire/id.h"
 #include "tests/unit/gossip/fixture.h"
@@ -10,7 +11,7 @@ TEST(node_ids_map_to_names)
         const char *name;
     } ROWS[] = {{1, "node-1"}, {42, "node-42"}, {UINT64_MAX, "node-18446744073709551615"}};
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         char name[GOSSIP_NODE_NAME_BYTES];
         uint64_t node_id;
 
@@ -26,7 +27,7 @@ TEST(only_canonical_names_have_a_node_id)
             "node-18446744073709551616", "node-0", "node- 7", "node-7 ", "node--7", "", "node-7x"};
     uint64_t node_id;
 
-    for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(NAMES); i++) {
         printf("\"%s\"\n", NAMES[i]);
         assert_false(gossip_node_id_parse(bytes_text(NAMES[i]), &node_id));
     }

@@ -1,6 +1,8 @@
 /* States of members: added, live, dead, scheduled, removed. */
 #include "tests/unit/gossip/fixture.h"
 
+#include "base/macros.h"
+
 enum {
     HOUR_MS = 3600 * 1000,
 };
@@ -421,7 +423,7 @@ TEST(pause_that_may_be_declared_dead_is_reported_once)
             {"detection disabled", 60000, 1000, 0, false},
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct world w = {.now_ms = 7000};
         struct gossip_options o = reference_options();
         struct gossip *g;

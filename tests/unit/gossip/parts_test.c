@@ -1,5 +1,6 @@
 /* Messages that are split into parts, and joined in any order. */
 #include "base/hash.h"
+#include "base/macros.h"
 #include "base/prng.h"
 #include "gossip/wire/parts.h"
 #include "tests/cmocka.h"
@@ -68,7 +69,7 @@ TEST(parts_join_in_any_order)
     struct prng chance;
 
     prng_init(&chance, 1);
-    for (size_t s = 0; s < sizeof(sizes) / sizeof(sizes[0]); s++) {
+    for (size_t s = 0; s < COUNT_OF(sizes); s++) {
         struct bytes message = make_message(sizes[s], (uint8_t)s);
         struct parts p = cut(message);
         struct bytes joined = {.size = 0};

@@ -2,6 +2,7 @@
  * are in gossip_members_test.c. */
 #include <math.h>
 
+#include "base/macros.h"
 #include "gossip/members/phi.h"
 #include "tests/cmocka.h"
 
@@ -155,7 +156,7 @@ TEST(time_until_death_shrinks_with_more_intervals)
         double silence_ms;
     } ROWS[] = {{1, 34000.0}, {8, 17846.0}, {98, 5747.0}, {1000, 4179.0}};
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct detector d;
         uint64_t now_ms;
 

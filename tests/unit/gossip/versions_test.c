@@ -1,6 +1,7 @@
 /* Protocol versions of Syns. */
 #include "tests/unit/gossip/fixture.h"
 
+#include "base/macros.h"
 #include "base/prng.h"
 
 static struct gossip_options options_with(enum gossip_protocol protocol)
@@ -189,7 +190,7 @@ TEST(any_v1_message_ends_a_refusal)
     static const enum gossip_type TYPES[] = {
             GOSSIP_SYN, GOSSIP_SYN_ACK, GOSSIP_ACK, GOSSIP_BAD_CLUSTER};
 
-    for (size_t i = 0; i < sizeof(TYPES) / sizeof(TYPES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(TYPES); i++) {
         struct world w = {.is_cut = true};
         struct gossip *g = with_refused(&w);
 

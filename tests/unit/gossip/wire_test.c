@@ -3,6 +3,7 @@
  * limits in gossip_encode_test.c. */
 #include "gossip/wire/message.h"
 
+#include "base/macros.h"
 #include "gossip/wire/decode.h"
 #include "gossip/wire/encode.h"
 #include "tests/cmocka.h"
@@ -12,7 +13,7 @@
 
 enum {
     TEXT_BYTES = 8192,
-    EXAMPLES = sizeof(gossip_examples) / sizeof(gossip_examples[0]),
+    EXAMPLES = COUNT_OF(gossip_examples),
 };
 
 struct fixture {
@@ -478,7 +479,7 @@ TEST(digests_of_many_sizes_round_trip)
     struct gossip_message m;
     enum gossip_drop why;
 
-    for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(counts); i++) {
         for (int version = GOSSIP_V0; version <= GOSSIP_V1; version++) {
             struct bytes syn = encode_syn(f, (enum gossip_version)version, small_entry, counts[i]);
 
@@ -603,7 +604,7 @@ TEST(sizes_of_whole_messages)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct writer raw = writer_of(f->build, sizeof(f->build));
         struct bytes encoded = encode_27(f, rows[i].type, rows[i].digest_count, rows[i].has_delta);
         struct gossip_message m;
@@ -639,7 +640,7 @@ TEST(members_are_ordered_by_name_generation_address)
     struct gossip_id previous;
     struct gossip_id id;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         printf("  %s/%llu/%s\n", rows[i].node_id, (unsigned long long)rows[i].generation,
                 rows[i].addr);
         id.node_id = bytes_text(rows[i].node_id);

@@ -1,5 +1,6 @@
 /* Versioned keys of one node. */
 #include "base/error.h"
+#include "base/macros.h"
 #include "kv/state.h"
 #include "tests/cmocka.h"
 #include "tests/unit/gossip/calls.h"
@@ -240,7 +241,7 @@ FIXTURE_TEST(prefix_lists_its_keys_in_order)
     struct bytes prefix = bytes_text("Europe:");
     const struct kv_entry *entry;
 
-    for (size_t i = 0; i < sizeof(KEYS) / sizeof(KEYS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(KEYS); i++) {
         set(s, KEYS[i], "x");
     }
     kv_state_delete(s, bytes_text("Europe:UK"), 0);
@@ -569,7 +570,7 @@ FIXTURE_TEST(every_worked_decision_matches)
     };
     struct kv_state *s = state_of(state);
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("row %zu\n", i + 1);
         set_copy_at(s, ROWS[i].gc, ROWS[i].max, "key");
         assert_int_equal(apply(s, &ROWS[i].delta, NULL, 0), ROWS[i].decision);

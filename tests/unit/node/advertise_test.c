@@ -1,5 +1,6 @@
 /* Address selection on an arbitrary machine: only what holds for any addresses and
  * routes. tests/e2e/hosts_test.py uses hosts with known ones. */
+#include "base/macros.h"
 #include "node/daemon/advertise_posix.h"
 #include "tests/cmocka.h"
 
@@ -28,7 +29,7 @@ TEST(addresses_are_ranked_by_reachability)
             {"127.0.0.1", ADVERTISE_SEED},
     };
 
-    for (size_t i = 1; i < sizeof(falling) / sizeof(falling[0]); i++) {
+    for (size_t i = 1; i < COUNT_OF(falling); i++) {
         struct addr better = parse(falling[i - 1].host);
         struct addr worse = parse(falling[i].host);
 
@@ -42,7 +43,7 @@ TEST(private_and_global_addresses_rank_alike)
     static const char *const hosts[] = {
             "10.0.0.1", "192.0.2.1", "169.253.1.2", "2001:db8::1", "fd00::1"};
 
-    for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(hosts); i++) {
         struct addr host = parse(hosts[i]);
 
         assert_int_equal(advertise_rank(&host, ADVERTISE_ROUTE), ADVERTISE_ROUTE);
@@ -54,7 +55,7 @@ TEST(a_concrete_bind_address_is_advertised)
     static const char *const hosts[] = {"10.1.2.3", "127.0.0.1", "::1"};
     struct addr seed = addr_ipv4(127, 0, 0, 1, 7742);
 
-    for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(hosts); i++) {
         struct addr bind = parse(hosts[i]);
         struct advertise_choice choice;
 
@@ -113,7 +114,7 @@ TEST(only_a_node_that_is_its_own_seed_has_nobody_to_ask)
     struct addr told = parse("198.51.100.7");
 
     told.port = 7741;
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         size_t count = rows[i].seeds[1] == NULL ? 1 : 2;
         struct addr bind = parse(rows[i].bind);
         struct addr seeds[2];

@@ -1,5 +1,6 @@
 /* Control records: LaminarDB's fields byte for byte, with its accepted and rejected
  * forms (docs/wire.md, "Control records"), then Weft's fields. */
+#include "base/macros.h"
 #include "base/prng.h"
 #include "base/text/json_walk.h"
 #include "node/control/control_json.h"
@@ -83,7 +84,7 @@ FIXTURE_TEST(announcements_have_laminars_bytes)
     struct control_announcement a;
     char text[512];
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         print_message("%s\n", ROWS[i]);
         assert_true(read_announcement(*state, ROWS[i], strlen(ROWS[i]), &a));
         assert_false(a.is_weft);
@@ -124,7 +125,7 @@ FIXTURE_TEST(acks_have_laminars_bytes)
     struct control_ack ack;
     char text[512];
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         print_message("%s\n", ROWS[i]);
         assert_true(read_ack(*state, ROWS[i], strlen(ROWS[i]), &ack));
         assert_false(ack.is_weft);
@@ -224,7 +225,7 @@ static const struct form ANNOUNCEMENTS[] = {
 
 FIXTURE_TEST(announcements_are_accepted_and_refused_as_laminar_does)
 {
-    for (size_t i = 0; i < sizeof(ANNOUNCEMENTS) / sizeof(ANNOUNCEMENTS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ANNOUNCEMENTS); i++) {
         const struct form *row = &ANNOUNCEMENTS[i];
         struct control_announcement a;
 
@@ -265,7 +266,7 @@ static const struct form ACKS[] = {
 
 FIXTURE_TEST(acks_are_accepted_and_refused_as_laminar_does)
 {
-    for (size_t i = 0; i < sizeof(ACKS) / sizeof(ACKS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ACKS); i++) {
         const struct form *row = &ACKS[i];
         struct control_ack ack;
 
@@ -424,7 +425,7 @@ FIXTURE_TEST(weft_records_are_written_as_they_were_read)
     char text[1024];
     char ours[1024];
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         size_t size = strlen(ROWS[i]);
 
         print_message("%s\n", ROWS[i]);
@@ -501,7 +502,7 @@ FIXTURE_TEST(an_invalid_weft_field_makes_an_announcement_laminars)
             (HEAD("Abort", "null") ",\"reason\":\"\",\"missing\":[\"01\"]}"),
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct control_announcement a;
 
         print_message("%s\n", ROWS[i]);
@@ -520,13 +521,13 @@ FIXTURE_TEST(weft_numbers_must_be_strings)
     static const char *const SPELLED[] = {
             "1", "\"\"", "\"01\"", "\"-1\"", "\"18446744073709551616\"", "null"};
 
-    for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
-        for (size_t s = 0; s < sizeof(SPELLED) / sizeof(SPELLED[0]); s++) {
+    for (size_t i = 0; i < COUNT_OF(NAMES); i++) {
+        for (size_t s = 0; s < COUNT_OF(SPELLED); s++) {
             struct control_announcement a;
             char text[1024] = "{" E "," C ",\"phase\":\"Commit\"," F;
             size_t size;
 
-            for (size_t n = 0; n < sizeof(NAMES) / sizeof(NAMES[0]); n++) {
+            for (size_t n = 0; n < COUNT_OF(NAMES); n++) {
                 size = strlen(text);
                 (void)snprintf(text + size, sizeof(text) - size, ",\"%s\":%s", NAMES[n],
                         n == i ? SPELLED[s] : "\"1\"");
@@ -556,7 +557,7 @@ FIXTURE_TEST(an_invalid_weft_field_makes_an_ack_laminars)
              "\"missing\":[],\"outcome\":null}"),
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         struct control_ack ack;
 
         print_message("%s\n", ROWS[i]);
@@ -665,7 +666,7 @@ FIXTURE_TEST(requests_are_written_as_they_are_read)
     assert_int_equal(control_write_request(&request, text, sizeof(OUR_REQUEST)), 0);
     assert_string_equal(text, OUR_REQUEST);
     assert_int_equal(control_write_request(&request, text, sizeof(OUR_REQUEST) - 1), ERR_FULL);
-    for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(NAMES); i++) {
         struct control_request other = {.why = (enum control_why)i,
                 .leader = UINT64_MAX,
                 .generation = UINT64_MAX,
@@ -698,7 +699,7 @@ FIXTURE_TEST(invalid_requests_are_rejected)
              "\"epoch\":\"0\"}")};
     struct control_request request;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         print_message("%s\n", ROWS[i]);
         assert_false(control_read_request(*state, bytes_text(ROWS[i]), &request));
     }
@@ -712,7 +713,7 @@ FIXTURE_TEST(every_truncation_is_rejected)
     struct control_announcement a;
     struct control_ack ack;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         for (size_t size = 0; size < strlen(ROWS[i]); size++) {
             assert_false(read_announcement(*state, ROWS[i], size, &a));
             assert_false(read_ack(*state, ROWS[i], size, &ack));
@@ -812,7 +813,7 @@ static struct bytes fill_sentence(struct chance *c)
 
     c->sentence[0] = '\0';
     for (size_t i = 0; i < parts; i++) {
-        strcat(c->sentence, PARTS[prng_below(&c->prng, sizeof(PARTS) / sizeof(PARTS[0]))]);
+        strcat(c->sentence, PARTS[prng_below(&c->prng, COUNT_OF(PARTS))]);
     }
     return bytes_text(c->sentence);
 }
@@ -1104,7 +1105,7 @@ FIXTURE_TEST(invalid_roster_is_rejected)
     };
     struct control_commit r;
 
-    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(invalid); i++) {
         assert_false(control_read_commit(*state, bytes_text(invalid[i]), &r));
     }
 }
@@ -1134,7 +1135,7 @@ FIXTURE_TEST(invalid_positions_and_removals_are_rejected)
     };
     struct control_commit r;
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
         print_message("  %s\n", texts[i]);
         assert_false(control_read_commit(*state, bytes_text(texts[i]), &r));
     }

@@ -1,5 +1,6 @@
 /* The source of a node's id, and the growth of its generation. */
 #include "base/hash.h"
+#include "base/macros.h"
 #include "node/core/identity.h"
 #include "tests/cmocka.h"
 
@@ -19,7 +20,7 @@ TEST(the_id_comes_from_the_first_source_available)
             {"by name", {.chance = 99, .name = bytes_text("loom")}, of_name},
     };
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i].name);
         assert_int_equal(identity_id(&ROWS[i].facts), ROWS[i].id);
     }
@@ -35,7 +36,7 @@ TEST(the_generation_rises_regardless_of_the_clock)
     } ROWS[] = {{1000, 0, 1000}, {1000, 999, 1000}, {1000, 1000, 1001}, {1000, 5000, 5001},
             {0, 0, 1}, {1000, UINT64_MAX, UINT64_MAX}};
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         assert_int_equal(identity_generation(ROWS[i].clock, ROWS[i].kept), ROWS[i].generation);
     }
 }

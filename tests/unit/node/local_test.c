@@ -1,4 +1,5 @@
 /* Clients of the local socket: roles, allowed frames, and limits of memory. */
+#include "base/macros.h"
 #include "node/local/local.h"
 #include "shuffle/wire/record.h"
 #include "tests/cmocka.h"
@@ -136,7 +137,7 @@ FIXTURE_TEST(the_first_frame_decides_the_role)
     struct fixture *f = *state;
     uint8_t bytes[128];
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         uint32_t client = connect_at(f, 0);
         size_t frames;
         size_t size = ROWS[i].tag == SHUFFLE_TAG_ATTACH
@@ -222,7 +223,7 @@ FIXTURE_TEST(a_frame_beyond_its_bound_ends_the_client)
     } ROWS[] = {{"none", 0}, {"above max_frame", MAX_FRAME_BYTES + 66}, {"all ones", UINT32_MAX}};
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         uint32_t client = connect_at(f, 0);
         uint32_t length = ROWS[i].length;
         const uint8_t bytes[] = {(uint8_t)(length >> 24), (uint8_t)(length >> 16),

@@ -1,6 +1,7 @@
 /* Every setting that a core acts on reaches it. */
 #include <inttypes.h>
 
+#include "base/macros.h"
 #include "conf/table.h"
 #include "conf/text.h"
 #include "node/core/node_options.h"
@@ -34,7 +35,7 @@ TEST(settings_reach_their_core)
             "shuffle.reconnect_max=219ms", "checkpoint.interval=220s",
             "checkpoint.align_timeout=221ms", "checkpoint.patience=3", "checkpoint.expect=5"};
     static struct conf conf;
-    struct node_options o = options_after(&conf, SETTINGS, sizeof(SETTINGS) / sizeof(SETTINGS[0]));
+    struct node_options o = options_after(&conf, SETTINGS, COUNT_OF(SETTINGS));
 
     assert_string_equal(o.cluster, "loom");
     assert_true(o.has_seeds);

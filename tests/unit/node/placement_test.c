@@ -1,6 +1,7 @@
 /* Which placement the sources of a plain stage get: whole rounds between up to five nodes.
  *
  * Messages are delivered in order and at once, as the texts that are sent. */
+#include "base/macros.h"
 #include "node/placement/placement.h"
 #include "tests/cmocka.h"
 
@@ -485,7 +486,7 @@ FIXTURE_TEST(invalid_messages_are_rejected)
     struct control_memory *m = &((struct fixture *)*state)->memory;
     struct control_placing read;
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         assert_false(control_read_placing(m, bytes_text(rows[i]), &read));
     }
     for (size_t size = 0; size < strlen(SINK_TEXT); size++) {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/macros.h"
 #include "node/daemon/store_posix.h"
 #include "tests/cmocka.h"
 
@@ -51,7 +52,7 @@ static int remove_directory(void **context)
     char path[96];
 
     store_close(&f->s);
-    for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(NAMES); i++) {
         snprintf(path, sizeof(path), "%s/%s", f->dir, NAMES[i]);
         (void)unlink(path);
     }
@@ -184,7 +185,7 @@ FIXTURE_TEST(an_invalid_file_is_rejected_by_name)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i].name);
         write_file(f, "identity", bytes_of(ROWS[i].text, ROWS[i].size));
         assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
@@ -373,7 +374,7 @@ FIXTURE_TEST(invalid_decisions_are_rejected_by_name)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i].name);
         write_file(f, "decisions", bytes_text(ROWS[i].text));
         assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
@@ -414,7 +415,7 @@ FIXTURE_TEST(a_crash_leaves_the_former_decisions_or_the_new_ones)
     open_store(f);
     keep_decision(f, 1, true);
     store_close(&f->s);
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i].name);
         write_file(f, "decisions.new", bytes_text(ROWS[i].beside));
         open_store(f);
@@ -512,7 +513,7 @@ FIXTURE_TEST(an_invalid_reservation_is_rejected_by_name)
             "1024 1\n", "18446744073709551616\n", "a\n"};
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(TEXTS) / sizeof(TEXTS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(TEXTS); i++) {
         printf("%zu: %s\n", i, TEXTS[i]);
         write_file(f, "promise", bytes_text(TEXTS[i]));
         assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);

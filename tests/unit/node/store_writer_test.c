@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "node/daemon/store_writer_uv.h"
 #include "tests/cmocka.h"
 
@@ -114,7 +115,7 @@ static int teardown(void **context)
     assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&f->loop), 0);
     store_close(&f->store);
-    for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(NAMES); i++) {
         snprintf(path, sizeof(path), "%s/%s", f->dir, NAMES[i]);
         (void)unlink(path);
     }

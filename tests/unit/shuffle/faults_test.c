@@ -2,6 +2,7 @@
  * (docs/wire.md, "Greeting between Weft nodes"). */
 #include "tests/unit/shuffle/pool_harness.h"
 
+#include "base/macros.h"
 #include "shuffle/link/info.h"
 
 static struct net fixture;
@@ -127,7 +128,7 @@ static void expect_refused(struct net *net, struct wire *wire, const struct misp
 
 TEST(a_forbidden_frame_from_a_greeted_peer_ends_its_link)
 {
-    for (size_t i = 0; i < sizeof(to_acceptor) / sizeof(to_acceptor[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(to_acceptor); i++) {
         struct net *net = begin(true);
 
         expect_refused(net, greeted(net), &to_acceptor[i]);
@@ -136,7 +137,7 @@ TEST(a_forbidden_frame_from_a_greeted_peer_ends_its_link)
 
 TEST(a_forbidden_answer_ends_our_link)
 {
-    for (size_t i = 0; i < sizeof(to_connector) / sizeof(to_connector[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(to_connector); i++) {
         struct net *net = begin(true);
 
         expect_refused(net, welcomed(net), &to_connector[i]);
@@ -178,7 +179,7 @@ static const struct {
 
 TEST(a_reset_at_any_moment_leaves_nothing_behind)
 {
-    for (size_t i = 0; i < sizeof(resets) / sizeof(resets[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(resets); i++) {
         struct net *net = begin(resets[i].speaks_weft);
         struct wire *wire;
         int side = resets[i].outgoing ? 0 : 1;

@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/frame.h"
+#include "base/macros.h"
 #include "shuffle/wire/record.h"
 #include "tests/unit/shuffle/encoded.h"
 
@@ -622,7 +623,7 @@ FIXTURE_TEST(the_range_of_lost_frames_uses_the_systems_acks)
 {
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(ranges) / sizeof(ranges[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ranges); i++) {
         attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
         for (uint64_t first = 0; first < 4; first++) {
             assert_true(give(f, first, 42, 7, "one"));

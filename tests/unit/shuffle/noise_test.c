@@ -1,5 +1,6 @@
 /* The handshake and its ciphers, against the vector that the implementations cacophony
  * and snow publish for Noise_NNpsk0_25519_ChaChaPoly_SHA256. */
+#include "base/macros.h"
 #include "shuffle/link/noise.h"
 #include "tests/cmocka.h"
 #include "tests/unit/hex.h"
@@ -84,7 +85,7 @@ TEST(the_published_vector_is_reproduced)
     expect(1, message, read);
     shuffle_noise_split(&a, &ciphers[0][0], &ciphers[0][1]);
     shuffle_noise_split(&b, &ciphers[1][0], &ciphers[1][1]);
-    for (size_t i = 2; i < sizeof(vector) / sizeof(vector[0]); i++) {
+    for (size_t i = 2; i < COUNT_OF(vector); i++) {
         size_t sender = i % 2;
 
         size = from_hex(vector[i].payload, plain);

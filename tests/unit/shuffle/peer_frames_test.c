@@ -2,6 +2,7 @@
  * frames, and the node's answers (docs/wire.md, "Streams"). */
 #include "shuffle/stream/streams.h"
 
+#include "base/macros.h"
 #include "shuffle/flow/route.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/wire/record.h"
@@ -336,7 +337,7 @@ FIXTURE_TEST(open_gets_the_documented_answer)
     struct fixture *f = *state;
 
     begin_in(f);
-    for (size_t i = 0; i < sizeof(opens) / sizeof(opens[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(opens); i++) {
         print_message("  %s\n", opens[i].name);
         reset_counts(f);
         assert_true(send_open(f, &opens[i].peer_open));

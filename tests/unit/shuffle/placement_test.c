@@ -2,6 +2,7 @@
 #include "shuffle/state/placement.h"
 
 #include "base/hash.h"
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
 
@@ -85,7 +86,7 @@ TEST(keys_hash_as_laminardb_hashes_them)
     const uint64_t node = 1;
 
     place(&f, &node, 1);
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         uint8_t key[64];
         size_t size = from_hex(rows[i].key, key);
         uint64_t hash = hash_xxh3(bytes_of(key, size));
@@ -106,7 +107,7 @@ TEST(vnodes_need_not_be_a_power_of_two)
     const uint64_t node = 1;
 
     set_sinks(&f, &node, 1);
-    for (size_t i = 0; i < sizeof(vnodes) / sizeof(vnodes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(vnodes); i++) {
         shuffle_placement_init(&f.place, vnodes[i], &f.sinks);
         for (uint64_t k = 0; k < 1000; k++) {
             uint64_t hash = hash_xxh3(bytes_of(&k, sizeof(k)));

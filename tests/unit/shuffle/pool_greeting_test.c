@@ -1,6 +1,8 @@
 /* Links between Weft nodes: docs/wire.md, "Greeting between Weft nodes", and keepalive. */
 #include "tests/unit/shuffle/pool_fixture.h"
 
+#include "base/macros.h"
+
 static void send_frame(struct net *net, uint32_t link, uint8_t tag, const char *payload)
 {
     assert_int_equal(shuffle_pool_frame(pool_of(net, 0), net->now_ms, link, tag, bytes_text(""),
@@ -94,7 +96,7 @@ static const struct greeting greetings[] = {
 
 POOL_TEST(an_incompatible_greeting_is_closed_with_its_reason)
 {
-    for (size_t i = 0; i < sizeof(greetings) / sizeof(greetings[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(greetings); i++) {
         struct net *net = begin_9();
         struct wire *wire = peer_connects(net, 0);
         struct shuffle_peer_facts known = {.id = 7, .generation = 7};

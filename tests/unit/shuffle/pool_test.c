@@ -1,6 +1,8 @@
 /* Frames and connections between nodes: docs/wire.md, from "Frames" on. */
 #include "tests/unit/shuffle/pool_fixture.h"
 
+#include "base/macros.h"
+
 /* --- frames --- */
 
 POOL_TEST(frames_cross_bit_for_bit_and_in_order)
@@ -115,7 +117,7 @@ static void expect_malformed(const struct malformed *row, bool is_behind_data)
 
 POOL_TEST(malformed_frames_end_the_link_with_their_class)
 {
-    for (size_t i = 0; i < sizeof(malformed_table) / sizeof(malformed_table[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(malformed_table); i++) {
         expect_malformed(&malformed_table[i], false);
         expect_malformed(&malformed_table[i], true);
     }
@@ -492,7 +494,7 @@ POOL_TEST(a_queue_holds_512_kib)
     static const size_t sizes[] = {64, 1000, 24 << 10, 200 << 10};
     static uint8_t body[200 << 10] = "\xff\xff\xff\xff\x01";
 
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         struct net *net = begin(2, false);
         size_t frame_bytes = FRAME_HEADER_BYTES + SHUFFLE_VNODE_HEAD_BYTES + sizes[i];
         uint64_t sent = 0;

@@ -4,6 +4,7 @@
 #include "shuffle/wire/wire.h"
 
 #include "base/frame.h"
+#include "base/macros.h"
 #include "tests/cmocka.h"
 #include "tests/unit/hex.h"
 
@@ -150,7 +151,7 @@ static const struct golden goldens[] = {
                 TAIL_FREE},
 };
 
-static const size_t goldens_count = sizeof(goldens) / sizeof(goldens[0]);
+static const size_t goldens_count = COUNT_OF(goldens);
 
 static void encode(struct writer *w, uint8_t tag, const void *frame)
 {
@@ -354,7 +355,7 @@ TEST(impossible_values_are_rejected)
             {"OUTCOME with code 4", "1100000000000000 2a00000000000000 04", SHUFFLE_TAG_OUTCOME},
     };
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         uint8_t payload[BUFFER_BYTES];
         size_t size = from_hex(rows[i].payload, payload);
 
@@ -518,7 +519,7 @@ TEST(line_ends_and_byte_order_marks_are_not_part_of_a_key)
                     "a"},
             {"\xEF\xBB\xBF", ""}, {"\xEF\xBB", "\xEF\xBB"}, {"a\rb", "a\rb"}};
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         uint8_t data[16];
         struct writer w = writer_of(data, sizeof(data));
         struct shuffle_records records;
@@ -570,7 +571,7 @@ TEST(a_key_outside_its_record_is_rejected)
     } rows[] = {{0, 3, true}, {3, 0, true}, {1, 3, false}, {4, 0, false}, {0, 255, false},
             {255, 255, false}};
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         uint8_t data[15] = {
                 3, 0, 0, 0, rows[i].key_at, 0, 0, 0, rows[i].key_size, 0, 0, 0, 'a', 'b', 'c'};
         size_t count;
@@ -611,7 +612,7 @@ TEST(whole_records_are_skipped_up_to_a_size)
     } rows[] = {{4, 0, 0, false}, {5, 1, 5, false}, {10, 1, 5, false}, {14, 2, 11, false},
             {15, 3, 15, true}, {SIZE_MAX, 3, 15, true}};
 
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct shuffle_records records = shuffle_records_of(
                 bytes_of(data, sizeof(data)), SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
 

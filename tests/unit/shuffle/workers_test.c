@@ -1,6 +1,7 @@
 /* Programs of one node that share a committing sink. The test decides the epochs. */
 #include "base/frame.h"
 #include "base/hash.h"
+#include "base/macros.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
@@ -592,7 +593,7 @@ FIXTURE_TEST(only_workers_share_a_sink)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         f->workers[WORKERS] = (struct worker){.number = 0};
         attach_as(f, WORKERS,
                 &(struct shuffle_wire_attach){.role = ROWS[i].role,

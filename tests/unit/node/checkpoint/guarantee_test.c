@@ -1,6 +1,8 @@
 /* What members and leaders guarantee: the order of epochs, and which records count. */
 #include "tests/unit/node/checkpoint/fixture.h"
 
+#include "base/macros.h"
+
 F_TEST(an_epoch_is_never_acked_for_two_leaders)
 {
     struct fixture *f = *state;
@@ -195,7 +197,7 @@ F_TEST(a_listed_node_that_cannot_take_part_refuses)
             {"the leader dead", true, false, "node 1 has declared node 9 dead"},
     };
 
-    for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
+    for (size_t r = 0; r < COUNT_OF(rows); r++) {
         struct f_made_prepare prepare;
         struct checkpoint_member leader = f_member(9);
 

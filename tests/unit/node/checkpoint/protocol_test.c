@@ -1,6 +1,8 @@
 /* The protocol of checkpoints, after LaminarDB's tests: docs/wire.md, "The protocol". */
 #include "tests/unit/node/checkpoint/fixture.h"
 
+#include "base/macros.h"
+
 /* --- announcements and acks --- */
 
 F_TEST(an_announcement_begins_the_cut_that_it_names)
@@ -217,7 +219,7 @@ F_TEST(every_row_of_the_quorum_ends_as_it_says)
             {"a no of one that is not listed", {-9, 2, 3, 4}, 'c', 0},
     };
 
-    for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
+    for (size_t r = 0; r < COUNT_OF(rows); r++) {
         f_start_leading(f, 4);
         f_run(f, 1);
         f_member_changed(f, f_member(8)); /* after Prepare: not listed */
@@ -260,7 +262,7 @@ F_TEST(the_lowest_active_leads)
             {"we are 1, and not active", 1, false, {5, 7}, 5},
     };
 
-    for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
+    for (size_t r = 0; r < COUNT_OF(rows); r++) {
         f_create(f, rows[r].ours);
         f->is_active = rows[r].active;
         f_boot(f);
@@ -313,7 +315,7 @@ F_TEST(the_clusters_watermark_only_grows)
 
     f_start_beside(f, 2, f_member(1));
     assert_false(checkpoint_cluster_watermark(&f->cp).is_set);
-    for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
+    for (size_t r = 0; r < COUNT_OF(rows); r++) {
         struct control_watermark now;
 
         f_announce(f, 1, 0, announcement_with(rows[r].phase, r + 1, rows[r].ms));
@@ -368,7 +370,7 @@ F_TEST(a_member_that_leaves_or_restarts_aborts_at_once)
             {"node 3 has left", {.id = 3, .generation = 1003, .live = true}},
     };
 
-    for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
+    for (size_t r = 0; r < COUNT_OF(rows); r++) {
         f_start_leading(f, 3);
         f_run(f, 1);
         f_ack(f, 3, 0, f_make_ack(f)); /* an ack does not help */

@@ -1,4 +1,5 @@
 /* What nodes publish of their stages: read strictly, written canonically. */
+#include "base/macros.h"
 #include "node/control/control_json.h"
 #include "tests/cmocka.h"
 
@@ -49,7 +50,7 @@ FIXTURE_TEST(invalid_sinks_are_ignored)
     const struct shuffle_member_sink *sinks;
     size_t count;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i]);
         assert_false(control_read_sinks(*state, bytes_text(ROWS[i]), &sinks, &count));
         assert_int_equal(count, 0);
@@ -106,7 +107,7 @@ FIXTURE_TEST(invalid_placements_are_ignored)
              "[\"1\",\"1\",\"1\"]]}")};
     struct shuffle_wire_sinks place;
 
-    for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i]);
         assert_false(control_read_place(*state, bytes_text(ROWS[i]), &place));
     }

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/macros.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -17,10 +18,10 @@ TEST(only_clients_that_name_gzip_get_it)
     static const char *const no[] = {"", ",", "*", "br", "gzip;q=0", "gzipped", "gzip; q=0.000, br",
             "deflate, x-gzip", "gz", "br;gzip"};
 
-    for (size_t i = 0; i < sizeof(yes) / sizeof(yes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(yes); i++) {
         assert_true(admin_gzip_is_accepted(yes[i]));
     }
-    for (size_t i = 0; i < sizeof(no) / sizeof(no[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(no); i++) {
         assert_false(admin_gzip_is_accepted(no[i]));
     }
     assert_false(admin_gzip_is_accepted(NULL));
@@ -64,7 +65,7 @@ TEST(text_is_whole_however_it_is_read)
     static char unpacked[TEXT_BYTES + 1];
 
     fill(text);
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         size_t size = compress_text(text, packed, sizes[i]);
         z_stream stream = {.next_in = (Bytef *)packed,
                 .avail_in = (uInt)size,

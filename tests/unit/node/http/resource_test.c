@@ -1,4 +1,5 @@
 /* Resources of the admin HTTP server, and the hosts that it answers without a token. */
+#include "base/macros.h"
 #include "node/http/resource.h"
 #include "tests/cmocka.h"
 
@@ -20,7 +21,7 @@ TEST(unknown_path_differs_from_unknown_method)
             "", "//", "/v1/kv/", "/v1/infos", "/v1/info/", "/v1", "livez"};
     char methods[ADMIN_METHODS_BYTES];
 
-    for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(unknown); i++) {
         assert_null(admin_resource_find("GET", unknown[i]));
         assert_false(admin_resource_methods(unknown[i], methods));
     }
@@ -38,10 +39,10 @@ TEST(only_addresses_and_localhost_are_safe_hosts)
     static const char *const unsafe[] = {"", "evil.example", "localhost.evil",
             "127.0.0.1.evil.example", "127.0.0.1:7743:1", " localhost"};
 
-    for (size_t i = 0; i < sizeof(safe) / sizeof(safe[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(safe); i++) {
         assert_true(admin_host_is_safe(safe[i]));
     }
-    for (size_t i = 0; i < sizeof(unsafe) / sizeof(unsafe[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(unsafe); i++) {
         assert_false(admin_host_is_safe(unsafe[i]));
     }
     assert_false(admin_host_is_safe(NULL));
