@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 

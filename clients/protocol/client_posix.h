@@ -19,7 +19,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "base/writer.h"
 #include "clients/protocol/request.h"
 

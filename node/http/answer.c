@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "shuffle/wire/wire.h"
 
 enum {

@@ -40,8 +40,8 @@
 #pragma once
 
 #include "base/error.h"
-#include "base/inbox.h"
-#include "base/outbox.h"
+#include "base/frames/inbox.h"
+#include "base/frames/outbox.h"
 #include "node/commit/commit.h"
 #include "shuffle/wire/wire.h"
 

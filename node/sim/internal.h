@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "base/prng.h"
 #include "base/xmalloc.h"
 #include "node/sim/world.h"

@@ -22,7 +22,7 @@
  * one is written. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/marks.h"

@@ -15,7 +15,7 @@
  * refused with OPENED 3. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "shuffle/flow/context.h"
 
 enum {

@@ -5,7 +5,7 @@
  * the lower layers cannot read it. shuffle/stream/streams.h describes the layers. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "base/prng.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"

@@ -11,7 +11,7 @@
  * moment can still learn the result. At most SHUFFLE_ENDED_MAX streams are remembered. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "shuffle/state/marks.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"

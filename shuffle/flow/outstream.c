@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "base/list.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/compat.h"

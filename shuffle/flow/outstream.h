@@ -14,7 +14,7 @@
  * held in at most two blocks: one that is being filled, and a full one that waits for credit. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "shuffle/wire/wire.h"
 
 struct block_list;

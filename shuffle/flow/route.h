@@ -11,7 +11,7 @@
  * becomes that of the stream, so that it is not copied. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "shuffle/wire/wire.h"
 
 struct shuffle_source;

@@ -21,7 +21,7 @@
  * workers. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "shuffle/wire/record.h"
 
 struct shuffle_instream;

@@ -17,8 +17,8 @@
 #pragma once
 
 #include "base/addr.h"
-#include "base/inbox.h"
-#include "base/outbox.h"
+#include "base/frames/inbox.h"
+#include "base/frames/outbox.h"
 #include "shuffle/link/secure.h"
 #include "shuffle/link/sent.h"
 #include "shuffle/wire/count.h"

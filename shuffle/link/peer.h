@@ -23,7 +23,7 @@
 #pragma once
 
 #include "base/addr.h"
-#include "base/outbox.h"
+#include "base/frames/outbox.h"
 #include "shuffle/wire/count.h"
 
 struct shuffle_peer_facts {

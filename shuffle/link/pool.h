@@ -42,8 +42,8 @@
 
 #include "base/actions.h"
 #include "base/addr.h"
-#include "base/block.h"
 #include "base/error.h"
+#include "base/frames/block.h"
 #include "base/prng.h"
 #include "shuffle/link/link.h"
 #include "shuffle/link/peer.h"
@@ -267,7 +267,8 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
         bool is_port_closed, const char *why);
 
 /* Returns the memory into which the link's next bytes can be read without a copy (see
- * base/inbox.h). If the result is NULL, use any buffer of at most SHUFFLE_SECURE_INPUT_BYTES. */
+ * base/frames/inbox.h). If the result is NULL, use any buffer of at most
+ * SHUFFLE_SECURE_INPUT_BYTES. */
 uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t link, size_t *size);
 
 void shuffle_pool_received(

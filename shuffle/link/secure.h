@@ -17,10 +17,10 @@
  * encryption adds no copy of a record. */
 #pragma once
 
-#include "base/block.h"
-#include "base/inbox.h"
+#include "base/frames/block.h"
+#include "base/frames/inbox.h"
+#include "base/frames/outbox.h"
 #include "base/keyring.h"
-#include "base/outbox.h"
 #include "shuffle/link/noise.h"
 #include "shuffle/wire/count.h"
 

@@ -10,7 +10,7 @@
  * part counts as lost. */
 #pragma once
 
-#include "base/outbox.h"
+#include "base/frames/outbox.h"
 
 enum {
     SHUFFLE_SENT_MARKS = 64,

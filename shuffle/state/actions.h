@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/actions.h"
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/wire/wire.h"
 

@@ -53,7 +53,7 @@
  * limit that the node enforces), and SHUFFLE_SINKS_MAX sinks in a placement. */
 #pragma once
 
-#include "base/block.h"
+#include "base/frames/block.h"
 #include "base/prng.h"
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/commit.h"

@@ -4,7 +4,7 @@
  * The frames 02, 04, 05 and FF are those of LaminarDB, byte for byte. 10 to 3F are
  * used between Weft nodes after the greeting. 40 to 4F, and 30 to 36 with stream 0,
  * are used between a node and its local programs (docs/wire.md, "Frames"
- * and "Streams"; docs/local.md). The frame header is in base/frame.h, the records
+ * and "Streams"; docs/local.md). The frame header is in base/frames/frame.h, the records
  * of a DATA frame in shuffle/wire/record.h.
  *
  * `shuffle_wire_encode` and `shuffle_wire_decode` convert the payload of every frame

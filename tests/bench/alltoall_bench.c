@@ -14,7 +14,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "bench/bench_fleet.h"
 #include "bench/bench_node.h"
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/addr_posix.h"
-#include "base/frame.h"
+#include "base/frames/frame.h"
 
 /* --- settings and rows --- */
 

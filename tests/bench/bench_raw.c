@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 
 static void receive(int listener, struct bench_flow *flow)
 {

@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <signal.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "bench/bench_fleet.h"
 #include "bench/bench_node.h"
 

@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "tests/cmocka.h"
 #include "tests/sim/harness.h"
 

@@ -6,8 +6,8 @@
 
 #include "base/actions.h"
 #include "base/addr.h"
-#include "base/block.h"
 #include "base/error.h"
+#include "base/frames/block.h"
 #include "gossip/gossip.h"
 #include "gossip/kv.h"
 #include "gossip/sealing.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "base/macros.h"
 #include "bench/bench_gossip.h"
 #include "node/core/node.h"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "node/core/node.h"
 #include "shuffle/wire/record.h"
 

@@ -1,6 +1,6 @@
-#include "base/block.h"
+#include "base/frames/block.h"
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "tests/cmocka.h"
 
 struct fixture {

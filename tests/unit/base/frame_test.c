@@ -1,5 +1,5 @@
 /* docs/wire.md, "Frames". */
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "tests/cmocka.h"
 
 TEST(a_header_is_length_and_tag)

@@ -1,7 +1,7 @@
-#include "base/outbox.h"
+#include "base/frames/outbox.h"
 
 #include "base/error.h"
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "tests/cmocka.h"
 
 struct fixture {

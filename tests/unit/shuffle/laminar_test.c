@@ -3,7 +3,7 @@
 #include "shuffle/stream/streams.h"
 
 #include "base/error.h"
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "base/macros.h"
 #include "shuffle/wire/record.h"
 #include "tests/unit/shuffle/encoded.h"

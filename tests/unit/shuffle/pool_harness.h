@@ -11,7 +11,7 @@
 
 #include <inttypes.h>
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "tests/cmocka.h"
 #include "tests/unit/hex.h"
 

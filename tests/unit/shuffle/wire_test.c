@@ -3,7 +3,7 @@
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "base/macros.h"
 #include "tests/cmocka.h"
 #include "tests/unit/hex.h"

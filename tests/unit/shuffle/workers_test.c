@@ -1,5 +1,5 @@
 /* Programs of one node that share a committing sink. The test decides the epochs. */
-#include "base/frame.h"
+#include "base/frames/frame.h"
 #include "base/hash.h"
 #include "base/macros.h"
 #include "shuffle/endpoint/workers.h"

@@ -1,4 +1,4 @@
-#include "base/inbox.h"
+#include "base/frames/inbox.h"
 
 #include <assert.h>
 

@@ -18,8 +18,8 @@
  * The caller may reuse its read buffer after INBOX_MORE and after inbox_hold. */
 #pragma once
 
-#include "base/block.h"
-#include "base/frame.h"
+#include "base/frames/block.h"
+#include "base/frames/frame.h"
 
 enum {
     INBOX_SHORT_BYTES = 64 * 1024 + 64, /* Large enough for a full DATA frame. */

@@ -18,8 +18,8 @@
  * their producer has already bounded their memory. A queued frame is never dropped. */
 #pragma once
 
-#include "base/block.h"
-#include "base/frame.h"
+#include "base/frames/block.h"
+#include "base/frames/frame.h"
 
 enum {
     OUTBOX_CHUNK_BYTES = 64 * 1024,
