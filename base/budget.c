@@ -27,7 +27,7 @@ bool budget_can_spare(const struct budget *b, size_t bytes)
     return left >= reserve && bytes <= left - reserve;
 }
 
-void budget_give(struct budget *b, size_t bytes)
+void budget_release(struct budget *b, size_t bytes)
 {
     assert(bytes <= b->used_bytes);
     b->used_bytes -= bytes;

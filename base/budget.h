@@ -18,4 +18,4 @@ bool budget_take(struct budget *b, size_t bytes);
 bool budget_can_spare(const struct budget *b, size_t bytes);
 
 /* Releases `bytes` that budget_take has charged. */
-void budget_give(struct budget *b, size_t bytes);
+void budget_release(struct budget *b, size_t bytes);

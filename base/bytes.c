@@ -104,7 +104,7 @@ bool bytes_is_utf8(struct bytes b)
     return true;
 }
 
-struct bytes bytes_whole(struct bytes text)
+struct bytes bytes_trim_partial_utf8(struct bytes text)
 {
     while (!bytes_is_utf8(text)) {
         text.size--;

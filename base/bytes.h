@@ -70,7 +70,7 @@ static inline struct bytes bytes_line(struct bytes line)
 bool bytes_is_utf8(struct bytes b);
 
 /* Strips an incomplete UTF-8 character from the end of a text that has been truncated. */
-struct bytes bytes_whole(struct bytes text);
+struct bytes bytes_trim_partial_utf8(struct bytes text);
 
 /* Returns the text before the first `end` byte, and advances `*text` past that byte. If there is no
  * such byte, returns an empty result and leaves `*text` unchanged. */

@@ -65,7 +65,7 @@ static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_s
     }
     (void)budget_take(&g->own_budget, reserve);
     code = kv_state_set(&g->self->state, key, value, status, now_ms);
-    budget_give(&g->own_budget, reserve);
+    budget_release(&g->own_budget, reserve);
     return finish_write(g, code, err);
 }
 

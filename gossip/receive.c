@@ -22,7 +22,7 @@ void gossip_receiving_close(struct gossip_receiving *r)
     while (r->deferred_count > 0) {
         free(take_oldest(r));
     }
-    gossip_joins_close(&r->joins);
+    gossip_reassembler_close(&r->reassembler);
 }
 
 /* Stores a message to retry later. If memory runs out, the message is dropped. */
@@ -351,7 +351,7 @@ void gossip_receive(
     g->counters.received_packets++;
     g->counters.received_bytes += datagram.size;
     if (g->options.is_plain || !gossip_is_part(datagram) ||
-            gossip_joins_add(&g->receiving.joins, datagram, &message, &why)) {
+            gossip_reassembler_add(&g->receiving.reassembler, datagram, &message, &why)) {
         receive_message(g, from, message);
     } else if (why != GOSSIP_DROP_NONE) {
         g->counters.malformed[why]++;

@@ -32,7 +32,7 @@ struct gossip_deferred {
 };
 
 struct gossip_receiving {
-    struct gossip_joins joins;
+    struct gossip_reassembler reassembler;
     struct gossip_deferred *deferred[GOSSIP_DEFERRED_MAX]; /* oldest first */
     size_t deferred_count;
     size_t deferred_bytes;

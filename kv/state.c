@@ -199,7 +199,7 @@ static size_t entry_bytes(const struct kv_entry *entry)
 
 static void destroy(struct kv_state *s, struct kv_entry *entry)
 {
-    budget_give(s->budget, entry_bytes(entry));
+    budget_release(s->budget, entry_bytes(entry));
     free(entry);
 }
 
@@ -235,7 +235,7 @@ static int store(
     void *memory = malloc(sizeof(*old) + text_bytes);
     struct kv_entry *entry;
 
-    budget_give(s->budget, old_bytes);
+    budget_release(s->budget, old_bytes);
     if (memory == NULL || !budget_take(s->budget, KV_ENTRY_BYTES + text_bytes)) {
         (void)budget_take(s->budget, old_bytes); /* the old entry stays */
         free(memory);

@@ -144,7 +144,8 @@ tap(PROGRAMS sim_tests node_checkpoint_fuzz SOURCES sim/checkpoint/tap.c LIBRARY
     FUNCTIONS checkpoint_blockers checkpoint_cut checkpoint_next node_take_control)
 tap(PROGRAMS sim_tests shuffle_cluster_fuzz
     SOURCES sim/streams/cluster.c sim/streams/script.c sim/streams/tap.c LIBRARY weft_shuffle
-    FUNCTIONS shuffle_rotate_stale_stages shuffle_streams_attach shuffle_streams_client
+    FUNCTIONS shuffle_rotate_stale_stages shuffle_streams_attach
+    shuffle_streams_on_client_frame
     shuffle_streams_cut shuffle_streams_member shuffle_streams_next shuffle_streams_outcome
     shuffle_streams_receive)
 

@@ -70,7 +70,7 @@ struct block *block_new(struct block_pool *pool, size_t body_bytes)
         b = malloc(sizeof(*b) + BLOCK_HEAD_BYTES + capacity);
     }
     if (b == NULL) {
-        budget_give(pool->budget, capacity);
+        budget_release(pool->budget, capacity);
         return NULL;
     }
     pool->out_count++;
@@ -94,7 +94,7 @@ void block_free(struct block *b)
     class = class_of(b->capacity);
     assert(pool->out_count > 0);
     pool->out_count--;
-    budget_give(b->budget, b->capacity);
+    budget_release(b->budget, b->capacity);
     if (class == 0) {
         keyring_wipe(b->memory, b->start + b->size);
     }
@@ -113,7 +113,7 @@ void block_charge(struct block *b, struct budget *budget)
 
     assert(has_room);
     (void)has_room;
-    budget_give(b->budget, b->capacity);
+    budget_release(b->budget, b->capacity);
     b->budget = budget;
 }
 

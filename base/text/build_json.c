@@ -15,7 +15,7 @@ void json_add(struct json_object *object, const char *name, struct json_object *
 
 void json_add_bytes(struct json_object *object, const char *name, struct bytes text)
 {
-    text = bytes_whole(text);
+    text = bytes_trim_partial_utf8(text);
     json_add(object, name,
             json_object_new_string_len(
                     text.size == 0 ? "" : (const char *)text.data, (int)text.size));

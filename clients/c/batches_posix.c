@@ -98,7 +98,7 @@ bool batches_are_over(const struct weft_batches *b)
 }
 
 /* WEFT_OK if the program may use the batches. */
-static int check(struct weft_batches *b)
+static int check_usable(struct weft_batches *b)
 {
     if (b == NULL || b->sink == NULL) {
         return WEFT_ERROR;
@@ -118,7 +118,7 @@ struct weft_poll weft_batches_poll(const struct weft_batches *b)
 }
 
 /* Reports why there is no further batch. Returns WEFT_AGAIN if there may be one later. */
-static int explain(struct weft_batches *b, const struct batch_news *news)
+static int report_no_batch(struct weft_batches *b, const struct batch_news *news)
 {
     switch (news->state) {
     case BATCH_SINK_RUNNING:
@@ -177,7 +177,7 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
             rc = open_next(b, news.ready, number);
         }
         if (rc == WEFT_AGAIN) {
-            rc = explain(b, &news);
+            rc = report_no_batch(b, &news);
         }
         if (rc != WEFT_AGAIN || client_left_ms(deadline_ms) == 0) {
             return rc;
@@ -188,7 +188,7 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
 
 static int next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
-    int rc = check(b);
+    int rc = check_usable(b);
 
     if (rc == WEFT_OK) {
         rc = weft_batches_remove(b, b->taken);
@@ -224,7 +224,7 @@ int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
 
 int weft_batches_repeat(struct weft_batches *b)
 {
-    int rc = check(b);
+    int rc = check_usable(b);
     uint64_t epoch;
 
     if (rc != WEFT_OK || b->files.fd < 0) {
@@ -237,7 +237,7 @@ int weft_batches_repeat(struct weft_batches *b)
 
 int weft_batches_remove(struct weft_batches *b, uint64_t number)
 {
-    int rc = check(b);
+    int rc = check_usable(b);
 
     if (rc != WEFT_OK || b->files.fd < 0) {
         return rc;

@@ -94,7 +94,7 @@ void progress_stall(struct progress *p, const char *sentence)
     }
 }
 
-void progress_go_on(struct progress *p, const char *stage)
+void progress_report_resumed(struct progress *p, const char *stage)
 {
     progress_clear(p);
     if (p->is_reported) {

@@ -53,7 +53,7 @@ void progress_tick(struct progress *p, uint64_t now_ms);
 void progress_stall(struct progress *p, const char *sentence);
 
 /* Reports the end of a wait that was reported as a message. */
-void progress_go_on(struct progress *p, const char *stage);
+void progress_report_resumed(struct progress *p, const char *stage);
 
 /* Returns true, and takes a sample of `records`, if it is time to call progress_count. */
 bool progress_is_due(struct progress *p, uint64_t now_ms, uint64_t records);

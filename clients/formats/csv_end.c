@@ -20,7 +20,7 @@ static enum csv_state leave_quotes(struct csv_end *e, uint8_t c)
         return CSV_CLOSED;
     }
     e->has_trailing_text = true;
-    e->is_misquoted |= e->feeds > e->opened;
+    e->is_misquoted |= e->feeds > e->feeds_before_quote;
     return CSV_PLAIN;
 }
 
@@ -38,7 +38,7 @@ static enum csv_state next_state(struct csv_end *e, uint8_t c)
         return CSV_QUOTED;
     }
     if (c == '"' && e->state == CSV_FIELD) {
-        e->opened = e->feeds;
+        e->feeds_before_quote = e->feeds;
         e->has_quoted = true;
         return CSV_QUOTED;
     }
@@ -108,7 +108,7 @@ struct carry {
     uint32_t inside; /* the block ended inside a quoted field */
     uint32_t opens; /* a quote in the next byte would open a field */
     uint32_t closed; /* the last byte was a closing quote */
-    uint32_t returned; /* the last byte was a carriage return after a closing quote */
+    uint32_t has_return_after_quote; /* the last byte was a carriage return after a closing quote */
 };
 
 /* Returns a mask of the bytes inside quoted fields, from the opening quote up to but excluding
@@ -116,7 +116,7 @@ struct carry {
  * field and reopens it. `odd` receives the bytes that violate RFC 4180: quotes that open in the
  * middle of a field, and text after a closing quote. */
 static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint32_t delimiters,
-        uint32_t feeds, uint32_t *odd)
+        uint32_t feeds, uint32_t *violations)
 {
     uint32_t inside = quotes ^ carry->inside;
     uint32_t closing;
@@ -132,10 +132,10 @@ static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint3
     borders = quotes | (delimiters & ~inside);
     after_closing = closing << 1 | carry->closed;
     returns = after_closing & bits_of_byte(b, '\r');
-    *odd = (quotes & inside & ~(borders << 1 | carry->opens)) |
-           (after_closing & ~(borders | feeds | returns) & 0xFFFF) |
-           ((returns << 1 | carry->returned) & ~feeds & 0xFFFF);
-    carry->returned = returns >> 15;
+    *violations = (quotes & inside & ~(borders << 1 | carry->opens)) |
+                  (after_closing & ~(borders | feeds | returns) & 0xFFFF) |
+                  ((returns << 1 | carry->has_return_after_quote) & ~feeds & 0xFFFF);
+    carry->has_return_after_quote = returns >> 15;
     carry->inside = inside >> 15;
     carry->opens = borders >> 15;
     carry->closed = closing >> 15;
@@ -152,11 +152,12 @@ static bool find_quoted_end(struct csv_end *e, struct bytes text, size_t at, siz
         block b = block_load(text.data + at);
         uint32_t feeds = bits_of_byte(b, '\n');
         uint32_t delimiters = bits_of_byte(b, e->format.delimiter);
-        uint32_t odd;
-        uint32_t inside = find_inside(&carry, b, bits_of_byte(b, '"'), delimiters, feeds, &odd);
+        uint32_t violations;
+        uint32_t inside =
+                find_inside(&carry, b, bits_of_byte(b, '"'), delimiters, feeds, &violations);
         uint32_t before = mask_below_lowest(feeds & ~inside);
 
-        if ((odd & before) != 0) {
+        if ((violations & before) != 0) {
             return false;
         }
         e->delimiters += count_bits(delimiters & ~inside & before);
@@ -197,7 +198,7 @@ static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
 }
 
 /* Skips a byte-order mark. Returns false if only part of a mark has arrived. */
-static bool skip_mark(struct csv_end *e, struct bytes text)
+static bool skip_bom(struct csv_end *e, struct bytes text)
 {
     static const uint8_t mark[BYTES_MARK_SIZE] = {0xEF, 0xBB, 0xBF};
 
@@ -216,7 +217,7 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size)
         }
         e->feeds = 0;
         e->delimiters = 0;
-        if (!skip_mark(e, text)) {
+        if (!skip_bom(e, text)) {
             *size = text.size;
             return false;
         }
@@ -229,7 +230,7 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size)
     return has_end;
 }
 
-bool csv_end_is_odd(const struct csv_end *e)
+bool csv_end_has_irregular_quotes(const struct csv_end *e)
 {
     return e->has_trailing_text || (e->has_quoted && e->has_stray_quote);
 }

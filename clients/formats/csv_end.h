@@ -32,7 +32,7 @@ struct csv_end {
     bool is_misquoted; /* text follows the closing quote of a field that contains line feeds */
     size_t at; /* bytes of `text` that have been parsed */
     uint64_t feeds; /* line feeds in quoted fields of this record */
-    uint64_t opened; /* the value of `feeds` when the latest quoted field began */
+    uint64_t feeds_before_quote; /* the value of `feeds` when the latest quoted field began */
     uint64_t delimiters; /* delimiters between the fields of this record */
 };
 
@@ -43,7 +43,7 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size);
 
 /* Returns true if the record's quoting is unlike that of any CSV writer, which suggests that the
  * file escapes quotes in another way. */
-bool csv_end_is_odd(const struct csv_end *e);
+bool csv_end_has_irregular_quotes(const struct csv_end *e);
 
 /* Reports that the caller has discarded the text so far, which did not contain the record's end. */
 void csv_end_drop(struct csv_end *e);

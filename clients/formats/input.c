@@ -102,7 +102,7 @@ uint64_t input_line(const struct input *in)
 
 uint64_t input_quote_line(const struct input *in)
 {
-    return input_line(in) + in->csv.opened;
+    return input_line(in) + in->csv.feeds_before_quote;
 }
 
 static enum input_status emit_record(
@@ -171,7 +171,7 @@ static enum input_status next_text(struct input *in, struct input_record *record
         in->feeds += in->csv.feeds;
         in->last_feeds = in->csv.feeds;
         record->fields = in->csv.delimiters + 1;
-        record->is_odd = csv_end_is_odd(&in->csv);
+        record->is_odd = csv_end_has_irregular_quotes(&in->csv);
         csv_end_next(&in->csv);
     }
     in->csv.at = 0;

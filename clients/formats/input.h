@@ -63,7 +63,7 @@ struct input_record {
     struct bytes body; /* borrowed until the next input_room */
     uint32_t vnode; /* raw records only */
     uint64_t fields; /* number of fields; CSV records only */
-    bool is_odd; /* CSV records only: see csv_end_is_odd */
+    bool is_odd; /* CSV records only: see csv_end_has_irregular_quotes */
 };
 
 /* A `line_max` of 0 selects raw records. Lines end with a line feed, unless the caller changes

@@ -36,7 +36,7 @@ void rows_close(struct rows *r)
 void rows_begin(struct rows *r, const char *name)
 {
     r->name = name;
-    r->titles = r->options->titles;
+    r->lines_to_skip = r->options->lines_to_skip;
     r->input.start = r->input.end;
     input_begin(&r->input);
 }
@@ -189,15 +189,15 @@ static bool is_header(const struct rows *r, struct bytes line, struct csv_format
     return is_right;
 }
 
-static void write_flags(
-        const struct rows *r, uint64_t titles, uint8_t delimiter, char *flags, size_t capacity)
+static void write_flags(const struct rows *r, uint64_t lines_to_skip, uint8_t delimiter,
+        char *flags, size_t capacity)
 {
     const char given[] = {(char)delimiter, '\0'};
     int used = 0;
 
     flags[0] = '\0';
-    if (titles > 0) {
-        used = snprintf(flags, capacity, " --skip-lines %llu", (unsigned long long)titles);
+    if (lines_to_skip > 0) {
+        used = snprintf(flags, capacity, " --skip-lines %llu", (unsigned long long)lines_to_skip);
     }
     if (delimiter != r->keys.options.format.delimiter) {
         (void)snprintf(flags + used, capacity - (size_t)used, " --delimiter '%s'",
@@ -214,8 +214,8 @@ static void find_flags(const struct rows *r, struct bytes text, char *flags, siz
     struct csv_format given = r->keys.options.format;
 
     flags[0] = '\0';
-    for (uint64_t i = r->options->titles;
-            i < r->options->titles + HEADER_LINES_MAX && text.size > 0; i++) {
+    for (uint64_t i = r->options->lines_to_skip;
+            i < r->options->lines_to_skip + HEADER_LINES_MAX && text.size > 0; i++) {
         struct bytes line = bytes_cut(&text, '\n');
 
         for (size_t d = 0; d < sizeof(delimiters); d++) {
@@ -250,7 +250,7 @@ static int reject_excel_sep_line(const struct rows *r, struct bytes record, stru
     if (line.size != 5 || !bytes_starts_with(line, bytes_text("sep="))) {
         return 0;
     }
-    write_flags(r, r->options->titles + 1, line.data[4], flags, sizeof(flags));
+    write_flags(r, r->options->lines_to_skip + 1, line.data[4], flags, sizeof(flags));
     return error_set(err, ERR_INVALID,
             "%s begins with Excel's delimiter line \"%.5s\"; to read this file, add%s", r->name,
             (const char *)line.data, flags);
@@ -443,10 +443,10 @@ __attribute__((noinline)) static int take_first(
 
 static bool skip_leading_lines(struct rows *r)
 {
-    while (r->titles > 0 && input_drop_line(&r->input)) {
-        r->titles--;
+    while (r->lines_to_skip > 0 && input_drop_line(&r->input)) {
+        r->lines_to_skip--;
     }
-    return r->titles > 0;
+    return r->lines_to_skip > 0;
 }
 
 int rows_next(struct rows *r, struct row *row, struct error *err)
@@ -454,7 +454,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     enum input_status status;
     enum keys_status found;
 
-    if (r->titles > 0 && skip_leading_lines(r)) {
+    if (r->lines_to_skip > 0 && skip_leading_lines(r)) {
         return ROWS_MORE;
     }
     status = next_record(r, &row->record);

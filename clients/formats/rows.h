@@ -24,7 +24,7 @@ struct rows_options {
     bool ends_with_nul; /* lines end with NUL instead of a line feed */
     bool is_unchecked; /* do not reject a file whose first bytes look like another format */
     bool skips_long; /* skip lines that are too long */
-    uint64_t titles; /* lines to skip at the beginning of each file */
+    uint64_t lines_to_skip; /* lines to skip at the beginning of each file */
 };
 
 /* Counts rows that are sent although their keys may be wrong, so that the command can warn about
@@ -40,7 +40,7 @@ struct rows {
     struct input input;
     struct keys keys;
     const char *name; /* the file's name for messages; borrowed */
-    uint64_t titles; /* lines that remain to be skipped in this file */
+    uint64_t lines_to_skip; /* lines that remain to be skipped in this file */
     struct rows_doubt keyless; /* records without the key's field */
     uint64_t skipped; /* lines that were too long */
     /* The text in `input` may be invalid UTF-8 or contain combining accents, so its keys need

@@ -48,7 +48,8 @@ int request_read_node(struct bytes text, uint64_t *id, struct error *err)
     if (bytes_to_u64(text, id) && *id != 0) {
         return 0;
     }
-    text = bytes_whole(bytes_of(text.data, text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
+    text = bytes_trim_partial_utf8(
+            bytes_of(text.data, text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
     return error_set(err, ERR_INVALID,
             "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1", (int)text.size,
             text.size == 0 ? "" : (const char *)text.data);
@@ -78,7 +79,7 @@ int request_add_node(struct request *r, struct bytes text, struct error *err)
 /* Text that is not UTF-8 is replaced by an invalid string, so that the node rejects the request. */
 static void add_text(struct writer *w, const char *name, struct bytes text)
 {
-    text = bytes_whole(text);
+    text = bytes_trim_partial_utf8(text);
     json_write(w, name);
     if (bytes_is_utf8(text)) {
         json_write_text(w, text);

@@ -9,7 +9,7 @@
 /* The part of the input that an error message quotes. */
 static struct bytes excerpt(struct bytes text)
 {
-    return bytes_whole(bytes_of(text.data, text.size < 64 ? text.size : 64));
+    return bytes_trim_partial_utf8(bytes_of(text.data, text.size < 64 ? text.size : 64));
 }
 
 static int find_command(struct bytes name, enum request_command *command, struct error *err)

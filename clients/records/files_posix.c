@@ -510,7 +510,8 @@ int files_send(struct files *f, struct error *err)
             status = rc == 0 ? status : rc;
             continue;
         }
-        if (f->format == WEFT_WHOLE && f->rows.titles == 0 && !sends_one && !files_is_passing(f)) {
+        if (f->format == WEFT_WHOLE && f->rows.lines_to_skip == 0 && !sends_one &&
+                !files_is_passing(f)) {
             send_lines(f);
         }
         if (can_process_row(f)) {

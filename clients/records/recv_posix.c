@@ -212,7 +212,7 @@ static void on_first_source(struct recv *r)
 {
     r->state = RUNNING;
     r->deadline_ms = UINT64_MAX;
-    progress_go_on(&r->progress, r->options->stage);
+    progress_report_resumed(&r->progress, r->options->stage);
 }
 
 static void on_attached(struct recv *r)
@@ -230,7 +230,7 @@ static void on_waiting(struct recv *r, const char *text)
         return;
     }
     if (r->state == RUNNING) {
-        progress_go_on(&r->progress, r->options->stage);
+        progress_report_resumed(&r->progress, r->options->stage);
         return;
     }
     (void)error_set(&r->waiting, ERR_NOT_FOUND, "%s", text);
@@ -406,7 +406,7 @@ static void write_some(struct recv *r)
     if (written >= 0) {
         output_written(&r->output, (size_t)written);
         if (written > 0 && r->still_ms != 0) {
-            progress_go_on(&r->progress, r->options->stage);
+            progress_report_resumed(&r->progress, r->options->stage);
             r->still_ms = 0;
         }
     } else if (errno != EINTR && errno != EAGAIN) {

@@ -189,7 +189,7 @@ static void on_waiting(struct send *s, const char *text)
     } else if (*text != '\0') {
         progress_stall(&s->progress, text);
     } else {
-        progress_go_on(&s->progress, s->options->files.stage);
+        progress_report_resumed(&s->progress, s->options->files.stage);
     }
 }
 
@@ -199,7 +199,7 @@ static void on_start(struct send *s, const char *sinks)
         s->state = SENDING;
         s->deadline_ms = UINT64_MAX;
         s->started_ms = client_now_ms();
-        progress_go_on(&s->progress, s->options->files.stage);
+        progress_report_resumed(&s->progress, s->options->files.stage);
         s->has_event_error = files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
     }
 }
@@ -595,7 +595,7 @@ int send_run(int fd, const struct send_options *options)
     }
     progress_clear(&s.progress);
     if (s.failure.text[0] == '\0') {
-        progress_go_on(&s.progress, options->files.stage);
+        progress_report_resumed(&s.progress, options->files.stage);
     }
     cmd_release_signals();
     print_end(&s);
@@ -645,7 +645,7 @@ struct send_options send_options_of(const struct cli *cli)
                                                  .is_raw = flag[CLI_TO].given,
                                                  .ends_with_nul = flag[CLI_NULL].given,
                                                  .skips_long = flag[CLI_SKIP_LONG].given,
-                                                 .titles = flag[CLI_SKIP_LINES].number},
+                                                 .lines_to_skip = flag[CLI_SKIP_LINES].number},
                                          .to = flag[CLI_TO].number,
                                          .name = flag[CLI_NAME].text},
             .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number : 1,

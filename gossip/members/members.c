@@ -76,7 +76,7 @@ int gossip_members_init(struct gossip_members *t, size_t members_max,
 
 static void destroy(struct gossip_member *member)
 {
-    budget_give(member->state.budget, member->id.node_id.size);
+    budget_release(member->state.budget, member->id.node_id.size);
     kv_state_close(&member->state);
     free(member);
 }

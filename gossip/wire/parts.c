@@ -63,12 +63,12 @@ bool gossip_split_next(struct gossip_split *s, struct bytes *datagram)
 
 /* --- joining ------------------------------------------------------------ */
 
-void gossip_joins_close(struct gossip_joins *j)
+void gossip_reassembler_close(struct gossip_reassembler *j)
 {
-    for (size_t i = 0; i < GOSSIP_JOINS_MAX; i++) {
-        free(j->joins[i].memory);
+    for (size_t i = 0; i < GOSSIP_REASSEMBLIES_MAX; i++) {
+        free(j->slots[i].memory);
     }
-    *j = (struct gossip_joins){.turns = 0};
+    *j = (struct gossip_reassembler){.parts_added = 0};
 }
 
 bool gossip_is_part(struct bytes datagram)
@@ -81,18 +81,18 @@ bool gossip_is_part(struct bytes datagram)
 
 /* Returns the slot in which this message is being reassembled. A new message takes an unused slot,
  * or else the least recently used one. */
-static struct gossip_join *join_for(struct gossip_joins *j, uint64_t hash, size_t count)
+static struct gossip_reassembly *join_for(struct gossip_reassembler *j, uint64_t hash, size_t count)
 {
-    struct gossip_join *oldest = &j->joins[0];
+    struct gossip_reassembly *oldest = &j->slots[0];
 
-    for (size_t i = 0; i < GOSSIP_JOINS_MAX; i++) {
-        struct gossip_join *join = &j->joins[i];
+    for (size_t i = 0; i < GOSSIP_REASSEMBLIES_MAX; i++) {
+        struct gossip_reassembly *reassembly = &j->slots[i];
 
-        if (join->count == count && join->hash == hash) {
-            return join;
+        if (reassembly->count == count && reassembly->hash == hash) {
+            return reassembly;
         }
-        if (join->turn < oldest->turn) {
-            oldest = join;
+        if (reassembly->last_used < oldest->last_used) {
+            oldest = reassembly;
         }
     }
     oldest->hash = hash;
@@ -110,45 +110,45 @@ static bool is_valid(size_t index, size_t count, size_t bytes)
            index * GOSSIP_PART_BYTES + bytes <= GOSSIP_DATAGRAM_BYTES;
 }
 
-static void release(struct gossip_join *join)
+static void release(struct gossip_reassembly *reassembly)
 {
-    join->count = 0;
-    join->turn = 0;
+    reassembly->count = 0;
+    reassembly->last_used = 0;
 }
 
-bool gossip_joins_add(
-        struct gossip_joins *j, struct bytes datagram, struct bytes *message, enum gossip_drop *why)
+bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
+        struct bytes *message, enum gossip_drop *why)
 {
     struct reader r = reader_of(bytes_skip(datagram, GOSSIP_HEADER_BYTES));
     uint64_t hash = reader_u64le(&r);
     size_t index = reader_u8(&r);
     size_t count = reader_u8(&r);
-    struct gossip_join *join;
+    struct gossip_reassembly *reassembly;
 
     *why = GOSSIP_DROP_PART;
     if (r.failed || !is_valid(index, count, r.rest.size)) {
         return false;
     }
-    join = join_for(j, hash, count);
-    if (join->memory == NULL) {
-        join->memory = malloc(GOSSIP_PARTS_MAX * GOSSIP_PART_BYTES);
+    reassembly = join_for(j, hash, count);
+    if (reassembly->memory == NULL) {
+        reassembly->memory = malloc(GOSSIP_PARTS_MAX * GOSSIP_PART_BYTES);
     }
-    if (join->memory == NULL) {
-        release(join);
+    if (reassembly->memory == NULL) {
+        release(reassembly);
         return false;
     }
     *why = GOSSIP_DROP_NONE;
-    memcpy(join->memory + index * GOSSIP_PART_BYTES, r.rest.data, r.rest.size);
-    join->received |= UINT64_C(1) << index;
-    join->turn = ++j->turns;
+    memcpy(reassembly->memory + index * GOSSIP_PART_BYTES, r.rest.data, r.rest.size);
+    reassembly->received |= UINT64_C(1) << index;
+    reassembly->last_used = ++j->parts_added;
     if (index + 1 == count) {
-        join->size = index * GOSSIP_PART_BYTES + r.rest.size;
+        reassembly->size = index * GOSSIP_PART_BYTES + r.rest.size;
     }
-    if (join->received != UINT64_MAX >> (64 - count)) {
+    if (reassembly->received != UINT64_MAX >> (64 - count)) {
         return false;
     }
-    *message = bytes_of(join->memory, join->size);
-    release(join);
+    *message = bytes_of(reassembly->memory, reassembly->size);
+    release(reassembly);
     if (hash_xxh3(*message) != hash) {
         *why = GOSSIP_DROP_PART;
     }

@@ -9,7 +9,7 @@
  * (XXH3-64 of the message), index u8, count u8, and up to GOSSIP_PART_BYTES
  * bytes. All parts but the last are full. See docs/wire.md, "Gossip: spans".
  *
- * Memory: up to GOSSIP_JOINS_MAX buffers of 64 KiB, each allocated when it is first
+ * Memory: up to GOSSIP_REASSEMBLIES_MAX buffers of 64 KiB, each allocated when it is first
  * needed. When all are in use, the one that has waited longest for a part
  * is reused. */
 #pragma once
@@ -23,7 +23,7 @@ enum {
     GOSSIP_PART_HEADER_BYTES = GOSSIP_HEADER_BYTES + 8 + 1 + 1,
     GOSSIP_PART_BYTES = GOSSIP_SMALL_BYTES - GOSSIP_PART_HEADER_BYTES,
     GOSSIP_PARTS_MAX = (GOSSIP_DATAGRAM_BYTES + GOSSIP_PART_BYTES - 1) / GOSSIP_PART_BYTES,
-    GOSSIP_JOINS_MAX = 16,
+    GOSSIP_REASSEMBLIES_MAX = 16,
 };
 
 /* A message that is being sent in parts. */
@@ -42,23 +42,23 @@ void gossip_split_begin(struct gossip_split *s, struct bytes message);
 bool gossip_split_next(struct gossip_split *s, struct bytes *datagram);
 
 /* A message that is being reassembled. */
-struct gossip_join {
+struct gossip_reassembly {
     uint64_t hash;
     uint64_t received; /* a bit for each part */
     size_t count; /* The number of parts, or 0 if this slot is unused. */
     size_t size; /* The size of the message, which is known once its last part has arrived. */
     /* The value of `turns` when a part last arrived, for least-recently-used eviction. */
-    uint64_t turn;
+    uint64_t last_used;
     /* A buffer for the largest possible message, or NULL until it is first needed. */
     uint8_t *memory;
 };
 
-struct gossip_joins {
-    struct gossip_join joins[GOSSIP_JOINS_MAX];
-    uint64_t turns; /* parts added so far */
+struct gossip_reassembler {
+    struct gossip_reassembly slots[GOSSIP_REASSEMBLIES_MAX];
+    uint64_t parts_added; /* parts added so far */
 };
 
-void gossip_joins_close(struct gossip_joins *j);
+void gossip_reassembler_close(struct gossip_reassembler *j);
 
 /* True if the datagram is a part. */
 bool gossip_is_part(struct bytes datagram);
@@ -66,5 +66,5 @@ bool gossip_is_part(struct bytes datagram);
 /* Adds a part. If that completes a message, returns true and sets `*message`, which is valid until
  * the next call. Otherwise sets `*why` to GOSSIP_DROP_PART if the part is inconsistent or the
  * message's hash does not match, and to GOSSIP_DROP_NONE if more parts are needed. */
-bool gossip_joins_add(struct gossip_joins *j, struct bytes datagram, struct bytes *message,
-        enum gossip_drop *why);
+bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
+        struct bytes *message, enum gossip_drop *why);

@@ -98,7 +98,7 @@ static void append(char *reason, const char *more)
         return;
     }
     memcpy(reason + size, more, room);
-    end = bytes_whole(bytes_of(reason, CHECKPOINT_REASON_BYTES - 4)).size;
+    end = bytes_trim_partial_utf8(bytes_of(reason, CHECKPOINT_REASON_BYTES - 4)).size;
     strcpy(reason + end, "...");
 }
 
@@ -151,5 +151,5 @@ void checkpoint_reason_copy(char reason[static CHECKPOINT_REASON_BYTES], struct 
             reason[size++] = (char)text.data[i];
         }
     }
-    reason[bytes_whole(bytes_of(reason, size)).size] = '\0';
+    reason[bytes_trim_partial_utf8(bytes_of(reason, size)).size] = '\0';
 }

@@ -252,7 +252,8 @@ static bool is_left_out(const struct commit *c, const char *stage)
 
 void commit_blocked_decided(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0; now_ms < c->lead.begun_ms + WAIT_MS && i < c->exclusions.slow_count;) {
+    for (size_t i = 0;
+            now_ms < c->lead.phase_started_ms + WAIT_MS && i < c->exclusions.slow_count;) {
         if (is_left_out(c, c->exclusions.slow[i].stage)) {
             i++;
         } else {
@@ -332,7 +333,7 @@ static bool fails_cut(
             continue;
         }
         is_failed = true;
-        if (now_ms >= c->lead.begun_ms + c->lead.wait_ms) {
+        if (now_ms >= c->lead.phase_started_ms + c->lead.wait_ms) {
             note_late(c, r->without[i].stage);
         }
     }
@@ -437,7 +438,7 @@ static void report_waiting(struct commit *c)
     uint64_t *ids = xcalloc(c->members->count + 1, sizeof(*ids));
     struct control_commit blocked = {.step = CONTROL_BLOCKED,
             .round = c->lead.term.round,
-            .by = c->lead.term.leader,
+            .term_leader = c->lead.term.leader,
             .epoch = commit_log_head(&c->log),
             .members = ids};
     struct shuffle_waits waits = {.items = NULL};

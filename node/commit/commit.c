@@ -177,7 +177,7 @@ void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
     commit_want_record(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
 }
 
-void commit_want(
+void commit_request_epoch(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     uint8_t packed[SHUFFLE_SINK_BYTES];

@@ -169,7 +169,7 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error);
 
 /* Asks the leader for an epoch. `sink` is NULL, or a sink of `stage` that a local source has lost.
  * The request can get lost, so repeat it for as long as the epoch is needed. */
-void commit_want(
+void commit_request_epoch(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Requests a name for a local source, and writes the reason for the wait to `why`. Repeat the call

@@ -62,13 +62,13 @@ void commit_confirm_places(struct commit *c)
 
 void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
+    uint64_t cut = commit_cut_number(r->proposer, r->generation, r->attempt);
     struct commit_action action = commit_part_end(
             c, c->part.cut == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(r->epoch == commit_log_head(&c->log) + 1);
     commit_confirm_places(c);
-    commit_log_add(&c->log, r->epoch, r->leader, r->generation, r->attempt);
+    commit_log_add(&c->log, r->epoch, r->proposer, r->generation, r->attempt);
     if (r->has_cut) {
         note_cut(c, r);
     }
@@ -87,12 +87,12 @@ void commit_take_places(struct commit *c, const struct control_commit *r)
     c->cut_epoch = r->cut_epoch;
     commit_clear_places(c);
     commit_set_places(c, r->places, r->places_count);
-    for (size_t i = 0; i < r->behind_count; i++) {
+    for (size_t i = 0; i < r->lagging_count; i++) {
         struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_find_place(c, r->behind[i].stage);
+                (struct commit_place *)(uintptr_t)commit_find_place(c, r->lagging[i].stage);
 
         if (place != NULL) {
-            place->cut_epoch = r->behind[i].epoch;
+            place->cut_epoch = r->lagging[i].epoch;
         }
     }
 }

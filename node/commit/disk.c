@@ -59,7 +59,7 @@ static void answer_step(struct commit *c, uint64_t to, enum control_step step)
 {
     const struct control_commit accepted = {.step = CONTROL_ACCEPTED,
             .round = c->acceptor.accepted.term.round,
-            .by = c->acceptor.accepted.term.leader,
+            .term_leader = c->acceptor.accepted.term.leader,
             .epoch = c->acceptor.accepted.epoch,
             .disk = commit_self(c)->epochs.disk};
 

@@ -26,7 +26,7 @@ enum {
 
 static inline struct commit_term commit_term_of(const struct control_commit *r)
 {
-    return (struct commit_term){.round = r->round, .leader = r->by};
+    return (struct commit_term){.round = r->round, .leader = r->term_leader};
 }
 
 /* Returns a negative number if `a` is lower than `b`, 0 if they are equal, and otherwise a positive
@@ -102,12 +102,12 @@ void commit_request_state(struct commit *c, uint64_t peer);
 /* Replaces `value` with a copy of `r`. Returns false, and keeps the old value, if `r` is too
  * long. */
 bool commit_copy_value(
-        struct commit *c, struct commit_accepted *value, const struct control_commit *r);
+        struct commit *c, struct commit_value *value, const struct control_commit *r);
 
-void commit_free_value(struct commit_accepted *value);
+void commit_free_value(struct commit_value *value);
 
 /* Decodes a value. The result is valid until the next record is read with `c->memory`. */
-struct control_commit commit_read_value(struct commit *c, const struct commit_accepted *value);
+struct control_commit commit_read_value(struct commit *c, const struct commit_value *value);
 
 /* --- disk.c: storing the state --- */
 
@@ -274,7 +274,7 @@ bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
 bool commit_quorum_is_reached(const struct commit *c);
 
 /* Returns whether the current answers form a quorum even without a forced recovery. */
-bool commit_quorum_is_regular(const struct commit *c);
+bool commit_quorum_holds_without_force(const struct commit *c);
 
 /* Returns whether the present state also waits for every participant that is not silent. */
 bool commit_quorum_needs_all(const struct commit *c);

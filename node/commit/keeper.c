@@ -35,9 +35,9 @@ static bool has_heard_unpublished(const struct commit *c)
 }
 
 /* Returns whether all live nodes know the keeper of the proposed value. */
-static bool has_told_all(const struct commit *c)
+static bool all_know_keeper(const struct commit *c)
 {
-    const struct commit_accepted *value = &c->lead.value;
+    const struct commit_value *value = &c->lead.value;
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
@@ -73,7 +73,7 @@ bool commit_keeper_agrees(const struct commit *c)
         return has_heard_unpublished(c) &&
                (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
     }
-    return c->keeper != 0 || c->lead.value.keeper == COMMIT_KEEPER_FENCE || has_told_all(c);
+    return c->keeper != 0 || c->lead.value.keeper == COMMIT_KEEPER_FENCE || all_know_keeper(c);
 }
 
 bool commit_keeper_is_absent(const struct commit *c)

@@ -149,7 +149,7 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
         break;
     case COMMIT_FOLLOWING:
     case COMMIT_LEADING:
-        if (commit_proposal_is_due(c) && now_ms >= lead->begin_ms) {
+        if (commit_proposal_is_due(c) && now_ms >= lead->next_proposal_ms) {
             commit_proposal_begin(c, now_ms);
         }
         break;
@@ -173,7 +173,7 @@ static uint64_t next_step_ms(const struct commit *c)
     case COMMIT_ACCEPTING:
         return c->lead.repeat_ms;
     case COMMIT_LEADING:
-        return commit_proposal_is_due(c) ? c->lead.begin_ms : DEADLINE_NEVER;
+        return commit_proposal_is_due(c) ? c->lead.next_proposal_ms : DEADLINE_NEVER;
     case COMMIT_CUTTING:
         return deadline_earlier(c->lead.repeat_ms, c->lead.deadline_ms);
     }

@@ -5,7 +5,7 @@
 
 enum {
     /* The interval at which a failing disk is reported to the leader. */
-    DISK_MS = 1000,
+    DISK_REPORT_INTERVAL_MS = 1000,
 };
 
 /* The `cut` of the returned action is 0 if no cut was running. */
@@ -47,7 +47,7 @@ void commit_part_begin(
     assert(commit_compare_terms(commit_term_of(r), c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
     commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
-    c->part.cut = commit_cut_number(r->leader, r->generation, r->attempt);
+    c->part.cut = commit_cut_number(r->proposer, r->generation, r->attempt);
     c->part.is_written = false;
     c->part.epoch = r->epoch;
     c->part.attempt = r->attempt;
@@ -62,10 +62,10 @@ void commit_part_send_written(struct commit *c)
 {
     const struct control_commit written = {.step = CONTROL_WRITTEN,
             .round = c->acceptor.promised.round,
-            .by = c->acceptor.promised.leader,
+            .term_leader = c->acceptor.promised.leader,
             .epoch = c->part.epoch,
             .attempt = c->part.attempt,
-            .difference = c->part.stream_checksum,
+            .stream_checksum = c->part.stream_checksum,
             .names = c->part.names.items,
             .names_count = c->part.names.count};
 
@@ -81,7 +81,7 @@ void commit_send_blocked(struct commit *c, uint64_t to)
     struct shuffle_waits waits = {.items = NULL};
     struct control_commit blocked = {.step = CONTROL_BLOCKED,
             .round = c->acceptor.promised.round,
-            .by = c->acceptor.promised.leader,
+            .term_leader = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
             .attempt = c->part.cut == 0 ? 0 : c->part.attempt};
 
@@ -153,7 +153,7 @@ void commit_part_report_disk(struct commit *c, uint64_t now_ms)
     const struct shuffle_member_entry *entry = commit_find_node(c, leader);
 
     if (is_blocked ? now_ms >= c->part.disk_report_ms : c->part.disk_report_ms != 0) {
-        c->part.disk_report_ms = is_blocked ? now_ms + DISK_MS : 0;
+        c->part.disk_report_ms = is_blocked ? now_ms + DISK_REPORT_INTERVAL_MS : 0;
         if (entry != NULL && compat_knows_blocked(&entry->facts)) {
             commit_send_blocked(c, leader);
         }

@@ -15,7 +15,7 @@ static void enter_state(
 {
     commit_list_participants(c, now_ms, with_silent);
     c->lead.state = state;
-    c->lead.begun_ms = now_ms;
+    c->lead.phase_started_ms = now_ms;
     commit_blocked_watch(c, now_ms);
 }
 
@@ -65,7 +65,7 @@ struct control_commit commit_lead_elect_record(const struct commit *c)
 {
     return (struct control_commit){.step = CONTROL_ELECT,
             .round = c->lead.term.round,
-            .by = c->lead.term.leader,
+            .term_leader = c->lead.term.leader,
             .epoch = commit_log_head(&c->log),
             .history = c->roster.history};
 }
@@ -104,11 +104,11 @@ void commit_phase_begin_election(struct commit *c, uint64_t now_ms)
  * its own. */
 static void end_election(struct commit *c, uint64_t now_ms)
 {
-    struct commit_accepted *value = &c->lead.value;
+    struct commit_value *value = &c->lead.value;
 
     assert(c->lead.state == COMMIT_ELECTING);
     /* Enough voters may have returned since a recovery was requested. */
-    c->lead.is_forced = c->lead.is_forced && !commit_quorum_is_regular(c);
+    c->lead.is_forced = c->lead.is_forced && !commit_quorum_holds_without_force(c);
     c->lead.change = commit_voters_choose(c, &c->lead.roster);
     c->lead.state = COMMIT_LEADING;
     c->lead.tenure = COMMIT_ELECTED;
@@ -121,7 +121,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
             return;
         }
         r.round = c->lead.term.round;
-        r.by = c->lead.term.leader;
+        r.term_leader = c->lead.term.leader;
         (void)commit_copy_value(c, value, &r);
         commit_phase_begin_accepting(c, now_ms);
     }
@@ -131,7 +131,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
  * that were proposed in another history are ignored. */
 static void note_accepted(struct commit *c, struct bytes text)
 {
-    struct commit_accepted *best = &c->lead.value;
+    struct commit_value *best = &c->lead.value;
     struct control_commit r;
 
     if (text.size == 0 || !control_read_commit(&c->memory, text, &r) || r.step != CONTROL_ACCEPT ||
@@ -176,7 +176,7 @@ void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_m
         commit_send(c, c->lead.participants[i].id, &r);
     }
     c->lead.state = COMMIT_LEADING;
-    c->lead.begin_ms = now_ms + pause_ms;
+    c->lead.next_proposal_ms = now_ms + pause_ms;
     commit_agenda_add(c, COMMIT_DUE_CUT);
 }
 
@@ -228,7 +228,7 @@ void commit_phase_on_written(
             !commit_count_answer(lead, from, 0)) {
         return;
     }
-    lead->stream_checksum += r->difference;
+    lead->stream_checksum += r->stream_checksum;
     commit_names_collect(c, r);
     if (lead->answers < lead->participants_count) {
         return;
@@ -252,7 +252,7 @@ void commit_phase_decide(struct commit *c, uint64_t now_ms)
         c->lead.tenure = COMMIT_ESTABLISHED;
     }
     c->lead.state = COMMIT_LEADING;
-    c->lead.begin_ms = now_ms;
+    c->lead.next_proposal_ms = now_ms;
     if (r.has_cut) {
         commit_blocked_decided(c, now_ms);
         commit_remove_lost(c, now_ms);

@@ -55,9 +55,9 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
         next = &c->lead.roster;
         next->epoch = value.epoch;
     }
-    if (c->lead.change == COMMIT_FOUNDS_HISTORY) {
+    if (c->lead.change == COMMIT_STARTS_HISTORY) {
         next->former = c->roster.history;
-        next->history = commit_cut_number(value.leader, value.generation, value.attempt);
+        next->history = commit_cut_number(value.proposer, value.generation, value.attempt);
     }
     commit_roster_write(next, &value);
     value.keeper = commit_keeper_choose(c, plan, next);
@@ -73,9 +73,9 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
                      names.count > 0 || is_outcome_wanted(c);
     const struct control_commit r = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
-            .by = c->lead.term.leader,
+            .term_leader = c->lead.term.leader,
             .epoch = commit_log_head(&c->log) + 1,
-            .leader = c->options.id,
+            .proposer = c->options.id,
             .generation = c->options.generation,
             .attempt = c->lead.attempts + 1,
             .has_cut = has_cut,
@@ -95,7 +95,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     }
     if (!has_value) {
         /* The value does not fit into a record. It may later, when there are fewer sinks. */
-        c->lead.begin_ms = now_ms + COMMIT_REPEAT_MS;
+        c->lead.next_proposal_ms = now_ms + COMMIT_REPEAT_MS;
         return;
     }
     c->lead.attempts++;

@@ -37,7 +37,7 @@ size_t commit_quorum_count_votes(const struct commit *c)
     return votes;
 }
 
-bool commit_quorum_is_regular(const struct commit *c)
+bool commit_quorum_holds_without_force(const struct commit *c)
 {
     if (c->roster.history != 0) {
         return commit_roster_is_majority(&c->roster, commit_quorum_count_votes(c));
@@ -76,7 +76,7 @@ bool commit_quorum_is_reached(const struct commit *c)
     if (!self->has_answered || (commit_quorum_needs_all(c) && !has_heard_all(c))) {
         return false;
     }
-    return c->lead.is_forced || commit_quorum_is_regular(c);
+    return c->lead.is_forced || commit_quorum_holds_without_force(c);
 }
 
 /* --- according to gossip --- */

@@ -6,10 +6,10 @@
 
 #include "base/xmalloc.h"
 
-void commit_free_value(struct commit_accepted *value)
+void commit_free_value(struct commit_value *value)
 {
     free(value->text);
-    *value = (struct commit_accepted){.text = NULL};
+    *value = (struct commit_value){.text = NULL};
 }
 
 static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
@@ -44,7 +44,7 @@ static const struct control_commit *copy_record(struct commit *c, const struct c
     copy.places = places;
     copy.without = without;
     copy.members = actions_copy(&c->actions, r->members, r->members_count * sizeof(*r->members));
-    copy.behind_count = 0;
+    copy.lagging_count = 0;
     copy.voters_count = 0;
     copy.leaving_count = 0;
     copy.log = bytes_of(NULL, 0);
@@ -85,11 +85,11 @@ bool commit_write_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
-    struct control_stage_epoch behind[COMMIT_STAGES_MAX];
+    struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     struct control_commit r = {.step = step,
             .round = c->acceptor.promised.round,
-            .by = c->acceptor.promised.leader,
+            .term_leader = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
             .attempt = attempt,
             .keeper = c->keeper,
@@ -97,7 +97,7 @@ bool commit_write_state(
             .places = places,
             .places_count = c->places_count,
             .cut_epoch = c->cut_epoch,
-            .behind = behind,
+            .lagging = lagging,
             .names = c->names.items,
             .names_count = c->names.count,
             .removal_epoch = c->removal_epoch,
@@ -112,7 +112,7 @@ bool commit_write_state(
 
         places[i] = (struct shuffle_cut_placement){stage, place->sinks};
         if (place->cut_epoch < c->cut_epoch) {
-            behind[r.behind_count++] = (struct control_stage_epoch){stage, place->cut_epoch};
+            lagging[r.lagging_count++] = (struct control_stage_epoch){stage, place->cut_epoch};
         }
     }
     commit_roster_write(&c->roster, &r);
@@ -134,8 +134,7 @@ void commit_request_state(struct commit *c, uint64_t peer)
     commit_send_state(c, peer, CONTROL_REFUSE, 0, "");
 }
 
-bool commit_copy_value(
-        struct commit *c, struct commit_accepted *value, const struct control_commit *r)
+bool commit_copy_value(struct commit *c, struct commit_value *value, const struct control_commit *r)
 {
     struct control_commit accept = *r;
 
@@ -151,7 +150,7 @@ bool commit_copy_value(
     return true;
 }
 
-struct control_commit commit_read_value(struct commit *c, const struct commit_accepted *value)
+struct control_commit commit_read_value(struct commit *c, const struct commit_value *value)
 {
     struct control_commit r;
     bool ok = control_read_commit(&c->memory, bytes_text(value->text), &r);

@@ -90,7 +90,7 @@ struct commit_silent {
 };
 
 /* A Paxos value: a proposal for one epoch. */
-struct commit_accepted {
+struct commit_value {
     /* The encoded ACCEPT record, or NULL if there is no value. The other fields are copied from
      * it. */
     char *text;
@@ -145,7 +145,7 @@ struct commit_participant {
 enum commit_change {
     COMMIT_KEEPS_ROSTER,
     COMMIT_CHANGES_ROSTER,
-    COMMIT_FOUNDS_HISTORY,
+    COMMIT_STARTS_HISTORY,
 };
 
 /* What an operator has asked the leader to do about absent voters. */
@@ -180,9 +180,9 @@ struct commit_lead {
     /* The source names whose entries the running cut changes. */
     struct shuffle_names names;
     /* The value to decide. During an election, it is the best value that the promises report. */
-    struct commit_accepted value;
+    struct commit_value value;
     /* When the current phase began. */
-    uint64_t begun_ms;
+    uint64_t phase_started_ms;
     /* The time that sinks have for their part of the running cut. */
     uint64_t wait_ms;
     /* When the running cut is cancelled. */
@@ -190,7 +190,7 @@ struct commit_lead {
     /* When unanswered messages are sent again. */
     uint64_t repeat_ms;
     /* The earliest time for the next proposal. */
-    uint64_t begin_ms;
+    uint64_t next_proposal_ms;
 };
 
 /* Work that is due at the leader. Any file may add a reason, and several can hold at once. */
@@ -245,7 +245,7 @@ struct commit_exclusions {
 struct commit_acceptor {
     /* The highest term that this node has answered. It rejects all lower terms. */
     struct commit_term promised;
-    struct commit_accepted accepted;
+    struct commit_value accepted;
 };
 
 /* A PROMISE, WRITTEN or ACCEPTED that may be sent only after a write has succeeded. */

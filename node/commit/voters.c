@@ -172,7 +172,7 @@ enum commit_change commit_voters_choose(const struct commit *c, struct commit_ro
     }
     has_new_leaving = list_leaving(c, next);
     if (is_founding) {
-        return COMMIT_FOUNDS_HISTORY;
+        return COMMIT_STARTS_HISTORY;
     }
     return has_new_leaving || !commit_roster_has_same_voters(next, &c->roster)
                    ? COMMIT_CHANGES_ROSTER

@@ -64,7 +64,7 @@ static uint64_t find_unanswered(const struct commit *c)
 static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
 {
     bool is_stuck = (c->lead.state == COMMIT_ELECTING || c->lead.state == COMMIT_ACCEPTING) &&
-                    now_ms >= c->lead.begun_ms + WAIT_MIN_MS;
+                    now_ms >= c->lead.phase_started_ms + WAIT_MIN_MS;
     uint64_t unanswered = find_unanswered(c);
 
     if (c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS) {

@@ -138,9 +138,9 @@ static const struct field REQUEST[] = {
 static const struct field STEPS[] = {
         {"step", STEP, S(step), 0, 0},
         {"round", DIGITS, S(round), 0, 0},
-        {"by", DIGITS, S(by), 0, 0},
+        {"by", DIGITS, S(term_leader), 0, 0},
         {"epoch", DIGITS, S(epoch), 0, 0},
-        {"leader", DIGITS, S(leader), 0, VALUE},
+        {"leader", DIGITS, S(proposer), 0, VALUE},
         {"generation", DIGITS, S(generation), 0, VALUE},
         {"attempt", DIGITS, S(attempt), 0,
                 VALUE | 1 << CONTROL_WRITTEN | 1 << CONTROL_REFUSE | 1 << CONTROL_BLOCKED},
@@ -151,9 +151,9 @@ static const struct field STEPS[] = {
         {"members", ASCENDING_IDS, S(members), S(members_count), CUT | 1 << CONTROL_BLOCKED},
         {"wait_ms", NUMBER, S(wait_ms), 0, CUT | OPTIONAL},
         {"without", REASONS, S(without), S(without_count), VALUE | 1 << CONTROL_BLOCKED | OPTIONAL},
-        {"difference", DIGITS, S(difference), 0, 1 << CONTROL_WRITTEN},
+        {"difference", DIGITS, S(stream_checksum), 0, 1 << CONTROL_WRITTEN},
         {"cut_epoch", DIGITS, S(cut_epoch), 0, STATE},
-        {"behind", EPOCHS, S(behind), S(behind_count), STATE | OPTIONAL},
+        {"behind", EPOCHS, S(lagging), S(lagging_count), STATE | OPTIONAL},
         {"names", NAMES, S(names), S(names_count),
                 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_WRITTEN |
                         1 << CONTROL_WANT | STATE | OPTIONAL},

@@ -193,13 +193,13 @@ struct control_commit {
     enum control_step step;
     /* The term: its round, which is 0 if there is none, and its leader. */
     uint64_t round;
-    uint64_t by;
+    uint64_t term_leader;
     /* The epoch that is being decided. In a state, the latest decided epoch. */
     uint64_t epoch;
 
-    /* Values: `leader`, `generation` and `attempt` together identify the cut. WRITTEN, REFUSE and
+    /* Values: `proposer`, `generation` and `attempt` together identify the cut. WRITTEN, REFUSE and
      * BLOCKED repeat the attempt. */
-    uint64_t leader;
+    uint64_t proposer;
     uint64_t generation;
     uint64_t attempt;
     /* Values: the epoch commits records. Otherwise it changes only placements, names or the
@@ -221,14 +221,14 @@ struct control_commit {
     const struct shuffle_wait *without;
     size_t without_count;
     /* WRITTEN: the sender's checksum of what its sources sent and its sinks received. */
-    uint64_t difference;
+    uint64_t stream_checksum;
     /* States: the epoch since which `keeper` has been the keeper. */
     uint64_t keeper_epoch;
     /* States: the latest epoch that had a cut. */
     uint64_t cut_epoch;
     /* States: the stages that the cut of `cut_epoch` skipped, each with its own latest cut. */
-    const struct control_stage_epoch *behind;
-    size_t behind_count;
+    const struct control_stage_epoch *lagging;
+    size_t lagging_count;
     /* Source names: the changed ones in ACCEPT, DECIDED and WRITTEN, all of them in a state, and
      * the requested one in a WANT. */
     const struct shuffle_name *names;

@@ -152,9 +152,9 @@ static void begin_cut(struct node *n, const struct control_commit *r)
     for (size_t i = 0; i < r->places_count; i++) {
         stages[i] = r->places[i].stage;
     }
-    shuffle_streams_commit(&n->streams, n->now_ms,
+    shuffle_streams_begin_commit_cut(&n->streams, n->now_ms,
             &(struct shuffle_commit_order){
-                    .checkpoint = commit_cut_number(r->leader, r->generation, r->attempt),
+                    .checkpoint = commit_cut_number(r->proposer, r->generation, r->attempt),
                     .epoch = r->epoch,
                     .members = r->members,
                     .members_count = r->members_count,

@@ -54,7 +54,7 @@ static void continue_run(struct node *n, uint32_t client, const struct shuffle_w
     uint64_t since;
 
     if (shuffle_role_commits(attach->role) && bytes_to_u64(digits, &since)) {
-        shuffle_streams_since(&n->streams, node_program_of(client), since);
+        shuffle_streams_set_since(&n->streams, node_program_of(client), since);
         node_count_ended(n);
     }
 }
@@ -106,7 +106,7 @@ static void take_program_frame(
     } else if (frame->tag == SHUFFLE_TAG_ATTACH) {
         attach_client(n, client, frame);
     } else {
-        is_fine = shuffle_streams_client(
+        is_fine = shuffle_streams_on_client_frame(
                 &n->streams, n->now_ms, node_program_of(client), frame->tag, frame->payload, own);
         own = NULL;
     }

@@ -260,10 +260,11 @@ static void want_commit(struct node *n, const struct shuffle_streams_action *act
 {
     struct shuffle_sink_id lost = {0};
 
-    if (action->on) {
+    if (action->has_lost_sink) {
         lost = shuffle_wire_sink_at(&action->sinks, 0);
     }
-    commit_want(&n->commit, n->now_ms, action->stage, action->on ? &lost : NULL);
+    commit_request_epoch(
+            &n->commit, n->now_ms, action->stage, action->has_lost_sink ? &lost : NULL);
 }
 
 static void want_name(struct node *n, const struct shuffle_streams_action *action)
@@ -295,7 +296,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         queue_block(n, action->link, action->block);
         break;
     case SHUFFLE_STREAMS_LINK_USED:
-        shuffle_pool_stream_open(&n->pool, n->now_ms, action->link, action->on);
+        shuffle_pool_stream_open(&n->pool, n->now_ms, action->link, action->is_used);
         break;
     case SHUFFLE_STREAMS_CLIENT_FRAME:
         local_push(&n->local, node_client_of(action->client), action->tag, action->payload, none);
@@ -304,7 +305,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         local_push_block(&n->local, node_client_of(action->client), action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_READ:
-        local_pause(&n->local, node_client_of(action->client), !action->on);
+        local_pause(&n->local, node_client_of(action->client), !action->should_read);
         break;
     case SHUFFLE_STREAMS_CLIENT_SUMMARY:
         answer_summary(n, action);
@@ -329,18 +330,18 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         answer_flush(n, action);
         break;
     case SHUFFLE_STREAMS_LAMINAR_PAUSE:
-        shuffle_pool_pause_laminar(&n->pool, n->now_ms, action->on);
+        shuffle_pool_pause_laminar(&n->pool, n->now_ms, action->is_paused);
         break;
     case SHUFFLE_STREAMS_LINK_HOLD:
-        shuffle_pool_pause(&n->pool, n->now_ms, action->link, action->on);
+        shuffle_pool_pause(&n->pool, n->now_ms, action->link, action->is_paused);
         break;
     case SHUFFLE_STREAMS_BARRIER:
         shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
-        if (action->on) {
-            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint, action->checksum,
-                    &n->streams.commit->names);
+        if (action->is_written) {
+            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint,
+                    action->stream_checksum, &n->streams.commit->names);
         } else {
             commit_not_written(
                     &n->commit, n->now_ms, action->barrier.checkpoint, &n->streams.commit->blocked);

@@ -207,7 +207,7 @@ void local_close(struct local *l)
     block_pool_close(&l->longs);
     block_pool_close(&l->inputs);
     block_pool_close(&l->shorts);
-    budget_give(l->blocks->budget, LOCAL_RESERVE_BYTES);
+    budget_release(l->blocks->budget, LOCAL_RESERVE_BYTES);
 }
 
 void local_feed(struct local *l, uint32_t client, struct bytes bytes)

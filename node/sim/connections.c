@@ -44,7 +44,7 @@ struct world_endpoint *world_other(const struct world_endpoint *end)
 }
 
 /* The node has moved away from the address of this endpoint. */
-static bool is_left_behind(const struct world *w, const struct world_endpoint *end)
+static bool is_orphaned(const struct world *w, const struct world_endpoint *end)
 {
     return w->nodes[end->node]->address != end->address;
 }
@@ -55,7 +55,7 @@ static bool is_unreachable(const struct world *w, const struct world_endpoint *e
     const struct world_endpoint *other = world_other(end);
     uint64_t there = w->at[other->address];
 
-    return is_left_behind(w, end) || there == 0 || world_is_tcp_cut_between(w, end->node, there) ||
+    return is_orphaned(w, end) || there == 0 || world_is_tcp_cut_between(w, end->node, there) ||
            w->nodes[there]->is_lost || w->nodes[there]->is_frozen;
 }
 
@@ -213,7 +213,7 @@ static void on_arrival(struct world *w, const struct world_event *event)
         schedule(w, end->retry_at_us, on_arrival, end, 0);
         return;
     }
-    if (is_left_behind(w, other) || other->state == WORLD_END_GONE || other->is_reset) {
+    if (is_orphaned(w, other) || other->state == WORLD_END_GONE || other->is_reset) {
         send_reset(w, end);
     } else {
         deliver(w, end);

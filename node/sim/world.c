@@ -189,7 +189,7 @@ struct node *world_node(struct world *w, uint64_t node)
     return n->is_up ? &n->core : NULL;
 }
 
-bool world_is_over(struct world *w, uint64_t program)
+bool world_program_has_ended(struct world *w, uint64_t program)
 {
     return world_has_ended(world_program(w, program));
 }

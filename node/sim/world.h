@@ -252,7 +252,7 @@ struct node *world_node(struct world *w, uint64_t node);
 
 /* Holds if every node that is up is active, and considers exactly those nodes live. */
 bool world_agrees(struct world *w, uint64_t unused);
-bool world_is_over(struct world *w, uint64_t program);
+bool world_program_has_ended(struct world *w, uint64_t program);
 
 /* Prints a line for each node, with its state, generation, live members, leader, number of KV
  * entries and latest checkpoint. */

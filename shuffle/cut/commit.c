@@ -65,8 +65,8 @@ static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
             .barrier = {.checkpoint = st->commit->cut.checkpoint},
-            .checksum = st->commit->checksum,
-            .on = is_written};
+            .stream_checksum = st->commit->stream_checksum,
+            .is_written = is_written};
 
     if (shuffle_cut_is_running(&st->commit->cut)) {
         st->commit->cut.phase = is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
@@ -93,7 +93,7 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
 
 /* Adds the marks of our sources to the checksum. Streams that open later have no records before the
  * cut. */
-static void count_sources(struct shuffle_streams *st)
+static void add_source_marks(struct shuffle_streams *st)
 {
     for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
             s != NULL; s = shuffle_source_from(s->next, &shuffle_exactly_once)) {
@@ -103,7 +103,7 @@ static void count_sources(struct shuffle_streams *st)
             const struct shuffle_outstream *out = s->streams[i];
 
             if (out->has_cut_mark) {
-                st->commit->checksum += mark_hash(&id, &out->sink, out->cut_next);
+                st->commit->stream_checksum += mark_hash(&id, &out->sink, out->cut_next);
             }
         }
     }
@@ -168,14 +168,14 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     commit->begun_ms = st->now_ms;
     commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
     commit->can_skip_stages = order->wait_ms != 0;
-    commit->checksum = 0;
+    commit->stream_checksum = 0;
     shuffle_waits_set(&commit->cut.without, order->without, order->without_count);
     shuffle_waits_set(&commit->skipped, order->without, order->without_count);
     shuffle_waits_set_names(&commit->cut.moving, order->moving, order->moving_count);
     set_members(commit, order->members, order->members_count);
 }
 
-void shuffle_streams_commit(
+void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order)
 {
     assert(order->checkpoint != 0);
@@ -192,7 +192,7 @@ void shuffle_streams_commit(
         return;
     }
     shuffle_cut_mark_sources(st, &st->commit->cut);
-    count_sources(st);
+    add_source_marks(st);
     list_names(st);
     shuffle_cut_begin_writing(st, &st->commit->cut);
     shuffle_streams_arm(st, late_ms(st));
@@ -212,7 +212,7 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
     shuffle_cut_park(in, mark);
 }
 
-bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_sink_id id = shuffle_sink_id(st, sink);
 
@@ -223,7 +223,7 @@ bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *
     sink->commit.cut_records = sink->output.delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint == st->commit->cut.checkpoint) {
-            st->commit->checksum -= mark_hash(&in->source, &id, in->mark.next);
+            st->commit->stream_checksum -= mark_hash(&in->source, &id, in->mark.next);
         }
     }
     shuffle_pace_marked(st, sink);
@@ -242,7 +242,7 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
 
 /* True if the stream's mark is already part of the checksum, so that the cut may still commit its
  * records. */
-static bool is_counted(const struct shuffle_streams *st, const struct shuffle_instream *in)
+static bool is_in_checksum(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     return shuffle_cut_is_undecided(&st->commit->cut) &&
            in->mark.checkpoint == st->commit->cut.checkpoint &&
@@ -252,11 +252,11 @@ static bool is_counted(const struct shuffle_streams *st, const struct shuffle_in
 
 void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    if (!is_counted(st, in)) {
+    if (!is_in_checksum(st, in)) {
         shuffle_cut_remove_mark(in);
     }
     shuffle_window_drop(in);
-    st->commit->has_lost_source = true;
+    st->commit->must_check_rollback = true;
     shuffle_streams_unsettle(st);
 }
 
@@ -280,10 +280,10 @@ static void roll_back_sinks(struct shuffle_streams *st)
 {
     struct shuffle_sink *next;
 
-    if (!st->commit->has_lost_source) {
+    if (!st->commit->must_check_rollback) {
         return;
     }
-    st->commit->has_lost_source = false;
+    st->commit->must_check_rollback = false;
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
         if (sink->mode == &shuffle_exactly_once && must_roll_back(sink)) {
@@ -434,7 +434,7 @@ static void withdraw(struct shuffle_streams *st, struct shuffle_outstream *out)
     shuffle_outstream_finish(st, out);
 }
 
-static void end_source(struct shuffle_streams *st, struct shuffle_source *source,
+static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_outcome *outcome)
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
@@ -459,7 +459,7 @@ static void end_source(struct shuffle_streams *st, struct shuffle_source *source
     }
 }
 
-static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_outcome *outcome)
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
@@ -491,18 +491,18 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
             s != NULL; s = next) {
         next = shuffle_source_from(s->next, &shuffle_exactly_once);
         if (shuffle_cut_includes(cut, s->stage)) {
-            end_source(st, s, &wire);
+            apply_outcome_to_source(st, s, &wire);
         }
     }
     for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
             sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
         if (shuffle_cut_includes(cut, sink->stage)) {
-            end_sink(st, sink, &wire);
+            apply_outcome_to_sink(st, sink, &wire);
         }
     }
     shuffle_cut_end(st, cut, outcome->code == SHUFFLE_OUTCOME_COMMITTED);
     /* Lost streams that were waiting for this outcome must be checked again. */
-    st->commit->has_lost_source = true;
+    st->commit->must_check_rollback = true;
 }
 
 void shuffle_streams_commit_outcome(

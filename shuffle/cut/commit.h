@@ -49,7 +49,7 @@ struct shuffle_commit {
     struct shuffle_cut cut;
     uint64_t begun_ms;
     uint64_t wait_ms; /* how long sinks may take to write their part */
-    uint64_t checksum; /* hashes of the marks sent, minus those received */
+    uint64_t stream_checksum; /* hashes of the marks sent, minus those received */
     bool can_skip_stages; /* the leader can skip blocked stages; release 0.2 cannot */
     uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
@@ -64,7 +64,7 @@ struct shuffle_commit {
     uint64_t reported_ms; /* when `blocked` was last reported */
     /* The names of local sources, each with its record count at the cut. */
     struct shuffle_names names;
-    bool has_lost_source; /* a sink may have to be rolled back because of a lost source */
+    bool must_check_rollback; /* a sink may have to be rolled back because of a lost source */
 };
 
 /* What a cut asks of the streams. Everything is copied. */
@@ -89,7 +89,7 @@ void shuffle_commit_check(const struct shuffle_streams *st);
 
 /* Begins the cut of an epoch. The previous cut must have had its outcome. COMMIT_WRITTEN reports
  * the result. */
-void shuffle_streams_commit(
+void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order);
 
 /* Applies the outcome of the current cut, unless `outcome->checkpoint` is 0, and then installs the
@@ -146,7 +146,7 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
 
 /* Subtracts the marks of the sink's streams from the checksum, just before the sink is sent its own
  * MARK. Returns false if the cut has failed, so that no MARK must be sent. */
-bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
+bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Fails the running cut if the sink leaves before it has echoed the MARK. */
 void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);

@@ -79,7 +79,7 @@ static enum need need_of_sink(const struct shuffle_streams *st, const struct shu
     return shuffle_sink_is_run_over(sink) ? NOW : SOON;
 }
 
-static enum need most(enum need a, enum need b)
+static enum need more_urgent(enum need a, enum need b)
 {
     return a > b ? a : b;
 }
@@ -102,9 +102,10 @@ static enum need find_need(struct shuffle_streams *st)
 
     for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         if (p->source != NULL) {
-            need = most(need, unless_skipped(st, p->source->stage, need_of_source(st, p->source)));
+            need = more_urgent(
+                    need, unless_skipped(st, p->source->stage, need_of_source(st, p->source)));
         } else if (p->sink->mode == &shuffle_exactly_once) {
-            need = most(need, unless_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
+            need = more_urgent(need, unless_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
         }
     }
     return need;
@@ -115,7 +116,7 @@ static void want(struct shuffle_streams *st, struct bytes stage, const struct sh
     uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(copied, sizeof(copied));
     const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_COMMIT_WANTED, .stage = stage, .on = lost != NULL};
+            .type = SHUFFLE_STREAMS_COMMIT_WANTED, .stage = stage, .has_lost_sink = lost != NULL};
 
     writer_put(&w, stage);
     if (lost != NULL) {

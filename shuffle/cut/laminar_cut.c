@@ -31,7 +31,7 @@ static void requeue_held(struct shuffle_laminar *l, struct shuffle_laminar_link 
 static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
 {
     const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LINK_HOLD, .link = link->link, .on = on};
+            .type = SHUFFLE_STREAMS_LINK_HOLD, .link = link->link, .is_paused = on};
 
     if (link->has_barrier != on && link->link != 0) {
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));

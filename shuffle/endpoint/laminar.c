@@ -122,7 +122,8 @@ static void queue_record(
 
 static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *l, bool paused)
 {
-    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_LAMINAR_PAUSE, .on = paused};
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LAMINAR_PAUSE, .is_paused = paused};
 
     if (l->is_paused != paused) {
         l->is_paused = paused;

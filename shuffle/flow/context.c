@@ -27,7 +27,7 @@ void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
 void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)
 {
     struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LINK_USED, .link = link, .on = is_used};
+            .type = SHUFFLE_STREAMS_LINK_USED, .link = link, .is_used = is_used};
 
     if (link != 0 && link < SHUFFLE_LINK_SELF_BACK) {
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));

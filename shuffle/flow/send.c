@@ -190,7 +190,7 @@ void shuffle_notify_records(
 void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on)
 {
     struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_CLIENT_READ, .client = client, .on = on};
+            .type = SHUFFLE_STREAMS_CLIENT_READ, .client = client, .should_read = on};
 
     push_to_client(st, &action, bytes_of(NULL, 0));
 }

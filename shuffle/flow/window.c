@@ -49,7 +49,7 @@ static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
 static void return_extra(struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
 {
     if (in->extra_bytes > left) {
-        budget_give(in->extra_budget, in->extra_bytes - left);
+        budget_release(in->extra_budget, in->extra_bytes - left);
         in->extra_bytes = left;
         st->granted_budget.max_bytes -= left == 0 ? st->record_max : 0;
     }
@@ -105,7 +105,7 @@ void shuffle_window_drop(struct shuffle_instream *in)
 void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     return_extra(st, in, 0);
-    budget_give(in->budget, in->reserved_bytes);
+    budget_release(in->budget, in->reserved_bytes);
     in->reserved_bytes = 0;
     block_list_free(&in->waiting);
     in->waiting_bytes = 0;

@@ -507,7 +507,7 @@ void shuffle_pool_unsent(
     if (link != NULL) {
         link->sent.unsent_bytes = unsent_bytes;
         link->sent.unacked_bytes = unacked_bytes;
-        link->sent.is_told = true;
+        link->sent.has_kernel_counts = true;
     }
 }
 

@@ -75,7 +75,7 @@ void shuffle_pool_close(struct shuffle_pool *pool)
     shuffle_peers_close(&pool->peers);
     block_pool_close(&pool->pieces);
     block_pool_close(&pool->control);
-    budget_give(pool->options.blocks->budget, pool->options.reserve_bytes);
+    budget_release(pool->options.blocks->budget, pool->options.reserve_bytes);
     free(pool->decrypted);
     free(pool->links);
     free(pool->serials);

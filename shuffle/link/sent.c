@@ -68,7 +68,7 @@ uint64_t shuffle_sent_unacked(const struct shuffle_sent *sent, uint64_t frames)
     uint64_t acked_bytes = offset_before_end(sent, sent->unacked_bytes);
     uint64_t acked_frames = 0;
 
-    if (!sent->is_told) {
+    if (!sent->has_kernel_counts) {
         return UINT64_MAX;
     }
     for (size_t i = 0; i < sent->count; i++) {

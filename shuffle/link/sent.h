@@ -29,7 +29,7 @@ struct shuffle_sent {
     size_t count;
     uint64_t unsent_bytes; /* as reported by the system at the end */
     uint64_t unacked_bytes;
-    bool is_told; /* `unsent_bytes` and `unacked_bytes` are set */
+    bool has_kernel_counts; /* `unsent_bytes` and `unacked_bytes` are set */
 };
 
 /* Call it after each write with the totals; `frames` includes those still in `out`. */

@@ -54,7 +54,13 @@ struct shuffle_streams_action {
     uint32_t vnode;
     uint32_t count;
     uint8_t tag;
-    bool on;
+    union {
+        bool is_used; /* LINK_USED */
+        bool should_read; /* CLIENT_READ */
+        bool is_paused; /* LAMINAR_PAUSE and LINK_HOLD */
+        bool is_written; /* COMMIT_WRITTEN */
+        bool has_lost_sink; /* COMMIT_WANTED */
+    };
     bool has_placement; /* false: delete the key */
     struct bytes payload;
     struct bytes stage;
@@ -65,7 +71,7 @@ struct shuffle_streams_action {
     struct block *block;
     struct shuffle_wire_barrier barrier;
     enum shuffle_cut_event event;
-    uint64_t checksum;
+    uint64_t stream_checksum;
     struct bytes text; /* a NUL follows it */
 };
 

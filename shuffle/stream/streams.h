@@ -148,17 +148,18 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
  * have ended since then count towards the end of the run, even if they ended before the sink
  * attached or sent it no record. If several programs share the sink, the first one's value is
  * used. */
-void shuffle_streams_since(struct shuffle_streams *st, uint32_t client, uint64_t since);
+void shuffle_streams_set_since(struct shuffle_streams *st, uint32_t client, uint64_t since);
 
 /* Reports how many named sources have ended in the sink's run. */
-void shuffle_streams_ended(struct shuffle_streams *st, uint32_t client, uint64_t sources);
+void shuffle_streams_set_ended_sources(
+        struct shuffle_streams *st, uint32_t client, uint64_t sources);
 
 /* Handles a frame from an attached client. `own` is NULL, or the block that contains the frame,
  * which this function takes over. After CLIENT_READ has turned reading off, the rest of the same
  * read (up to SHUFFLE_CLIENT_READ_MAX) is still accepted. Returns false if the frame is malformed
  * or violates the protocol; the caller must then close the socket and call
  * `shuffle_streams_client_gone`. */
-bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own);
 
 /* The client's socket has closed. Call it for every client that attached, after

@@ -39,20 +39,21 @@ static bool adds_committing(
     return shuffle_role_commits(attach->role) && (stage == NULL || stage->sink == NULL);
 }
 
-static bool is_number(struct bytes digits)
+static bool is_empty_or_number(struct bytes digits)
 {
     uint64_t number;
 
     return digits.size == 0 || bytes_to_u64(digits, &number);
 }
 
-static const char *object_to_name(
+static const char *find_attach_name_error(
         const struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
 {
     struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
 
     if (shuffle_role_commits(attach->role)) {
-        return is_number(parts.since) && is_number(parts.number) && is_number(parts.ended)
+        return is_empty_or_number(parts.since) && is_empty_or_number(parts.number) &&
+                               is_empty_or_number(parts.ended)
                        ? NULL
                        : "the epoch and worker number of an exactly-once sink must be decimal "
                          "numbers";
@@ -88,8 +89,8 @@ static const char *objection(const struct shuffle_streams *st,
                 "there is no record format %u; the formats are 1 to 4", attach->format);
         return text;
     }
-    if (attach->name.size > 0 && object_to_name(st, attach) != NULL) {
-        return object_to_name(st, attach);
+    if (attach->name.size > 0 && find_attach_name_error(st, attach) != NULL) {
+        return find_attach_name_error(st, attach);
     }
     if (attach->role != SHUFFLE_ROLE_SOURCE && attach->format == SHUFFLE_FORMAT_HASHED) {
         return "record format 4 is only for sources; a sink must use format 1 "
@@ -135,7 +136,7 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
     }
 }
 
-void shuffle_streams_since(struct shuffle_streams *st, uint32_t client, uint64_t since)
+void shuffle_streams_set_since(struct shuffle_streams *st, uint32_t client, uint64_t since)
 {
     const struct shuffle_program *program = shuffle_program_find(st, client);
     struct shuffle_sink *sink = program == NULL           ? NULL
@@ -148,7 +149,8 @@ void shuffle_streams_since(struct shuffle_streams *st, uint32_t client, uint64_t
     }
 }
 
-void shuffle_streams_ended(struct shuffle_streams *st, uint32_t client, uint64_t sources)
+void shuffle_streams_set_ended_sources(
+        struct shuffle_streams *st, uint32_t client, uint64_t sources)
 {
     struct shuffle_sink *sink = shuffle_sink_find(st, client);
 
@@ -201,7 +203,7 @@ static bool from_program(struct shuffle_streams *st, const struct shuffle_progra
                                    : from_sink(st, program->sink, tag, frame);
 }
 
-bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own)
 {
     struct shuffle_program *program = shuffle_program_find(st, client);

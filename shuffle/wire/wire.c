@@ -342,7 +342,7 @@ void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
             writer_put(w, *(const struct bytes *)value);
             break;
         case TEXT:
-            writer_put(w, bytes_whole(*(const struct bytes *)value));
+            writer_put(w, bytes_trim_partial_utf8(*(const struct bytes *)value));
             break;
         case SINKS:
             put_sinks(w, value);

@@ -87,7 +87,7 @@ static void client(struct node *node, uint8_t tag, const struct writer *payload)
     bool is_fine;
 
     assert(!payload->failed);
-    is_fine = shuffle_streams_client(
+    is_fine = shuffle_streams_on_client_frame(
             &node->streams, uv_now(&loop), CLIENT, tag, writer_bytes(payload), NULL);
     assert(is_fine);
     (void)is_fine;
@@ -162,7 +162,7 @@ static void act_streams(struct node *node, const struct shuffle_streams_action *
         send_block(node, action->link, action->block);
         break;
     case SHUFFLE_STREAMS_LINK_USED:
-        shuffle_pool_stream_open(&node->pool, now_ms, action->link, action->on);
+        shuffle_pool_stream_open(&node->pool, now_ms, action->link, action->is_used);
         break;
     case SHUFFLE_STREAMS_CLIENT_FRAME:
         take_for_client(node, action->tag, action->payload);
@@ -173,7 +173,7 @@ static void act_streams(struct node *node, const struct shuffle_streams_action *
         block_free(action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_READ:
-        node->is_read = action->on;
+        node->is_read = action->should_read;
         break;
     default:
         break;

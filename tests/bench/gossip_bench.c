@@ -162,7 +162,7 @@ enum hostile {
     HOSTILES,
 };
 
-static size_t encode_behind(struct bench *bench, const struct gossip *g)
+static size_t encode_after(struct bench *bench, const struct gossip *g)
 {
     size_t count = 0;
 
@@ -190,7 +190,7 @@ static size_t encode_hostile(struct bench *bench, enum hostile kind, struct goss
     case HOSTILE_LINES:
         return encode_invented_lines(bench);
     case HOSTILE_BEHIND:
-        return encode_behind(bench, g);
+        return encode_after(bench, g);
     case HOSTILE_NODES:
         return encode_invented_nodes(bench);
     case HOSTILE_BOTH:

@@ -103,7 +103,7 @@ static void client_got(struct bench *b, size_t n, const struct shuffle_streams_a
         struct writer w = writer_of(text, sizeof(text));
 
         shuffle_wire_encode(&w, SHUFFLE_TAG_DONE, &done);
-        (void)shuffle_streams_client(
+        (void)shuffle_streams_on_client_frame(
                 &b->nodes[n].st, 1, a->client, SHUFFLE_TAG_DONE, writer_bytes(&w), NULL);
     }
     block_free(a->block);
@@ -124,7 +124,7 @@ static void drain(struct bench *b, size_t n)
             client_got(b, n, &a);
             break;
         case SHUFFLE_STREAMS_CLIENT_READ:
-            b->is_read = a.on;
+            b->is_read = a.should_read;
             break;
         default:
             break;
@@ -141,7 +141,7 @@ static void confirm(struct bench *b, size_t n)
     struct writer w = writer_of(text, sizeof(text));
 
     shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &grant);
-    (void)shuffle_streams_client(
+    (void)shuffle_streams_on_client_frame(
             &node->st, 1, SINK_CLIENT, SHUFFLE_TAG_GRANT, writer_bytes(&w), NULL);
 }
 
@@ -245,7 +245,7 @@ static double run(size_t record_bytes, double *routing_rate)
         shuffle_wire_encode_data_head(&w, 0, sent);
         writer_put(&w, bytes_of(all + i % variants * bytes, bytes));
         before = now_s();
-        is_fine = shuffle_streams_client(
+        is_fine = shuffle_streams_on_client_frame(
                 &b.nodes[SINKS].st, 1, SOURCE_CLIENT, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
         routing += now_s() - before;
         assert(is_fine);
@@ -261,7 +261,7 @@ static double run(size_t record_bytes, double *routing_rate)
         struct writer w = writer_of(payload, 64);
 
         shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);
-        (void)shuffle_streams_client(
+        (void)shuffle_streams_on_client_frame(
                 &b.nodes[SINKS].st, 1, SOURCE_CLIENT, SHUFFLE_TAG_MARK, writer_bytes(&w), NULL);
     }
     while (!b.is_done) {

@@ -20,7 +20,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* True if there is input left for choices. */
-static inline bool fuzz_goes_on(const struct reader *r)
+static inline bool fuzz_continues(const struct reader *r)
 {
     return !r->failed && r->rest.size > 0;
 }

@@ -136,7 +136,7 @@ static void write_any(struct fuzz *f, struct reader *r)
     struct bytes written;
 
     gossip_blocks_begin(&f->writer, f->stream, budget, threshold);
-    while (fuzz_goes_on(r)) {
+    while (fuzz_continues(r)) {
         size_t item_bytes = any_size(r);
         size_t bound = bound_of(&f->writer, item_bytes);
         struct writer item = gossip_blocks_item(&f->writer);

@@ -560,7 +560,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t node = 0; node < NODES; node++) {
         start(f, node);
     }
-    for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r); i++) {
+    for (size_t i = 0; i < STEPS_MAX && fuzz_continues(&f->r); i++) {
         step(f);
     }
     if (!f->has_stranger) {

@@ -186,7 +186,7 @@ static void try_inflated(struct fuzz *f, struct reader *r)
 
     datagram[3] = fuzz_is(r) ? GOSSIP_SYN : GOSSIP_ACK;
     gossip_blocks_begin(&f->blocks, datagram + 4, sizeof(datagram) - 6, GOSSIP_BLOCK_BYTES);
-    while (fuzz_goes_on(r)) {
+    while (fuzz_continues(r)) {
         write_again_and_again(f, r);
     }
     size = 4 + gossip_blocks_finish(&f->blocks).size;

@@ -119,7 +119,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(gossip_sealing_init(&f->sides[i], &f->ring, NULL) == 0);
         f->addrs[i] = addr_ipv4(10, 0, 0, (uint8_t)(i + 1), 7741);
     }
-    while (fuzz_goes_on(&r)) {
+    while (fuzz_continues(&r)) {
         act(f, &r);
     }
     gossip_sealing_close(&f->sides[0]);

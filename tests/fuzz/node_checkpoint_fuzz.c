@@ -243,7 +243,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     f->w = f->trouble.w;
     f->w->has_forger = fuzz_is(&f->r);
     f->w->shares_ids = f->w->has_forger; /* no checks of published records */
-    for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r); i++) {
+    for (size_t i = 0; i < STEPS_MAX && fuzz_continues(&f->r); i++) {
         step(f);
     }
     if (!f->w->has_forger) {

@@ -797,7 +797,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(f->nowhere != NULL);
     f->r = reader_of(bytes_of(data, size));
     start(f);
-    for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r) && first(f)->is_up; i++) {
+    for (size_t i = 0; i < STEPS_MAX && fuzz_continues(&f->r) && first(f)->is_up; i++) {
         step(f);
     }
     world_free(f->w);

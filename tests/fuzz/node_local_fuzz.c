@@ -202,7 +202,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     block_pool_init(&f->blocks, &f->budget, 1 << 20);
     local_init(&f->local, &f->blocks, MAX_FRAME);
     accept_one(f);
-    while (fuzz_goes_on(&r)) {
+    while (fuzz_continues(&r)) {
         uint32_t client = (uint32_t)fuzz_below(&r, CLIENTS + 3);
 
         if (client == CLIENTS) {

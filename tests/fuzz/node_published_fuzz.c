@@ -54,7 +54,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     assert(text != NULL);
     control_memory_init(&m);
-    while (fuzz_goes_on(&r)) {
+    while (fuzz_continues(&r)) {
         bool is_place = fuzz_is(&r);
         struct bytes stage = is_place ? fuzz_bytes(&r, 80) : bytes_of(NULL, 0);
         struct bytes json = fuzz_bytes(&r, 1023);

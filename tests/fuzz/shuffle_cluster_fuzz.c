@@ -40,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (fuzz_is(&r)) {
         cluster_place_locally();
     }
-    for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&r); i++) {
+    for (size_t i = 0; i < STEPS_MAX && fuzz_continues(&r); i++) {
         steps[choose(c, 16)](c);
         run_and_check(SCRIPT_STEP_MS);
     }

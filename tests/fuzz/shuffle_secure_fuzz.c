@@ -119,7 +119,7 @@ static void send_frame(struct fuzz *f, struct reader *r)
 
 static void run(struct fuzz *f, struct reader *r)
 {
-    while (fuzz_goes_on(r) && !f->has_failed) {
+    while (fuzz_continues(r) && !f->has_failed) {
         switch (fuzz_below(r, 4)) {
         case 0:
             send_frame(f, r);

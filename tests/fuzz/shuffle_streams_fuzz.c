@@ -122,7 +122,7 @@ static void from_peer(struct fixture *f, uint32_t link, struct bytes frame)
 
 static void from_program(struct fixture *f, uint32_t client, struct bytes frame)
 {
-    bool goes_on = frame.size == 0 || shuffle_streams_client(&f->st, f->now_ms, client,
+    bool goes_on = frame.size == 0 || shuffle_streams_on_client_frame(&f->st, f->now_ms, client,
                                               frame.data[0], bytes_skip(frame, 1), NULL);
 
     if (!goes_on) {

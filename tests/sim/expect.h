@@ -17,6 +17,6 @@ static inline struct world *agreed(const struct world_options *options)
 static inline void expect_exit(
         struct world *w, size_t program, enum world_program_state state, uint64_t ms)
 {
-    assert_true(world_within(w, world_is_over, program, ms));
+    assert_true(world_within(w, world_program_has_ended, program, ms));
     assert_int_equal(world_program(w, program)->state, state);
 }

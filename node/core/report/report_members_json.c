@@ -176,10 +176,10 @@ static void write_key(struct writer *w, const struct report_key *key)
     json_write(w, "{\"node\":");
     write_digits_or_null(w, key->node);
     json_write(w, ",\"key\":");
-    json_write_text(w, bytes_whole(key->key));
+    json_write_text(w, bytes_trim_partial_utf8(key->key));
     json_write(w, ",\"value\":");
     if (key->has_value) {
-        json_write_text(w, bytes_whole(key->value));
+        json_write_text(w, bytes_trim_partial_utf8(key->value));
     } else {
         json_write(w, "null");
     }

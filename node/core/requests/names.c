@@ -90,7 +90,7 @@ void node_count_ended(struct node *n)
 {
     for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
         if (sink->ended.counts_names) {
-            shuffle_streams_ended(&n->streams, sink->program.client,
+            shuffle_streams_set_ended_sources(&n->streams, sink->program.client,
                     commit_names_ended(
                             &n->commit, bytes_text(sink->stage->name), sink->ended.names_since));
         }

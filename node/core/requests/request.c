@@ -523,7 +523,7 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     writer_put(&w, r->key);
     writer_put(&w, bytes_text(" "));
     if (text.size > sizeof(c->prefix) - w.size) {
-        text = bytes_whole(bytes_of(text.data, sizeof(c->prefix) - w.size));
+        text = bytes_trim_partial_utf8(bytes_of(text.data, sizeof(c->prefix) - w.size));
     }
     writer_put(&w, text);
     c->prefix_bytes = w.size;

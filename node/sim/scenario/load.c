@@ -207,7 +207,7 @@ static void report_failures(struct run *r, size_t stage)
 static void observe_program(struct run *r, struct run_program *p)
 {
     if (p->is_running) {
-        if (!world_is_over(r->world, p->program)) {
+        if (!world_program_has_ended(r->world, p->program)) {
             return;
         }
         if (!p->is_sink) {
@@ -242,7 +242,7 @@ static void end_sources(struct run *r)
             continue;
         }
         if (world_program(r->world, p->program)->state == WORLD_RUNNING) {
-            (void)world_within(r->world, world_is_over, p->program, DRAIN_MS);
+            (void)world_within(r->world, world_program_has_ended, p->program, DRAIN_MS);
         }
         count_source(r, p);
     }

@@ -43,7 +43,7 @@ static void from_client(struct growth_node *n, uint32_t client, uint8_t tag, con
 
     shuffle_wire_encode(&w, tag, frame);
     assert(!w.failed);
-    is_fine = shuffle_streams_client(&n->st, 1, client, tag, writer_bytes(&w), NULL);
+    is_fine = shuffle_streams_on_client_frame(&n->st, 1, client, tag, writer_bytes(&w), NULL);
     assert(is_fine);
     (void)is_fine;
 }
@@ -215,7 +215,8 @@ void growth_node_send(struct growth_node *n, uint32_t client, size_t bytes)
     writer_u32le(&w, (uint32_t)(bytes - SHUFFLE_WHOLE_HEAD_BYTES));
     writer_u64le(&w, number);
     w.size += bytes - SHUFFLE_WHOLE_HEAD_BYTES - sizeof(number);
-    is_fine = shuffle_streams_client(&n->st, 1, client, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
+    is_fine = shuffle_streams_on_client_frame(
+            &n->st, 1, client, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
     assert(is_fine);
     (void)is_fine;
 }

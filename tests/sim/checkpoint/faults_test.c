@@ -49,7 +49,7 @@ static size_t call(struct flow *f, const char *outcome)
 {
     size_t barrier = world_barrier(f->w, 1);
 
-    assert_true(world_within(f->w, world_is_over, barrier, END_MS));
+    assert_true(world_within(f->w, world_program_has_ended, barrier, END_MS));
     if (!says(f->w, barrier, outcome)) {
         fail_msg("%s", world_program(f->w, barrier)->text);
     }
@@ -105,14 +105,14 @@ static void lose_a_stream(uint64_t seed, void (*strike)(struct flow *f, uint64_t
     begin(&f, seed, 0.0);
     f.strike = strike;
     barrier = world_barrier(f.w, 1);
-    assert_true(world_within(f.w, world_is_over, barrier, END_MS));
+    assert_true(world_within(f.w, world_program_has_ended, barrier, END_MS));
     assert_true(f.has_struck);
     if (!says(f.w, barrier, "\"outcome\":\"committed\"")) {
         assert_true(says(f.w, barrier, "words"));
     }
     (void)call(&f, "\"outcome\":\"committed\"");
     world_end_source(f.w, f.source);
-    assert_true(world_within(f.w, world_is_over, f.source, 10000));
+    assert_true(world_within(f.w, world_program_has_ended, f.source, 10000));
     world_check_end(f.w);
     world_free(f.w);
 }
@@ -165,7 +165,7 @@ TEST(a_lost_commit_is_sent_before_the_next_prepare)
     world_break(w, 1, 3);
     world_run(w, 1); /* node 1 notices the loss */
     barrier = world_barrier(w, 1);
-    assert_true(world_within(w, world_is_over, barrier, END_MS));
+    assert_true(world_within(w, world_program_has_ended, barrier, END_MS));
     world_end_source(w, source);
     expect_exit(w, source, WORLD_DONE, 10000);
     world_check_end(w);
@@ -227,7 +227,7 @@ TEST(a_failed_write_aborts_and_the_next_checkpoint_commits)
         for (int i = 0; i < 10; i++) {
             size_t barrier = world_barrier(f.w, 1);
 
-            assert_true(world_within(f.w, world_is_over, barrier, END_MS));
+            assert_true(world_within(f.w, world_program_has_ended, barrier, END_MS));
             outcomes += says(f.w, barrier, "could not be stored on disk");
         }
         world_heal(f.w);
@@ -335,7 +335,7 @@ TEST(an_unreachable_live_member_is_suspended_and_readmitted)
     for (int i = 0; i < 8 && !committed; i++) {
         size_t barrier = world_barrier(f.w, 1);
 
-        assert_true(world_within(f.w, world_is_over, barrier, END_MS));
+        assert_true(world_within(f.w, world_program_has_ended, barrier, END_MS));
         committed = says(f.w, barrier, "\"outcome\":\"committed\"");
         assert_true(i > 0 || says(f.w, barrier, "node 3"));
     }

@@ -78,7 +78,7 @@ static void a_seed(uint64_t seed)
         happen(&r);
     }
     for (size_t i = 0; i < r.sources_count; i++) {
-        assert_true(world_within(r.w, world_is_over, r.sources[i], 30000));
+        assert_true(world_within(r.w, world_program_has_ended, r.sources[i], 30000));
         if (world_program(r.w, r.sources[i])->state != WORLD_DONE) {
             fail_msg("%s", world_program(r.w, r.sources[i])->text);
         }

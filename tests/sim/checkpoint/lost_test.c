@@ -34,9 +34,9 @@ TEST(a_member_killed_before_its_ack_aborts_at_once)
     world_hang_program(w, sink, true);
     call = world_barrier(w, 1);
     world_run(w, 200);
-    assert_false(world_is_over(w, call));
+    assert_false(world_program_has_ended(w, call));
     world_apply(w, 3, WORLD_KILL);
-    assert_true(world_within(w, world_is_over, call, 100));
+    assert_true(world_within(w, world_program_has_ended, call, 100));
     assert_true(says(w, call, "\"outcome\":\"aborted\""));
     assert_true(says(w, call, "node 3 cannot be reached"));
     world_free(w);

@@ -223,7 +223,8 @@ static void commit(struct run *r)
         size_t call = world_barrier(r->w, any_node(r));
 
         assert_true(world_now_ms(r->w) < end_ms);
-        assert_true(world_within(r->w, world_is_over, call, 2 * r->align_timeout_ms + 5000));
+        assert_true(
+                world_within(r->w, world_program_has_ended, call, 2 * r->align_timeout_ms + 5000));
         world_run(r->w, 1000);
         is_done = world_program(r->w, call)->state == WORLD_DONE &&
                   everybody_knows(r, epoch_of(world_program(r->w, call)));
@@ -237,7 +238,7 @@ static void all_sources_end(struct run *r)
         const struct world_program *p = world_program(r->w, i);
 
         if (p->role == WORLD_SOURCE && p->state != WORLD_WAITING) {
-            assert_true(world_within(r->w, world_is_over, i, 30000));
+            assert_true(world_within(r->w, world_program_has_ended, i, 30000));
         }
     }
 }

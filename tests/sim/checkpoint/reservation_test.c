@@ -25,7 +25,7 @@ static bool commits(struct world *w, uint64_t at)
 {
     size_t call = world_barrier(w, at);
 
-    (void)world_within(w, world_is_over, call, 15000);
+    (void)world_within(w, world_program_has_ended, call, 15000);
     return strstr(world_program(w, call)->text, "\"outcome\":\"committed\"") != NULL;
 }
 

@@ -53,7 +53,7 @@ static bool commits_within(struct world *w, uint64_t at, uint64_t ms)
     while (world_now_ms(w) < end_ms) {
         size_t call = world_barrier(w, at);
 
-        (void)world_within(w, world_is_over, call, end_ms - world_now_ms(w));
+        (void)world_within(w, world_program_has_ended, call, end_ms - world_now_ms(w));
         if (is_committed(w, call)) {
             return true;
         }
@@ -74,7 +74,7 @@ TEST(a_checkpoint_takes_round_trips)
     struct flow f = flow_of(1);
     size_t call = world_barrier(f.w, 2);
 
-    assert_true(world_within(f.w, world_is_over, call, 60));
+    assert_true(world_within(f.w, world_program_has_ended, call, 60));
     assert_true(is_committed(f.w, call));
     assert_int_equal(world_program(f.w, f.source)->marks_count, 1);
     assert_int_equal(world_program(f.w, f.sinks[0])->marks_count, 1);
@@ -246,7 +246,7 @@ TEST(a_paused_sink_is_named_in_the_abort)
 
     world_hang_program(f.w, f.sinks[1], true);
     call = world_barrier(f.w, 1);
-    assert_true(world_within(f.w, world_is_over, call, ALIGN_MS + 2000));
+    assert_true(world_within(f.w, world_program_has_ended, call, ALIGN_MS + 2000));
     assert_false(is_committed(f.w, call));
     assert_contains(world_program(f.w, call)->text, "words");
     assert_contains(world_program(f.w, call)->text, "node 3");

@@ -102,9 +102,9 @@ static struct agreement_proposal *note_proposal(struct agreement *a, const struc
     if (!control_read_commit(&a->value_memory, text, &r)) {
         world_fail(w, 0, "a proposed value cannot be read");
     }
-    p.term = (struct commit_term){r.round, r.by};
+    p.term = (struct commit_term){r.round, r.term_leader};
     p.epoch = r.epoch;
-    p.cut = commit_cut_number(r.leader, r.generation, r.attempt);
+    p.cut = commit_cut_number(r.proposer, r.generation, r.attempt);
     commit_roster_read(&p.after, &r);
     for (size_t i = a->proposals_count; i > 0; i--) {
         struct agreement_proposal *known = &a->proposals[i - 1];
@@ -127,7 +127,8 @@ static void read_disk(struct agreement *a, const struct world *w, const struct w
     if (!control_read_commit(&a->state_memory, bytes_text(n->store.commits), &state)) {
         world_fail(w, n->number, "has stored a state that cannot be read");
     }
-    term_of(a, (struct commit_term){state.round, state.by})->promises.disks[n->number] = state.disk;
+    term_of(a, (struct commit_term){state.round, state.term_leader})->promises.disks[n->number] =
+            state.disk;
     commit_roster_read(roster, &state);
     if (state.accepted.size > 0) {
         note_proposal(a, w, state.accepted, roster)->acceptances.disks[n->number] = state.disk;

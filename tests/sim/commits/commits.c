@@ -528,7 +528,7 @@ static void expect_finish(struct commits *c, size_t source)
 {
     const struct world_program *p = world_program(c->w, source);
 
-    if (!world_within(c->w, world_is_over, source, RESUME_MS)) {
+    if (!world_within(c->w, world_program_has_ended, source, RESUME_MS)) {
         struct progress progress = progress_of(c->w, p->stage);
 
         progress_print(&progress);

@@ -57,7 +57,7 @@ static void check_rest(struct cluster *c, size_t source)
 {
     const struct world_program *p = world_program(c->w, source);
 
-    assert_true(world_within(c->w, world_is_over, source, DONE_MS));
+    assert_true(world_within(c->w, world_program_has_ended, source, DONE_MS));
     assert_int_equal(p->state, WORLD_DONE);
     assert_int_equal(p->taken, RECORDS);
     assert_in_range(p->base, 1, RECORDS);
@@ -125,7 +125,7 @@ TEST(second_source_waits_for_the_first)
     second = start_source(&c, 2);
     world_run(c.w, 2000);
     assert_int_equal(world_program(c.w, second)->state, WORLD_WAITING);
-    assert_true(world_within(c.w, world_is_over, second, DONE_MS));
+    assert_true(world_within(c.w, world_program_has_ended, second, DONE_MS));
     assert_int_equal(world_program(c.w, first)->state, WORLD_DONE);
     assert_int_equal(world_program(c.w, second)->base, RECORDS);
     check_rest(&c, second);

@@ -168,7 +168,7 @@ static void watch(struct cluster *c, uint64_t ms)
 static bool are_sources_over(struct world *w, uint64_t unused)
 {
     for (size_t i = 0; i < world_programs(w); i++) {
-        if (world_program(w, i)->role == WORLD_SOURCE && !world_is_over(w, i)) {
+        if (world_program(w, i)->role == WORLD_SOURCE && !world_program_has_ended(w, i)) {
             return false;
         }
     }
@@ -490,7 +490,7 @@ static void check_outage(struct cluster *c, uint64_t source_node, uint64_t sink_
     world_run(c->w, OUTAGE_MS);
     assert_int_equal(progress_of(c->w, orders).records, 1);
     world_heal(c->w);
-    assert_true(world_within(c->w, world_is_over, source, ENDING_MS));
+    assert_true(world_within(c->w, world_program_has_ended, source, ENDING_MS));
     assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
     end(c);
 }
@@ -518,7 +518,7 @@ static uint64_t time_to_send(struct cluster *c, uint64_t bytes)
                                                .record_bytes = 4096});
 
     world_recv_check_source(c->w, source);
-    assert_true(world_within(c->w, world_is_over, source, ENDING_MS));
+    assert_true(world_within(c->w, world_program_has_ended, source, ENDING_MS));
     assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
     return world_now_ms(c->w) - begun_ms;
 }
@@ -582,7 +582,7 @@ static void check_new_source(struct cluster *c, uint64_t node)
 {
     size_t source = start_source(c, node, orders, 100);
 
-    if (!world_within(c->w, world_is_over, source, 3000)) {
+    if (!world_within(c->w, world_program_has_ended, source, 3000)) {
         world_print_nodes(c->w);
         fail_msg("a source of node %" PRIu64 " has not ended within 3 s", node);
     }

@@ -56,7 +56,7 @@ static bool are_settled(struct world *w, uint64_t source)
     while (settled < all->count && world_recv_is_settled(all->items[settled])) {
         settled++;
     }
-    return settled == all->count && world_is_over(w, source);
+    return settled == all->count && world_program_has_ended(w, source);
 }
 
 /* After the last fault, all sinks attach, and the source ends. */

@@ -259,7 +259,7 @@ TEST(forced_recovery_resumes_a_waiting_source)
     expect_refusal(&c, 3, (struct commit_forget){.ids = {1, 2}, .count = 2}, "add --force");
     expect_refusal(&c, 3, (struct commit_forget){.ids = {1}, .count = 1, .is_forced = true},
             "node 2 is missing too");
-    assert_false(world_is_over(c.w, source));
+    assert_false(world_program_has_ended(c.w, source));
     assert_int_equal(operator_forget(c.w, 3, both, NULL), 0);
     expect_exit(c.w, source, WORLD_DONE, PATIENCE_MS);
     assert_int_equal(c.all.agreement.roster.former, history);

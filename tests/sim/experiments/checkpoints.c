@@ -65,7 +65,7 @@ static bool commits_within(struct world *w, uint64_t at, uint64_t ms)
     while (world_now_ms(w) < end_ms) {
         size_t call = world_barrier(w, at);
 
-        (void)world_within(w, world_is_over, call, end_ms - world_now_ms(w));
+        (void)world_within(w, world_program_has_ended, call, end_ms - world_now_ms(w));
         if (is_committed(world_program(w, call))) {
             return true;
         }
@@ -84,7 +84,8 @@ static void run_progress(struct trial *t)
     for (size_t i = 0; i < 20; i++) {
         size_t call = world_barrier(w, trial_any_node(t));
 
-        (void)trial_within(t, w, world_is_over, call, ALIGN_MS + 2000, "a checkpoint ends");
+        (void)trial_within(
+                t, w, world_program_has_ended, call, ALIGN_MS + 2000, "a checkpoint ends");
         (void)trial_claim(t, is_committed(world_program(w, call)), "it was not committed: %s",
                 world_program(w, call)->text);
         trial_measure(t, duration_ms(world_program(w, call)));

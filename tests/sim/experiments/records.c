@@ -62,7 +62,7 @@ static void end_sources(struct trial *t, struct flow *f)
 
         if (p->role == WORLD_SOURCE && p->state == WORLD_RUNNING) {
             world_end_source(f->w, i);
-            (void)trial_within(t, f->w, world_is_over, i, ENDING_MS, "a source ends");
+            (void)trial_within(t, f->w, world_program_has_ended, i, ENDING_MS, "a source ends");
         }
     }
 }
@@ -190,8 +190,8 @@ static void run_slow(struct trial *t)
                                     .records = RECORDS,
                                     .pace_us = LINE_US,
                                     .record_bytes = RECORD_BYTES});
-    if (trial_within(
-                t, w, world_is_over, quick, ENDING_MS, "the source of the other stage is done")) {
+    if (trial_within(t, w, world_program_has_ended, quick, ENDING_MS,
+                "the source of the other stage is done")) {
         (void)trial_claim(t, world_program(w, quick)->state == WORLD_DONE,
                 "the source of the other stage failed: %s", world_program(w, quick)->text);
         trial_measure(t, (double)(world_now_ms(w) - start_ms));

@@ -109,7 +109,7 @@ static bool commits(struct trial *t, struct world *w, uint64_t at)
     for (size_t i = 0; i < CALLS_MAX; i++) {
         size_t call = world_barrier(w, at);
 
-        (void)world_within(w, world_is_over, call, SETTLING_MS);
+        (void)world_within(w, world_program_has_ended, call, SETTLING_MS);
         if (world_program(w, call)->state == WORLD_DONE) {
             return true;
         }
@@ -136,7 +136,8 @@ static void prove_flow(struct trial *t, struct world *w)
                                      .records = PROOF_RECORDS,
                                      .pace_us = 1000});
     (void)commits(t, w, to);
-    if (trial_within(t, w, world_is_over, source, SETTLING_MS, "a source ends after the healing")) {
+    if (trial_within(t, w, world_program_has_ended, source, SETTLING_MS,
+                "a source ends after the healing")) {
         (void)trial_claim(t, world_program(w, source)->state == WORLD_DONE,
                 "a source failed after the healing: %s", world_program(w, source)->text);
     }

@@ -60,12 +60,12 @@ struct run {
     size_t printed; /* tallies */
 };
 
-static volatile sig_atomic_t is_told_to_stop;
+static volatile sig_atomic_t is_stop_requested;
 
 static void on_signal(int number)
 {
     (void)number;
-    is_told_to_stop = 1;
+    is_stop_requested = 1;
 }
 
 /* --- the command line ------------------------------------------------------ */
@@ -305,7 +305,7 @@ static size_t wanted(const struct run *r, const struct tally *t)
 /* In the order of the rows; with --forever, one seed of each in turn. */
 static struct tally *next_tally(struct run *r)
 {
-    if (is_told_to_stop) {
+    if (is_stop_requested) {
         return NULL;
     }
     if (r->settings.is_forever) {

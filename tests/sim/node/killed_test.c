@@ -29,7 +29,7 @@ static struct world *connected(size_t nodes, uint64_t seed)
     struct world *w = settled(nodes, seed);
     size_t barrier = world_barrier(w, 1);
 
-    assert_true(world_within(w, world_is_over, barrier, 10000));
+    assert_true(world_within(w, world_program_has_ended, barrier, 10000));
     world_run_intervals(w, 10);
     return w;
 }

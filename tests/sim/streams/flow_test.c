@@ -154,7 +154,7 @@ CLUSTER_TEST(without_memory_further_streams_are_refused_and_retried, 2)
     cluster_run(11000);
     assert_int_equal(source->state, SHUFFLE_STATE_WAITING);
     assert_contains(source->state_text, "node 2 has no memory");
-    budget_give(budget, taken);
+    budget_release(budget, taken);
     first->pace = SIZE_MAX;
     expect_success(first, 1000);
     expect_success(source, 1000);
@@ -171,7 +171,7 @@ CLUSTER_TEST(source_without_memory_sends_one_frame_at_a_time, 2)
     streams_tap.in_flight_max_bytes = 0;
     expect_success(f.source, 10000);
     assert_in_range(streams_tap.in_flight_max_bytes, 1, SHUFFLE_DATA_FRAME_MAX);
-    budget_give(budget, taken);
+    budget_release(budget, taken);
 }
 
 /* The sink reads nothing: what waits in the window lies in its reserved memory. */
@@ -203,7 +203,7 @@ static size_t window_with(size_t left_bytes)
     f.source->pace = 2000;
     cluster_run(200);
     window = stream_at(2)->window_bytes;
-    budget_give(budget, taken);
+    budget_release(budget, taken);
     cluster_close();
     return window;
 }
@@ -235,7 +235,7 @@ static void get_on_with(size_t left_bytes)
     source->pace = 10;
     cluster_run_until_closed(source, 60000);
     assert_true(source->is_done);
-    budget_give(budget, taken);
+    budget_release(budget, taken);
     cluster_close();
 }
 
@@ -282,7 +282,7 @@ CLUSTER_TEST(streams_progress_when_the_budget_is_exhausted, 2)
         assert_true(sources[i]->is_done);
     }
     for (size_t n = 0; n < 2; n++) {
-        budget_give(&world_node(world, n + 1)->budget, taken[n]);
+        budget_release(&world_node(world, n + 1)->budget, taken[n]);
     }
 }
 

@@ -362,7 +362,7 @@ bool script_inject(const struct script *s, uint8_t tag, struct bytes payload)
 {
     const struct world_program *p = s->program;
 
-    return shuffle_streams_client(cluster_streams(p->node), cluster_now_ms(p->node),
+    return shuffle_streams_on_client_frame(cluster_streams(p->node), cluster_now_ms(p->node),
             node_program_of(p->client), tag, payload, NULL);
 }
 

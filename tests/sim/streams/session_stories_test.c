@@ -62,8 +62,8 @@ static void end(struct load *l)
         const struct world_program *source = world_program(l->w, l->sources[i]);
         const struct world_program *sink = world_program(l->w, l->sinks[i]);
 
-        (void)world_within(l->w, world_is_over, l->sources[i], 20000);
-        (void)world_within(l->w, world_is_over, l->sinks[i], 20000);
+        (void)world_within(l->w, world_program_has_ended, l->sources[i], 20000);
+        (void)world_within(l->w, world_program_has_ended, l->sinks[i], 20000);
         if (source->state != WORLD_DONE || sink->state != WORLD_DONE) {
             fail_msg("node %zu: %s; %s", i + 1, source->text, sink->text);
         }
@@ -107,7 +107,7 @@ TEST(checkpoints_commit_after_changes_of_address)
         assert_int_equal(world_node(l.w, node)->state, NODE_ACTIVE);
         assert_true(world_within(l.w, world_agrees, 0, 10000));
         barrier = world_barrier(l.w, 2);
-        assert_true(world_within(l.w, world_is_over, barrier, 1000));
+        assert_true(world_within(l.w, world_program_has_ended, barrier, 1000));
         assert_contains(world_program(l.w, barrier)->text, "\"outcome\":\"committed\"");
     }
     end(&l);

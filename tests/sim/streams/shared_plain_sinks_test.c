@@ -54,7 +54,7 @@ static size_t start_source(struct world *w, uint64_t node, uint64_t records)
 
 static void finish(struct world *w, size_t program, enum world_program_state state)
 {
-    assert_true(world_within(w, world_is_over, program, WAIT_MS));
+    assert_true(world_within(w, world_program_has_ended, program, WAIT_MS));
     assert_int_equal(world_program(w, program)->state, state);
 }
 
@@ -176,7 +176,7 @@ static void disturb(struct world *w, size_t *sink, uint64_t node, bool is_fixed)
 {
     uint64_t kind = prng_below(world_rng(w), 4);
 
-    if (world_is_over(w, *sink)) {
+    if (world_program_has_ended(w, *sink)) {
         *sink = start_worker(w, node, is_fixed);
     } else if (kind == 0) {
         world_kill_program(w, *sink);
@@ -227,19 +227,19 @@ static void run_seed(uint64_t seed)
         }
         world_run(w, prng_below(chance, prng_below(chance, 2) == 0 ? 3 : 300));
         disturb(w, &sinks[i], 1 + i % 2, is_fixed);
-        if (world_is_over(w, source)) {
+        if (world_program_has_ended(w, source)) {
             source = start_source(w, 1 + prng_below(chance, NODES), 0);
         }
     }
     world_run(w, 10);
     for (size_t i = 0; i < 2 * SINKS; i++) {
-        if (world_is_over(w, sinks[i])) {
+        if (world_program_has_ended(w, sinks[i])) {
             sinks[i] = start_worker(w, 1 + i % 2, is_fixed);
         }
         world_hang_program(w, sinks[i], false);
     }
     world_end_source(w, source);
-    assert_true(world_within(w, world_is_over, source, WAIT_MS));
+    assert_true(world_within(w, world_program_has_ended, source, WAIT_MS));
     world_run(w, WAIT_MS);
     assert_int_equal(send_all_keys(w, owners), 2 * SINKS);
     finish(w, world_barrier(w, 1), WORLD_DONE);

@@ -224,15 +224,15 @@ static struct script *script_of(const struct shuffle_streams *st, uint32_t clien
     return p != NULL ? p->owner : NULL;
 }
 
-WRAP(bool, shuffle_streams_client, struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
-        uint8_t tag, struct bytes payload, struct block *own)
+WRAP(bool, shuffle_streams_on_client_frame, struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t client, uint8_t tag, struct bytes payload, struct block *own)
 {
     struct script *s = script_of(st, client);
 
     if (s != NULL && tag == SHUFFLE_TAG_DATA) {
         s->read = s->sent; /* its socket holds one DATA at most */
     }
-    return __real_shuffle_streams_client(st, now_ms, client, tag, payload, own);
+    return __real_shuffle_streams_on_client_frame(st, now_ms, client, tag, payload, own);
 }
 
 WRAP(void, shuffle_streams_attach, struct shuffle_streams *st, uint64_t now_ms, uint32_t client,

@@ -71,7 +71,7 @@ TEST(the_streams_of_a_killed_node_fail)
     world_run(w, 1000);
     world_apply(w, 3, WORLD_KILL);
     expect_exit(w, source, WORLD_FAILED, 15000);
-    assert_true(world_within(w, world_is_over, sink, 10));
+    assert_true(world_within(w, world_program_has_ended, sink, 10));
     assert_true(world_within(w, world_agrees_down, 3, 15000));
     world_restart(w, 3, false);
     assert_true(world_within(w, world_agrees, 0, 20000));

@@ -294,6 +294,6 @@ TEST(connects_are_refused_and_tried_again)
     world_run(w, 5000);
     assert_int_equal(world_program(w, source)->taken, 0);
     world_set_links(w, &quick);
-    assert_true(world_within(w, world_is_over, source, 30000));
+    assert_true(world_within(w, world_program_has_ended, source, 30000));
     world_free(w);
 }

@@ -317,9 +317,9 @@ TEST(a_hung_disk_delays_checkpoints_until_it_is_released)
     world_hang_disk(w, 1, true);
     call = world_barrier(w, 2);
     world_run(w, 3000);
-    assert_false(world_is_over(w, call));
+    assert_false(world_program_has_ended(w, call));
     world_hang_disk(w, 1, false);
-    assert_true(world_within(w, world_is_over, call, 30000));
+    assert_true(world_within(w, world_program_has_ended, call, 30000));
     world_free(w);
 }
 

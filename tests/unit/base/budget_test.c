@@ -12,7 +12,7 @@ TEST(a_budget_is_taken_whole_or_not_at_all)
     assert_true(budget_take(&b, 0));
     assert_false(budget_take(&b, 1));
     assert_false(budget_take(&b, SIZE_MAX));
-    budget_give(&b, 100);
+    budget_release(&b, 100);
     assert_int_equal(b.used_bytes, 0);
     assert_true(budget_take(&b, 100));
 }

@@ -103,11 +103,11 @@ TEST(a_cut_text_ends_with_a_whole_character)
 {
     struct bytes text = bytes_text("a\xE2\x82\xAC"); /* a, euro sign */
 
-    assert_int_equal(bytes_whole(text).size, 4);
-    assert_int_equal(bytes_whole(bytes_of(text.data, 3)).size, 1);
-    assert_int_equal(bytes_whole(bytes_of(text.data, 2)).size, 1);
-    assert_int_equal(bytes_whole(bytes_of(text.data, 1)).size, 1);
-    assert_int_equal(bytes_whole(bytes_of(NULL, 0)).size, 0);
+    assert_int_equal(bytes_trim_partial_utf8(text).size, 4);
+    assert_int_equal(bytes_trim_partial_utf8(bytes_of(text.data, 3)).size, 1);
+    assert_int_equal(bytes_trim_partial_utf8(bytes_of(text.data, 2)).size, 1);
+    assert_int_equal(bytes_trim_partial_utf8(bytes_of(text.data, 1)).size, 1);
+    assert_int_equal(bytes_trim_partial_utf8(bytes_of(NULL, 0)).size, 0);
 }
 
 TEST(a_text_is_cut_at_a_character)

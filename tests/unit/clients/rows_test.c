@@ -143,16 +143,16 @@ TEST(keys_of_other_shapes_are_found)
                     "a,b\n1,Ulm\n", "Ulm|", NULL},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 3, .has_header = true}},
                     "a,b\n1,Ulm\n", "", "has only 2 columns in its header"},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}, .titles = 2},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}, .lines_to_skip = 2},
                     "Sales\n\"\na,b\n1,Ulm\n", "Ulm|", NULL},
-            {{.keys = {.kind = KEYS_LINE}, .titles = 1}, "a\nb\n", "b|", NULL},
-            {{.keys = {.kind = KEYS_LINE}, .titles = 3}, "a\nb", "", NULL},
+            {{.keys = {.kind = KEYS_LINE}, .lines_to_skip = 1}, "a\nb\n", "b|", NULL},
+            {{.keys = {.kind = KEYS_LINE}, .lines_to_skip = 3}, "a\nb", "", NULL},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}}, "sep=;\na;b\n1;Ulm\n",
                     "", "; to read this file, add --skip-lines 1 --delimiter ';'"},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 2}},
                     "sep=;\r\n1;Ulm;10,5\r\n", "",
                     "; to read this file, add --skip-lines 1 --delimiter ';'"},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b,a"}, .titles = 1},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b,a"}, .lines_to_skip = 1},
                     "x\ny\n\na\tb\n1\tUlm\n", "",
                     "; to read this file, add --skip-lines 3 --delimiter "
                     "'\\t'"},
@@ -193,7 +193,7 @@ TEST(key_has_all_of_its_fields_however_many_there_are)
     char key[4 * FIELDS] = "";
     char table[8 * FIELDS + 2];
     const struct rows_options options[] = {
-            {.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = list}, .titles = 1},
+            {.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = list}, .lines_to_skip = 1},
             {.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = list}},
     };
     struct result *r = malloc(sizeof(*r));

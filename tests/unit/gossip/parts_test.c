@@ -52,10 +52,11 @@ static void free_parts(struct parts *p)
     }
 }
 
-static bool take(struct gossip_joins *j, const struct parts *p, size_t i, struct bytes *message)
+static bool take(
+        struct gossip_reassembler *j, const struct parts *p, size_t i, struct bytes *message)
 {
     enum gossip_drop why;
-    bool is_whole = gossip_joins_add(j, bytes_of(p->bytes[i], p->size[i]), message, &why);
+    bool is_whole = gossip_reassembler_add(j, bytes_of(p->bytes[i], p->size[i]), message, &why);
 
     assert_int_equal(why, GOSSIP_DROP_NONE);
     return is_whole;
@@ -65,7 +66,7 @@ TEST(parts_join_in_any_order)
 {
     const size_t sizes[] = {
             GOSSIP_PART_BYTES + 1, 2 * GOSSIP_PART_BYTES, 10000, GOSSIP_DATAGRAM_BYTES};
-    struct gossip_joins joins = {.turns = 0};
+    struct gossip_reassembler reassembler = {.parts_added = 0};
     struct prng chance;
 
     prng_init(&chance, 1);
@@ -79,7 +80,7 @@ TEST(parts_join_in_any_order)
             uint8_t *bytes = p.bytes[i];
             size_t size = p.size[i];
 
-            assert_int_equal(take(&joins, &p, i, &joined), left == 1);
+            assert_int_equal(take(&reassembler, &p, i, &joined), left == 1);
             p.bytes[i] = p.bytes[left - 1];
             p.size[i] = p.size[left - 1];
             p.bytes[left - 1] = bytes;
@@ -89,62 +90,62 @@ TEST(parts_join_in_any_order)
         free_parts(&p);
         free((void *)message.data);
     }
-    gossip_joins_close(&joins);
+    gossip_reassembler_close(&reassembler);
 }
 
 TEST(resent_message_fills_the_gaps)
 {
     struct bytes message = make_message(10000, 3);
     struct parts p = cut(message);
-    struct gossip_joins joins = {.turns = 0};
+    struct gossip_reassembler reassembler = {.parts_added = 0};
     struct bytes joined;
 
     for (size_t i = 0; i < p.count; i++) {
-        assert_true(i == 2 || i == 5 || !take(&joins, &p, i, &joined));
+        assert_true(i == 2 || i == 5 || !take(&reassembler, &p, i, &joined));
     }
-    assert_false(take(&joins, &p, 0, &joined));
-    assert_false(take(&joins, &p, 5, &joined));
-    assert_true(take(&joins, &p, 2, &joined));
+    assert_false(take(&reassembler, &p, 0, &joined));
+    assert_false(take(&reassembler, &p, 5, &joined));
+    assert_true(take(&reassembler, &p, 2, &joined));
     assert_true(bytes_equal(joined, message));
     free_parts(&p);
     free((void *)message.data);
-    gossip_joins_close(&joins);
+    gossip_reassembler_close(&reassembler);
 }
 
 TEST(oldest_incomplete_message_is_replaced)
 {
-    struct bytes messages[GOSSIP_JOINS_MAX + 1];
-    struct parts p[GOSSIP_JOINS_MAX + 1];
-    struct gossip_joins joins = {.turns = 0};
+    struct bytes messages[GOSSIP_REASSEMBLIES_MAX + 1];
+    struct parts p[GOSSIP_REASSEMBLIES_MAX + 1];
+    struct gossip_reassembler reassembler = {.parts_added = 0};
     struct bytes joined;
 
-    for (size_t m = 0; m <= GOSSIP_JOINS_MAX; m++) {
+    for (size_t m = 0; m <= GOSSIP_REASSEMBLIES_MAX; m++) {
         messages[m] = make_message(2000, (uint8_t)m);
         p[m] = cut(messages[m]);
-        assert_false(take(&joins, &p[m], 0, &joined));
+        assert_false(take(&reassembler, &p[m], 0, &joined));
     }
-    assert_true(take(&joins, &p[GOSSIP_JOINS_MAX], 1, &joined));
-    assert_true(take(&joins, &p[1], 1, &joined));
+    assert_true(take(&reassembler, &p[GOSSIP_REASSEMBLIES_MAX], 1, &joined));
+    assert_true(take(&reassembler, &p[1], 1, &joined));
     /* its first part was dropped */
-    assert_false(take(&joins, &p[0], 1, &joined));
-    for (size_t m = 0; m <= GOSSIP_JOINS_MAX; m++) {
+    assert_false(take(&reassembler, &p[0], 1, &joined));
+    for (size_t m = 0; m <= GOSSIP_REASSEMBLIES_MAX; m++) {
         free_parts(&p[m]);
         free((void *)messages[m].data);
     }
-    gossip_joins_close(&joins);
+    gossip_reassembler_close(&reassembler);
 }
 
 static void assert_dropped(const struct parts *p, size_t i, size_t size)
 {
-    struct gossip_joins joins = {.turns = 0};
+    struct gossip_reassembler reassembler = {.parts_added = 0};
     struct bytes message;
     enum gossip_drop why;
     uint8_t *copy = exact_copy(bytes_of(p->bytes[i], size));
 
-    assert_false(gossip_joins_add(&joins, bytes_of(copy, size), &message, &why));
+    assert_false(gossip_reassembler_add(&reassembler, bytes_of(copy, size), &message, &why));
     assert_int_equal(why, GOSSIP_DROP_PART);
     free(copy);
-    gossip_joins_close(&joins);
+    gossip_reassembler_close(&reassembler);
 }
 
 TEST(contradictory_part_is_dropped)
@@ -171,16 +172,17 @@ TEST(message_with_a_wrong_hash_is_dropped)
 {
     struct bytes message = make_message(2000, 9);
     struct parts p = cut(message);
-    struct gossip_joins joins = {.turns = 0};
+    struct gossip_reassembler reassembler = {.parts_added = 0};
     struct bytes joined;
     enum gossip_drop why;
 
     p.bytes[0][HASH_AT] ^= 1;
     p.bytes[1][HASH_AT] ^= 1;
-    assert_false(take(&joins, &p, 0, &joined));
-    assert_false(gossip_joins_add(&joins, bytes_of(p.bytes[1], p.size[1]), &joined, &why));
+    assert_false(take(&reassembler, &p, 0, &joined));
+    assert_false(
+            gossip_reassembler_add(&reassembler, bytes_of(p.bytes[1], p.size[1]), &joined, &why));
     assert_int_equal(why, GOSSIP_DROP_PART);
     free_parts(&p);
     free((void *)message.data);
-    gossip_joins_close(&joins);
+    gossip_reassembler_close(&reassembler);
 }

@@ -283,7 +283,7 @@ FIXTURE_TEST(a_long_frame_waits_for_memory)
     expect_nothing(f);
     memset(buffer, 0xEE, READ); /* input of another client */
 
-    budget_give(&f->budget, taken_bytes);
+    budget_release(&f->budget, taken_bytes);
     assert_true(local_retry(&f->local, client));
     assert_int_equal(local_next(&f->local, client, &frame), LOCAL_MORE);
     assert_true(expect(f, LOCAL_READ, client).on);
@@ -309,7 +309,7 @@ FIXTURE_TEST(record_of_a_stream_does_not_wait_for_memory)
     assert_true(budget_take(&f->budget, taken_bytes));
     feed_whole(f, client, bytes, size);
     expect_nothing(f);
-    budget_give(&f->budget, taken_bytes);
+    budget_release(&f->budget, taken_bytes);
 }
 
 /* Each keeps one read of its frame, while there is memory for it. */
@@ -332,7 +332,7 @@ FIXTURE_TEST(a_long_frame_that_cannot_even_wait_ends_the_client)
         assert_int_equal(feed(f, client, bytes_of(read, READ), &frames),
                 i < FIT ? LOCAL_MORE : LOCAL_BROKEN);
     }
-    budget_give(&f->budget, taken_bytes);
+    budget_release(&f->budget, taken_bytes);
 }
 
 FIXTURE_TEST(the_number_of_clients_is_limited)

@@ -160,7 +160,7 @@ static void drain(struct fixture *f)
             take_client_frame(f, &a);
             break;
         case SHUFFLE_STREAMS_CLIENT_READ:
-            f->read_on = a.on;
+            f->read_on = a.should_read;
             break;
         case SHUFFLE_STREAMS_CLIENT_CLOSE:
             f->closed = true;
@@ -172,11 +172,11 @@ static void drain(struct fixture *f)
             shuffle_streams_laminar_sent(&f->st, f->now_ms, a.client, f->written, "");
             break;
         case SHUFFLE_STREAMS_LAMINAR_PAUSE:
-            f->pauses += a.on ? 1 : -1;
+            f->pauses += a.is_paused ? 1 : -1;
             break;
         case SHUFFLE_STREAMS_LINK_HOLD:
-            assert_int_not_equal(f->is_held[a.link], a.on);
-            f->is_held[a.link] = a.on;
+            assert_int_not_equal(f->is_held[a.link], a.is_paused);
+            f->is_held[a.link] = a.is_paused;
             break;
         case SHUFFLE_STREAMS_BARRIER:
             f->barrier_peer = a.peer;
@@ -210,7 +210,7 @@ static void attach(struct fixture *f, uint32_t client, uint8_t role)
 static void grant(struct fixture *f, uint64_t taken, uint64_t limit)
 {
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = limit};
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     turn(f);
 }
@@ -240,7 +240,7 @@ static bool give(struct fixture *f, uint64_t first, uint64_t peer, uint32_t vnod
     shuffle_wire_encode_data_head(&w, 0, first);
     shuffle_record_put_laminar_head(&w, peer, vnode, strlen(body));
     writer_put(&w, bytes_text(body));
-    is_fine = shuffle_streams_client(
+    is_fine = shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
     drain(f);
     return is_fine;
@@ -249,7 +249,7 @@ static bool give(struct fixture *f, uint64_t first, uint64_t peer, uint32_t vnod
 static void mark(struct fixture *f, uint64_t next)
 {
     const struct shuffle_wire_mark mark = {.next = next, .flags = SHUFFLE_FLAG_DRAIN};
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
     drain(f);
 }
@@ -373,7 +373,7 @@ FIXTURE_TEST(an_ack_above_the_delivered_records_is_rejected)
     const struct shuffle_wire_grant early = {.taken = 1, .limit = 1000};
 
     attach(f, SINK, SHUFFLE_ROLE_SINK);
-    assert_false(shuffle_streams_client(
+    assert_false(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &early), NULL));
 }
 
@@ -463,7 +463,8 @@ FIXTURE_TEST(a_large_record_is_sent_without_a_copy)
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     f->room_bytes = 3; /* the pool has no room for the second yet */
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
+    assert_true(shuffle_streams_on_client_frame(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
     drain(f);
     assert_int_equal(f->given, 1);
     turn(f);
@@ -492,7 +493,7 @@ FIXTURE_TEST(a_record_above_max_frame_is_refused_with_its_number)
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     shuffle_wire_encode_data_head(&w, 0, 0);
     shuffle_record_put_laminar_head(&w, 42, 7, MAX_FRAME - 3);
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA,
+    assert_true(shuffle_streams_on_client_frame(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA,
             bytes_of(bytes, writer_bytes(&w).size + MAX_FRAME - 3), NULL));
     drain(f);
     assert_string_equal(f->fail_text, SENTENCE);
@@ -530,7 +531,8 @@ FIXTURE_TEST(a_large_record_is_freed_with_its_source)
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     f->room_bytes = 3;
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
+    assert_true(shuffle_streams_on_client_frame(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
     drain(f);
     shuffle_streams_client_gone(&f->st, f->now_ms, SOURCE);
     drain(f);
@@ -545,7 +547,8 @@ FIXTURE_TEST(a_record_of_a_source_that_has_left_is_not_sent)
     struct bytes payload = bytes_skip(block_bytes(own), FRAME_HEADER_BYTES);
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
+    assert_true(shuffle_streams_on_client_frame(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
     shuffle_streams_client_gone(&f->st, f->now_ms, SOURCE);
     drain(f);
     assert_int_equal(f->asked, 0);
@@ -679,9 +682,9 @@ FIXTURE_TEST(malformed_frames_of_a_source_are_rejected)
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     assert_false(give(f, 5, 42, 7, "gap"));
-    assert_false(shuffle_streams_client(
+    assert_false(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_GRANT, bytes_of(f, SHUFFLE_GRANT_BYTES), NULL));
-    assert_false(shuffle_streams_client(
+    assert_false(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, bytes_of(f, 3), NULL));
 }
 
@@ -783,7 +786,7 @@ static void barrier_of(struct fixture *f, uint32_t link, uint64_t peer, uint64_t
 
 static void echo(struct fixture *f)
 {
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SINK, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &f->mark), NULL));
     turn(f);
 }

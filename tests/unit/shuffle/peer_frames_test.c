@@ -375,7 +375,7 @@ FIXTURE_TEST(the_number_of_streams_is_bounded)
 /* Frames of our sink, which wants one source. */
 static bool sink_sends(struct fixture *f, uint8_t tag, struct bytes payload)
 {
-    bool is_allowed = shuffle_streams_client(&f->st, f->now_ms, SINK, tag, payload, NULL);
+    bool is_allowed = shuffle_streams_on_client_frame(&f->st, f->now_ms, SINK, tag, payload, NULL);
 
     turn(f);
     return is_allowed;
@@ -459,7 +459,7 @@ static void ack_while_data_arrives(struct fixture *f, uint64_t taken)
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = 10 << 20};
 
     reset_counts(f);
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     assert_true(send_data(f, IN, 1, taken, 1, 100));
 }
@@ -508,7 +508,7 @@ FIXTURE_TEST(only_a_newer_open_loses_older_sources)
 static void grant_records(struct fixture *f, uint64_t records)
 {
     const struct shuffle_wire_grant grant = {.taken = 0, .limit = records * (4 + 3)};
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     turn(f);
 }
@@ -638,7 +638,7 @@ static void begin_out(struct fixture *f)
 
     open_source(f);
     assert_true(send_opened(f, 0, 1000));
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, bytes_of(payload, sizeof(payload)), NULL));
     turn(f);
     assert_int_equal(f->blocks_sent, 1);
@@ -677,7 +677,7 @@ static bool give(struct fixture *f, uint64_t first, size_t count, size_t size)
         writer_u32le(&w, (uint32_t)size);
         w.size += size;
     }
-    is_allowed = shuffle_streams_client(
+    is_allowed = shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
     free(payload);
     return is_allowed;
@@ -798,7 +798,7 @@ FIXTURE_TEST(done_must_ack_all_records)
     const struct shuffle_wire_mark mark = {.next = 2, .flags = SHUFFLE_FLAG_DRAIN};
 
     begin_out(f);
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
     turn(f);
     assert_int_equal(f->sent[SHUFFLE_TAG_MARK], 1);
@@ -813,7 +813,7 @@ FIXTURE_TEST(a_client_mark_must_count_all_its_records)
     const struct shuffle_wire_mark mark = {.next = 3, .flags = SHUFFLE_FLAG_DRAIN};
 
     begin_out(f);
-    assert_false(shuffle_streams_client(
+    assert_false(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
 }
 

@@ -96,14 +96,14 @@ static const struct malformed malformed_table[] = {
 };
 
 /* After VnodeData a link uses the fast path for more of it. */
-static void expect_malformed(const struct malformed *row, bool is_behind_data)
+static void expect_malformed(const struct malformed *row, bool follows_data)
 {
     struct net *net = begin(1, false);
     struct wire *wire = peer_connects(net, 0);
 
     print_message("  %s\n", row->name);
     peer_writes(net, wire, HELLO_3 BARRIER_HEX);
-    if (is_behind_data) {
+    if (follows_data) {
         peer_writes(net, wire, "0000000e 05 2a000000 ffffffff 01000000 00");
     }
     net_take_log(net, 0);

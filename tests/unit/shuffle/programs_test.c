@@ -40,7 +40,8 @@ static void attach(struct fixture *f, uint32_t client, uint8_t role, const char 
 static void put(struct fixture *f, uint32_t client, uint8_t tag, const struct writer *payload)
 {
     assert_false(payload->failed);
-    assert_true(shuffle_streams_client(&f->st, 0, client, tag, writer_bytes(payload), NULL));
+    assert_true(
+            shuffle_streams_on_client_frame(&f->st, 0, client, tag, writer_bytes(payload), NULL));
 }
 
 static void grant(struct fixture *f, uint64_t taken)

@@ -18,7 +18,7 @@ static void note(struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, uin
 
 TEST(before_the_first_write_nothing_was_sent)
 {
-    struct shuffle_sent sent = {.is_told = true};
+    struct shuffle_sent sent = {.has_kernel_counts = true};
 
     assert_int_equal(shuffle_sent_unsent(&sent, 7), 7);
     assert_int_equal(shuffle_sent_unacked(&sent, 7), 7);
@@ -36,7 +36,7 @@ TEST(without_system_data_the_loss_is_unknown)
 /* Ten writes of 64 KiB, each ten frames; two more frames wait. */
 TEST(byte_counts_are_converted_to_frames)
 {
-    struct shuffle_sent sent = {.is_told = true};
+    struct shuffle_sent sent = {.has_kernel_counts = true};
 
     for (uint64_t i = 1; i <= 10; i++) {
         note(&sent, i * 65536, 102, 102 - i * 10, 0);
@@ -58,7 +58,7 @@ TEST(byte_counts_are_converted_to_frames)
 
 TEST(a_partly_written_block_gives_two_bounds)
 {
-    struct shuffle_sent sent = {.is_told = true};
+    struct shuffle_sent sent = {.has_kernel_counts = true};
 
     note(&sent, 1000, 20, 15, 8); /* the 8th is not written completely */
     assert_int_equal(shuffle_sent_unsent(&sent, 20), 8);
@@ -67,7 +67,7 @@ TEST(a_partly_written_block_gives_two_bounds)
 
 TEST(a_partly_sent_frame_counts_as_lost)
 {
-    struct shuffle_sent sent = {.is_told = true};
+    struct shuffle_sent sent = {.has_kernel_counts = true};
 
     note(&sent, 1000, 1, 1, 1);
     assert_int_equal(shuffle_sent_unsent(&sent, 1), 1);
@@ -76,7 +76,7 @@ TEST(a_partly_sent_frame_counts_as_lost)
 
 TEST(small_writes_share_a_mark_and_old_marks_are_dropped)
 {
-    struct shuffle_sent sent = {.is_told = true};
+    struct shuffle_sent sent = {.has_kernel_counts = true};
 
     for (uint64_t i = 1; i <= 100000; i++) {
         note(&sent, i * 100, 100000, 100000 - i, 0);

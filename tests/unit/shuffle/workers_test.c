@@ -121,7 +121,7 @@ static void perform(struct fixture *f, const struct shuffle_streams_action *acti
         }
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
-        f->is_written = action->on;
+        f->is_written = action->is_written;
         break;
     default:
         break;
@@ -147,7 +147,8 @@ static bool put(struct fixture *f, uint32_t client, uint8_t tag, const void *fra
 
     shuffle_wire_encode(&w, tag, frame);
     assert_false(w.failed);
-    is_fine = shuffle_streams_client(&f->st, f->now_ms, client, tag, writer_bytes(&w), NULL);
+    is_fine =
+            shuffle_streams_on_client_frame(&f->st, f->now_ms, client, tag, writer_bytes(&w), NULL);
     turn(f);
     return is_fine;
 }
@@ -196,7 +197,7 @@ static void send_records(struct fixture *f, uint32_t count)
 
     shuffle_wire_encode_data_head(&w, 0, f->sent + (f->sent > 0 && f->has_header ? 1 : 0));
     if (f->sent == 0 && f->has_header) {
-        assert_true(shuffle_streams_client(
+        assert_true(shuffle_streams_on_client_frame(
                 &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_HEADER, bytes_text(HEADER), NULL));
         shuffle_record_put_hashed(&w, VNODE, bytes_text(HEADER));
     }
@@ -208,7 +209,7 @@ static void send_records(struct fixture *f, uint32_t count)
                 bytes_of(&number, sizeof(number)));
     }
     assert_false(w.failed);
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL));
     turn(f);
 }
@@ -224,7 +225,7 @@ static void send_long_record(struct fixture *f)
     memcpy(body, &number, sizeof(number));
     shuffle_wire_encode_data_head(&w, 0, number);
     shuffle_record_put_hashed(&w, UINT64_MAX / (1 + number % KEYS), bytes_of(body, BODY_BYTES));
-    assert_true(shuffle_streams_client(
+    assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL));
     turn(f);
 }
@@ -237,7 +238,7 @@ static void begin_cut(struct fixture *f)
 
     f->cut++;
     f->is_written = false;
-    shuffle_streams_commit(&f->st, f->now_ms,
+    shuffle_streams_begin_commit_cut(&f->st, f->now_ms,
             &(struct shuffle_commit_order){.checkpoint = f->cut,
                     .epoch = f->cut,
                     .members = members,

@@ -66,12 +66,12 @@ static void promise(struct leader *l, uint64_t from, uint64_t by)
     char text[TEXT_BYTES];
     const struct control_commit value = {.step = CONTROL_ACCEPT,
             .round = l->round,
-            .by = by,
+            .term_leader = by,
             .epoch = 1,
-            .leader = by,
+            .proposer = by,
             .generation = 1,
             .attempt = by};
-    struct control_commit r = {.step = CONTROL_PROMISE, .round = l->round, .by = 1};
+    struct control_commit r = {.step = CONTROL_PROMISE, .round = l->round, .term_leader = 1};
 
     if (by != 0) {
         assert_int_equal(control_write_commit(&value, accepted, sizeof(accepted)), 0);

@@ -143,7 +143,7 @@ static struct cut *cut_of(struct cluster *c, uint64_t number)
 
 static void begin_cut(struct cluster *c, struct node *n, const struct control_commit *r)
 {
-    struct cut *cut = cut_of(c, commit_cut_number(r->leader, r->generation, r->attempt));
+    struct cut *cut = cut_of(c, commit_cut_number(r->proposer, r->generation, r->attempt));
 
     cut->members = 0;
     for (size_t i = 0; i < r->members_count; i++) {
@@ -215,7 +215,7 @@ static void check_one_value(struct cluster *c, struct decision decision)
 static void check_decided(struct cluster *c, const struct control_commit *r)
 {
     const struct cut *cut;
-    uint64_t number = commit_cut_number(r->leader, r->generation, r->attempt);
+    uint64_t number = commit_cut_number(r->proposer, r->generation, r->attempt);
 
     if (r->step == CONTROL_DECIDED) {
         check_one_value(c, (struct decision){r->history, r->epoch, number});
@@ -502,7 +502,7 @@ static void work(struct cluster *c)
 static void want(struct cluster *c, size_t at)
 {
     if (c->nodes[at].is_up) {
-        commit_want(&c->nodes[at].commit, c->now_ms, bytes_text(""), NULL);
+        commit_request_epoch(&c->nodes[at].commit, c->now_ms, bytes_text(""), NULL);
         settle(c, at);
     }
 }
