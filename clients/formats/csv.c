@@ -112,7 +112,8 @@ static struct bytes trim(struct bytes text, struct csv_format format)
 }
 
 /* Writes a field's text to `room` without quotes and escapes. Inside quotes, two quotes stand
- * for one and a single quote ends the quoted part. Any text after it is copied literally. */
+ * for one and a quote that is not doubled ends the quoted part. Any text after it is copied
+ * literally. */
 static struct bytes decode(struct bytes field, uint8_t escape, uint8_t *room)
 {
     bool is_quoted = field.data[0] == '"';

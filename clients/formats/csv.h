@@ -1,6 +1,6 @@
 /* CSV parser (RFC 4180): the fields of a record, and the columns of a file.
  *
- * A field that begins with a quote extends to the next single quote: delimiters and
+ * A field that begins with a quote extends to the next quote that is not doubled: delimiters and
  * line feeds in it are text, and two quotes stand for one. A quote elsewhere is text,
  * as in `5" pipe`. A record ends with a line feed. A byte-order mark before the first
  * field and a carriage return at the end of the record are not part of a field. Space

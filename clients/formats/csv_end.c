@@ -76,6 +76,8 @@ static inline uint32_t bits_of_byte(block b, uint8_t c)
     return block_bits((block)(b == c));
 }
 
+/* Returns the sum of the 16 byte-wide counters. They are first added into four 16-bit lanes, and
+ * the multiplication then accumulates all four lanes in the highest one. */
 static inline uint64_t sum(block counts)
 {
     const uint64_t even = UINT64_C(0x00FF00FF00FF00FF);
@@ -113,8 +115,8 @@ struct carry {
 
 /* Returns a mask of the bytes inside quoted fields, from the opening quote up to but excluding
  * the closing quote. The mask is the running parity of the quotes, so a doubled quote closes the
- * field and reopens it. `odd` receives the bytes that violate RFC 4180: quotes that open in the
- * middle of a field, and text after a closing quote. */
+ * field and reopens it. `violations` receives the bytes that violate RFC 4180: quotes that open in
+ * the middle of a field, and text after a closing quote. */
 static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint32_t delimiters,
         uint32_t feeds, uint32_t *violations)
 {
@@ -183,6 +185,7 @@ static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
         uint32_t ends = block_bits((block)(b == '\n') | (block)(b == '"'));
 
         if (ends == 0) {
+            /* A matching byte compares as -1, so subtracting adds 1 to its counter. */
             delimiters -= found;
             continue;
         }

@@ -47,7 +47,7 @@ struct gossip_reassembly {
     uint64_t received; /* a bit for each part */
     size_t count; /* The number of parts, or 0 if this slot is unused. */
     size_t size; /* The size of the message, which is known once its last part has arrived. */
-    /* The value of `turns` when a part last arrived, for least-recently-used eviction. */
+    /* The value of `parts_added` when a part last arrived, for least-recently-used eviction. */
     uint64_t last_used;
     /* A buffer for the largest possible message, or NULL until it is first needed. */
     uint8_t *memory;
@@ -55,7 +55,7 @@ struct gossip_reassembly {
 
 struct gossip_reassembler {
     struct gossip_reassembly slots[GOSSIP_REASSEMBLIES_MAX];
-    uint64_t parts_added; /* parts added so far */
+    uint64_t parts_added; /* serves as the clock for `last_used` */
 };
 
 void gossip_reassembler_close(struct gossip_reassembler *j);

@@ -1,4 +1,6 @@
-/* The Paxos acceptor, and the dispatch of incoming messages. disk.c sends the answers. */
+/* The Paxos acceptor, and the dispatch of incoming messages. A promise or an acceptance must be on
+ * disk before the leader learns of it, so disk.c sends those answers once the write has
+ * succeeded. */
 #include "node/commit/internal.h"
 
 /* A refusal carries this node's state, from which the leader can tell the cause. */
@@ -7,8 +9,8 @@ static void refuse(struct commit *c, uint64_t leader, uint64_t attempt)
     commit_send_state(c, leader, CONTROL_REFUSE, attempt, "");
 }
 
-/* Returns whether the value continues this node's state. Otherwise the node answers with its state,
- * so that whichever side knows less can catch up. */
+/* Returns whether the value is for the epoch after this node's latest one, in the same history. If
+ * it is not, the caller answers with this node's state, so that the node that lags can catch up. */
 static bool continues_state(const struct commit *c, const struct control_commit *value)
 {
     return value->epoch == commit_log_head(&c->log) + 1 &&

@@ -114,6 +114,13 @@ static void end_missed(struct commit *c, uint64_t head, uint64_t own)
     commit_emit(c, (struct commit_action){.type = COMMIT_MISSED, .record = &r});
 }
 
+/* Adopts the decided state `r` of another node. The cases are, in order:
+ *
+ *   1. `r` belongs to a history that this node cannot join, or contradicts its log: ignore it.
+ *   2. `r` has no newer epoch: at most, it confirms the placements or supplies the roster.
+ *   3. This node is still starting and has no cut or streams to end: copy the state.
+ *   4. Otherwise, end the running cut with the outcome that the log shows, end the streams that
+ *      have missed a cut, and then apply the new placements and names. */
 void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     bool is_other_history = r->history != c->roster.history;

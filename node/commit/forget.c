@@ -6,7 +6,7 @@
  *
  * Without a majority only a forced recovery helps. The leader holds an election in which all
  * responding participants take the place of the majority. It thereby obtains the longest log among
- * them, completes any cut that one of them has accepted, and founds a new history. Epochs that
+ * them, completes any cut that one of them has accepted, and starts a new history. Epochs that
  * only the absent voters knew are lost. */
 #include "node/commit/internal.h"
 

@@ -321,7 +321,7 @@ bool commit_is_foreign_state(const struct commit *c, const struct control_commit
 uint64_t commit_history_holder(const struct commit *c);
 
 /* Returns the history of the state that the value continues. It differs from the value's own only
- * if the value founds a history. */
+ * if the value starts a history. */
 uint64_t commit_history_of_proposer(const struct control_commit *value);
 
 /* Returns whether this node changes to the history of that state. If so, its log is a prefix of the

@@ -7,7 +7,7 @@
  * becomes one when all live nodes have stored that. Nodes also learn the keeper from gossip, and
  * publish that they know it, so a node without a connection to the leader holds up nobody.
  *
- * The switch. The leader founds a history, under this rule, once at least `expect` nodes are active
+ * The switch. The leader starts a history, under this rule, once at least `expect` nodes are active
  * and gossip lists no node of those releases. They drop the fields that they do not know, but they
  * all wait for the keeper. Values with a roster therefore name COMMIT_KEEPER_FENCE as the keeper,
  * which stops every old leader that learns them. The exception is an unchanged list with a single

@@ -1,4 +1,5 @@
-/* This node's part in a cut: it has its sinks write, and reports the result to the leader. */
+/* The participant's side of a cut. When the leader sends PREPARE_CUT, this node asks its local
+ * sinks to sync the records before the cut, and then reports success or failure to the leader. */
 #include "node/commit/internal.h"
 
 #include "node/commit/stages.h"

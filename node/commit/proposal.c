@@ -80,6 +80,8 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             .attempt = c->lead.attempts + 1,
             .has_cut = has_cut,
             .places = plan->places,
+            /* The plan is valid only for the kind of epoch that it was made for, with or without a
+             * cut. If this epoch is of the other kind, the placements wait for a later one. */
             .places_count = has_cut == plan->has_cut ? plan->count : 0,
             .without = c->exclusions.stages.items,
             .without_count = has_cut ? c->exclusions.stages.count : 0,

@@ -1,8 +1,8 @@
 /* Quorums: whose answers end an election or decide an epoch.
  *
  * Epoch n + 1 is decided by a majority of the voters in the state after epoch n. There are two
- * epochs for which no such majority exists, and both found a history: the first epoch of a cluster,
- * and that of a forced recovery. They need every participant that responds. */
+ * epochs for which no such majority exists, and each of them starts a new history: the first epoch
+ * of a cluster, and that of a forced recovery. They need every participant that responds. */
 #include "node/commit/internal.h"
 
 /* A participant is awaited until it has answered or has been silent for a second. */
@@ -42,7 +42,7 @@ bool commit_quorum_holds_without_force(const struct commit *c)
     if (c->roster.history != 0) {
         return commit_roster_is_majority(&c->roster, commit_quorum_count_votes(c));
     }
-    /* A history exists elsewhere, so this node must not found a second one. It may only
+    /* A history exists elsewhere, so this node must not start a second one. It may only
      * complete a value, which can be the first epoch of that very history. */
     if (c->lead.state == COMMIT_ELECTING && commit_history_holder(c) != 0 &&
             c->lead.value.epoch != commit_log_head(&c->log) + 1) {

@@ -1,7 +1,7 @@
 /* The roster: the part of the decided state that says who decides the next epoch.
  *
  * A *history* is one unbroken sequence of epochs. Its id is the cut number of the epoch that
- * founded it. Its *voters* are listed by node id and disk id. A node draws its disk id at random
+ * started it. Its *voters* are listed by node id and disk id. A node draws its disk id at random
  * and stores it with its promises, so a node that has lost its promises is no longer a voter.
  *
  * Every epoch carries the whole roster. State that Weft 0.3 or earlier has written has none; its

@@ -14,7 +14,8 @@ enum {
     /* The size of the longest record, including its NUL. A CONTROL frame adds a tag and a kind. */
     COMMIT_TEXT_BYTES = SHUFFLE_FRAME_MAX - 1,
     COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,
-    /* The number of lost sinks that are remembered. Further reports are ignored, and repeated. */
+    /* The number of lost sinks that are remembered. A report beyond this limit is dropped, which is
+     * safe because its sender repeats it. */
     COMMIT_LOST_MAX = 256,
     /* The number of stages that can be given extra time in a cut. */
     COMMIT_SLOW_MAX = 16,
@@ -22,8 +23,9 @@ enum {
     COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
 };
 
-/* The keeper that values with a roster name, to stop leaders of earlier releases. No node has this
- * id (node/commit/keeper.c). */
+/* A keeper id that no node has. Values that carry a roster use it as their keeper. A leader of Weft
+ * 0.2 or 0.3 does not understand rosters, but waits for the keeper's promise, so this id stops it
+ * from deciding epochs (node/commit/keeper.c). */
 #define COMMIT_KEEPER_FENCE UINT64_MAX
 
 /* Published as its history by a node whose log contradicts that of the history that it would
@@ -101,11 +103,17 @@ struct commit_value {
 
 /* The phases of a leader:
  *
- *   FOLLOWING ──elected──► ELECTING ──quorum──► LEADING ──prepare──► CUTTING
- *       ▲                     │                  ▲  │                  │
- *       │                     │ accepted value   │  │ no cut           │ all written
- *       │                     └──────────► ACCEPTING ◄─────────────────┘
- *       └── another node leads, or has a higher term */
+ *   FOLLOWING ──an epoch is needed───────────────────► ELECTING
+ *   ELECTING  ──a quorum has promised────────────────► LEADING
+ *             └─and a promise has an undecided value─► ACCEPTING
+ *   LEADING   ──proposes an epoch with a cut─────────► CUTTING
+ *             ├─proposes an epoch without a cut──────► ACCEPTING
+ *             └─the roster must change───────────────► ELECTING
+ *   CUTTING   ──all participants have written────────► ACCEPTING
+ *             └─the cut is cancelled─────────────────► LEADING
+ *   ACCEPTING ──a quorum has accepted────────────────► LEADING
+ *
+ * From any phase, a node returns to FOLLOWING when another node leads or has a higher term. */
 enum commit_state {
     COMMIT_FOLLOWING,
     COMMIT_ELECTING,
@@ -353,7 +361,9 @@ struct commit {
     /* The table of source names, and the latest epoch that removed a name from it. */
     struct shuffle_names names;
     uint64_t removal_epoch;
-    /* The keeper, or 0. Until there is a history, it is also learned from gossip (keeper.c). */
+    /* The keeper is the node whose disk alone holds the decisions, so that every leader needs its
+     * promise. It is 0 if there is none. Until there is a history, it is also learned from gossip
+     * (keeper.c). */
     uint64_t keeper;
     /* An epoch at which that node was the keeper, usually the first. */
     uint64_t keeper_epoch;

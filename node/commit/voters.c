@@ -183,7 +183,7 @@ bool commit_voters_are_outdated(const struct commit *c)
 {
     struct commit_roster next;
 
-    /* A cluster that has never committed founds its history with the first epoch that it needs. */
+    /* A cluster that has never committed starts its history with the first epoch that it needs. */
     return commit_log_head(&c->log) > 0 && commit_voters_choose(c, &next) != COMMIT_KEEPS_ROSTER;
 }
 

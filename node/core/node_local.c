@@ -73,7 +73,8 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
     } else if (n->state != NODE_ACTIVE) {
         refuse_program(n, client, "this node is shutting down");
     } else if (n->checkpoint.is_fenced) {
-        /* If others have declared this node dead, all streams will fail. */
+        /* Attaching now would be premature: if the other nodes have declared this node dead during
+         * its pause, all its streams are about to fail. */
         wait_until_active(n, client, frame,
                 "this node was paused, and is checking whether the others declared it dead");
     } else {

@@ -11,18 +11,17 @@
  * node interprets the frames; this module only splits the input into frames and
  * queues the answers.
  *
- * Memory. Short answers use LOCAL_RESERVE_BYTES, reserved from the budget. Frames that
- * a read has cut off use LOCAL_INPUT_BYTES, enough for each client to stop in the middle
- * of one. A long incoming frame waits for memory from the budget; until then the client
- * is not read. Long answers, and answers without end, use separate memory:
- * LOCAL_ANSWERS_BYTES for all clients, LOCAL_QUEUE_BYTES for one. So a client that does
- * not read its answers delays neither records nor other clients. A long record of a
- * stream uses that memory if the budget is used up: busy streams might never leave
- * enough for it at one moment.
- * If a caller leaves LOCAL_UNREAD_BYTES unread, its short answers use that memory too,
- * and it is not read. The same memory has the short answers to all callers while half of
- * the reserve is in use: the rest is for attached programs. A client for which there is
- * no memory is ended. Data for sinks was granted by them before.
+ * Memory. Short answers use LOCAL_RESERVE_BYTES, reserved from the budget. Partially received
+ * frames use LOCAL_INPUT_BYTES, enough for each client to stop in the middle of one. A long
+ * incoming frame waits for memory from the budget; until then the client is not read. Long answers
+ * and continuous ones, such as watches, use separate memory: LOCAL_ANSWERS_BYTES for all clients,
+ * LOCAL_QUEUE_BYTES for one. So a client that does not read its answers delays neither records nor
+ * other clients. A long record of a stream uses that memory if the budget is used up: busy streams
+ * might never leave enough for it at one moment. If a caller leaves LOCAL_UNREAD_BYTES unread, its
+ * short answers use that memory too, and it is not read. While half of the reserve is in use, short
+ * answers to all callers go there as well, which keeps the other half for attached programs. A
+ * client is disconnected if there is no memory for its answer. Records are queued for a sink only
+ * after it has granted credit for them.
  *
  * Slots. Long-lived clients (attached programs, watches, waits for members) may use
  * LOCAL_STAYING_MAX of the LOCAL_CLIENTS_MAX slots, so that a short request finds
@@ -30,13 +29,13 @@
  * closed. If there is none, new connections wait in the listen backlog. The table of
  * clients grows with the highest number in use.
  *
- * Turns. Only clients that something has happened to are asked for their next action,
- * and only those that have a deadline for one: idle programs cost nothing.
+ * Turns. Only clients whose state has changed are polled for actions, and only clients with a
+ * deadline are checked for timeouts, so idle programs cost nothing.
  *
- * Time. A caller that takes nothing of an answer for LOCAL_ANSWER_MS is ended, unless it
- * is long-lived. While all slots are taken, or half of the memory for long answers,
- * LOCAL_CROWDED_MS is the limit for that and for the first frame, so that slow programs
- * block no other client. Sources and sinks may be idle or slow for any time. */
+ * Time. A caller that reads none of its answer for LOCAL_ANSWER_MS is ended, unless it
+ * is long-lived. While all slots or half of the memory for long answers are in use,
+ * LOCAL_CROWDED_MS replaces both that limit and the limit for the first frame, so that slow
+ * programs cannot block other clients. Sources and sinks may be idle or slow for any time. */
 #pragma once
 
 #include "base/error.h"
@@ -59,7 +58,7 @@ enum {
     LOCAL_ANSWER_MS = 60000, /* The limit for a caller that reads none of its answer. */
     /* Replaces both time limits while slots or memory are scarce. */
     LOCAL_CROWDED_MS = 1000,
-    LOCAL_PREFIX_BYTES = 255, /* of a watch */
+    LOCAL_PREFIX_BYTES = 255, /* the longest prefix that a client can watch */
     LOCAL_STASH_BYTES = 512 * 1024, /* more than one read can bring */
     LOCAL_NOBODY = LOCAL_CLIENTS_MAX, /* A client number that refers to no client. */
 };
@@ -123,7 +122,7 @@ struct local_client {
     bool hold; /* the node has paused reading it */
     bool starved; /* a long frame waits for memory */
     bool is_laminar; /* a source whose long frames are taken over, not copied */
-    bool is_read_on; /* the latest READ action said on */
+    bool is_read_on; /* the latest LOCAL_READ action enabled reading */
     bool wants_write; /* output was queued since the latest WRITE action */
     bool wants_close;
     uint64_t since_ms; /* when it was accepted, or seen to be active */
@@ -168,7 +167,7 @@ struct local {
     size_t max_frame_bytes;
     uint64_t feeds;
     struct local_client *clients; /* by number */
-    uint32_t clients_count; /* of this table, free slots included */
+    uint32_t clients_count; /* the size of the table, including free slots */
     uint32_t used_count;
     struct local_list lists[LOCAL_LISTS];
 };
@@ -189,7 +188,8 @@ bool local_wait_stays(enum local_wait wait);
 /* Returns true if fewer than LOCAL_STAYING_MAX other clients are long-lived. */
 bool local_may_stay(const struct local *l, uint32_t client);
 
-/* Input of a client, borrowed until local_next returns LOCAL_MORE. */
+/* Supplies bytes that were read from a client. They are borrowed until local_next returns
+ * LOCAL_MORE. */
 void local_feed(struct local *l, uint32_t client, struct bytes bytes);
 
 enum local_input {
@@ -199,7 +199,7 @@ enum local_input {
     LOCAL_BROKEN, /* protocol error: the client is being ended */
 };
 
-/* The next frame that the client's role allows; the first one sets the role. */
+/* Returns the client's next frame, if its role allows that frame. The first frame sets the role. */
 enum local_input local_next(struct local *l, uint32_t client, struct frame *frame);
 
 /* Takes over the memory of the long frame that `local_next` returned last; NULL if
@@ -210,7 +210,7 @@ struct block *local_take(struct local *l, uint32_t client);
  * is ended. */
 void local_stash(struct local *l, uint32_t client, const struct frame *frame);
 
-/* The stored frames, or NULL. The caller frees the block. */
+/* Returns the frames that local_stash has stored, or NULL. The caller frees the block. */
 struct block *local_unstash(struct local *l, uint32_t client);
 
 /* Retries a reservation that has failed; true if local_next can continue. */
@@ -230,10 +230,11 @@ void local_pause(struct local *l, uint32_t client, bool hold);
 /* Ends the client after its output has been written. */
 void local_end(struct local *l, uint32_t client);
 
-/* The connection is closed: frees the client. */
+/* Frees the client after its connection has been closed. */
 void local_remove(struct local *l, uint32_t client);
 
-/* The next output (see outbox_gather), and how much of it was written. */
+/* local_output gathers the next bytes to write (see outbox_gather), and local_written reports how
+ * many of them were written. */
 size_t local_output(struct local *l, uint32_t client, struct bytes pieces[], size_t pieces_max);
 void local_written(struct local *l, uint32_t client, size_t bytes);
 

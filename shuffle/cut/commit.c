@@ -32,11 +32,8 @@
 #include "shuffle/state/placement.h"
 #include "shuffle/state/waits.h"
 
-/* ---- placements ---- */
-
 void shuffle_commit_close(struct shuffle_commit *commit)
 {
-
     shuffle_cut_close(&commit->cut);
     shuffle_waits_clear(&commit->skipped);
     shuffle_waits_clear(&commit->blocked);
@@ -45,7 +42,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
     free(commit->members);
 }
 
-/* ---- counts ---- */
+/* ---- the stream checksum ---- */
 
 /* Returns what a mark contributes to the checksum. A stream without records contributes nothing,
  * because one of its ends may not know it yet. */
@@ -75,6 +72,8 @@ static void answer_cut(struct shuffle_streams *st, bool is_written)
     }
 }
 
+/* The last eighth of the timeout is left for reporting a late sink, so that the leader learns which
+ * stage is blocked before the whole cut times out. */
 uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
 {
     return st->options.align_timeout_ms * 7 / 8;
@@ -265,6 +264,8 @@ bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
     return in->mark.checkpoint == 0 && in->delivered_records == in->committed_records;
 }
 
+/* True if the sink has received records from a lost source that can never be committed: they are
+ * uncommitted, and the stream has no mark through which a pending cut could still commit them. */
 static bool must_roll_back(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;

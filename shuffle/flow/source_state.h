@@ -162,7 +162,8 @@ static inline bool shuffle_source_has_read_all(const struct shuffle_source *sour
     return source->input.state != SHUFFLE_INPUT_OPEN;
 }
 
-/* True if all records are committed, and the source only waits for its sinks to publish them. */
+/* A source is "lingering" when all its records are committed, but it stays attached until its sinks
+ * have published them or `linger_until_ms` has passed. */
 static inline bool shuffle_source_is_lingering(const struct shuffle_source *source)
 {
     return source->linger_until_ms != 0;

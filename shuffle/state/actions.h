@@ -12,10 +12,10 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_WANT, /* peer: connect; answer LINK_UP or UNREACHABLE */
     SHUFFLE_STREAMS_FRAME, /* link, tag, payload */
     SHUFFLE_STREAMS_BLOCK, /* link, block: one whole frame; the node owns it */
-    SHUFFLE_STREAMS_LINK_USED, /* link, on: a stream starts or stops using the link */
+    SHUFFLE_STREAMS_LINK_USED, /* link, is_used: a stream starts or stops using the link */
     SHUFFLE_STREAMS_CLIENT_FRAME, /* client, tag, payload */
     SHUFFLE_STREAMS_CLIENT_BLOCK, /* client, block: as BLOCK */
-    SHUFFLE_STREAMS_CLIENT_READ, /* client, on: read its socket, or stop */
+    SHUFFLE_STREAMS_CLIENT_READ, /* client, should_read: start or stop reading */
     SHUFFLE_STREAMS_CLIENT_SUMMARY, /* client, rows: RESULT with id 0 */
     SHUFFLE_STREAMS_CLIENT_CLOSE, /* client: close after what is queued */
     SHUFFLE_STREAMS_PUBLISH_SINKS, /* `weft:sinks` has changed */
@@ -24,13 +24,13 @@ enum shuffle_streams_action_type {
             with shuffle_streams_placed */
     SHUFFLE_STREAMS_LAMINAR, /* client, peer, vnode, block: the body of a frame
             05; the pool takes the block, or it stays as it is */
-    SHUFFLE_STREAMS_LAMINAR_FLUSH, /* client, peer: is all for it written? */
-    SHUFFLE_STREAMS_LAMINAR_PAUSE, /* on: stop reading LaminarDB peers */
-    SHUFFLE_STREAMS_LINK_HOLD, /* link, on: stop reading this link */
+    SHUFFLE_STREAMS_LAMINAR_FLUSH, /* client, peer: report when its output is written */
+    SHUFFLE_STREAMS_LAMINAR_PAUSE, /* is_paused: pause or resume LaminarDB peers */
+    SHUFFLE_STREAMS_LINK_HOLD, /* link, is_paused: pause or resume reading the link */
     SHUFFLE_STREAMS_BARRIER, /* peer, barrier: the frame 02 */
-    SHUFFLE_STREAMS_COMMIT_WRITTEN, /* barrier, checksum; not `on`: it has failed, see
-            the list of blocked stages */
-    SHUFFLE_STREAMS_COMMIT_WANTED, /* stage; `on`: sinks has one that is lost */
+    SHUFFLE_STREAMS_COMMIT_WRITTEN, /* barrier, stream_checksum, is_written: if the cut has
+            failed, the list of blocked stages has the reasons */
+    SHUFFLE_STREAMS_COMMIT_WANTED, /* stage, has_lost_sink: if set, `sinks` holds that sink */
     SHUFFLE_STREAMS_NAME_WANTED, /* stage, name, count: the number of its source; answer
             with shuffle_streams_named, or _name_waits */
     SHUFFLE_STREAMS_COMMIT_BLOCKED, /* the list has changed, or is repeated */
@@ -39,9 +39,9 @@ enum shuffle_streams_action_type {
 
 /* How one stream of a source ended. */
 struct shuffle_summary_row {
-    uint64_t node; /* of the sink */
-    uint64_t records; /* routed to it */
-    uint64_t confirmed; /* of them, by the sink */
+    uint64_t node; /* the sink's node */
+    uint64_t records; /* records routed to the sink */
+    uint64_t confirmed; /* records that the sink has confirmed */
     uint64_t bytes; /* bodies alone, as the client counts them */
 };
 
@@ -85,9 +85,9 @@ void shuffle_actions_close(struct actions *q);
 void shuffle_actions_push(
         struct actions *q, const struct shuffle_streams_action *action, struct bytes copied);
 
-/* The same with a copy of `text`. */
+/* Queues `action` with a copy of `text`. */
 void shuffle_actions_push_text(
         struct actions *q, const struct shuffle_streams_action *action, const char *text);
 
-/* False when the queue is empty. */
+/* Removes the oldest action. Returns false if the queue is empty. */
 bool shuffle_actions_pop(struct actions *q, struct shuffle_streams_action *action);

@@ -53,7 +53,7 @@
 #include "shuffle/wire/wire.h"
 
 enum {
-    SHUFFLE_CUT_FINISHED_MAX = 64, /* remembered after their end */
+    SHUFFLE_CUT_FINISHED_MAX = 64, /* the number of ended cuts that are remembered */
     SHUFFLE_CUT_TEXT_BYTES = 256,
 };
 
@@ -64,8 +64,8 @@ struct shuffle_cut_member {
 
 /* What Prepare asks of the streams. Everything is copied. */
 struct shuffle_cut_order {
-    uint64_t checkpoint; /* of this attempt alone; in MARK, and in Weft's 02 */
-    uint64_t announced; /* the number in the 02 of LaminarDB members */
+    uint64_t checkpoint; /* identifies this attempt in MARK and in Weft's Barrier frame */
+    uint64_t announced; /* the number in the Barrier frames of LaminarDB members */
     uint64_t epoch;
     const struct shuffle_cut_member *members; /* all others; ascending ids */
     size_t members_count;
@@ -104,6 +104,6 @@ enum shuffle_cut_event {
  * unread". */
 struct shuffle_cut_blockers {
     char text[SHUFFLE_CUT_TEXT_BYTES]; /* empty: nothing */
-    const uint64_t *nodes; /* that owe a Barrier or MARK; borrowed */
+    const uint64_t *nodes; /* the nodes whose Barrier or MARK is missing; borrowed */
     size_t nodes_count;
 };

@@ -40,7 +40,7 @@ struct shuffle_member_epochs {
 
 struct shuffle_member {
     uint64_t id;
-    uint64_t generation; /* of the session; 0 = unknown yet */
+    uint64_t generation; /* the generation of the member's process, or 0 if not yet known */
     bool live; /* according to the failure detector */
     bool active; /* the member has published that it is active */
     bool draining; /* the member has published that it is leaving */
@@ -57,16 +57,16 @@ struct shuffle_member {
 struct shuffle_member_entry {
     struct shuffle_member facts; /* arrays and texts are our copy */
     bool is_member;
-    uint32_t link; /* outgoing and up, or 0 */
-    uint64_t claimed_generation; /* the highest in an OPEN on a present link */
+    uint32_t link; /* the established outgoing link, or 0 */
+    uint64_t claimed_generation; /* the highest generation in an OPEN on a current link */
     uint32_t claimed_link;
     uint64_t last_live_generation; /* the latest that the failure detector found live */
-    uint64_t dead_generation; /* the latest that was declared dead */
-    uint64_t received_ms; /* when any link last brought anything */
+    uint64_t dead_generation; /* the latest generation that was declared dead */
+    uint64_t received_ms; /* when data last arrived on any of its links */
     uint8_t *memory; /* holds the arrays and texts of `facts` */
 };
 
-/* Zero-initialised, it is empty. */
+/* The table of members. A zeroed struct is an empty table. */
 struct shuffle_members {
     struct shuffle_member_entry *items;
     size_t count;
@@ -75,8 +75,8 @@ struct shuffle_members {
 
 void shuffle_members_close(struct shuffle_members *m);
 
-/* NULL when unknown. The pointer is valid until a member is added or
- * removed. */
+/* Returns the member's entry, or NULL if it is unknown. The pointer is valid until a member is
+ * added or removed. */
 struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *m, uint64_t id);
 
 /* Finds the member's entry, or adds one without facts. */

@@ -24,19 +24,19 @@ struct shuffle_name {
     bool is_removed;
 };
 
-/* Each stage and name at most once. Zero-initialised, the list is empty. */
+/* A list in which each pair of stage and name appears at most once. A zeroed struct is empty. */
 struct shuffle_names {
     struct shuffle_name *items; /* their bytes are owned */
     size_t count;
 };
 
-/* True if both have the same source, or none. */
+/* True if both names are held by the same source, or if neither has a source. */
 bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b);
 
 /* True for names of 32 hexadecimal digits, which pipes and `send --from` generate. */
 bool shuffle_name_is_generated(const struct shuffle_name *name);
 
-/* NULL if the list does not have the stage's name. */
+/* Returns the entry for this stage and name, or NULL. */
 const struct shuffle_name *shuffle_names_find(
         const struct shuffle_names *names, struct bytes stage, struct bytes name);
 

@@ -23,8 +23,8 @@ struct shuffle_placement {
     uint32_t vnodes;
     uint64_t vnode_mask; /* vnodes - 1 when that is a mask, else 0 */
     size_t sinks_count;
-    uint8_t *packed; /* the sinks as the wire has them */
-    uint16_t *owners; /* of each vnode, an index into the sinks */
+    uint8_t *packed; /* the sinks in their wire encoding */
+    uint16_t *owners; /* for each vnode, the index of the sink that owns it */
 };
 
 /* Copies `sinks`: 1 to SHUFFLE_SINKS_MAX, with ascending node ids. */
@@ -35,7 +35,7 @@ void shuffle_placement_close(struct shuffle_placement *p);
 /* Computes the id alone, without a table of owners. */
 uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
 
-/* Borrowed until close. */
+/* Returns the placement's sinks, which are borrowed until the placement is closed. */
 struct shuffle_wire_sinks shuffle_placement_sinks(const struct shuffle_placement *p);
 struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p, size_t index);
 

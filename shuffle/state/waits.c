@@ -15,63 +15,63 @@ enum {
 };
 
 /* The slot of the stage, or the free one where it belongs. */
-static uint32_t *slot_of(const struct shuffle_waits *r, struct bytes stage)
+static uint32_t *slot_of(const struct shuffle_waits *waits, struct bytes stage)
 {
-    size_t at = (size_t)hash_xxh3(stage) % r->slots_count;
+    size_t at = (size_t)hash_xxh3(stage) % waits->slots_count;
 
-    while (r->slots[at] != 0 && !bytes_equal(r->items[r->slots[at] - 1].stage, stage)) {
-        at = (at + 1) % r->slots_count;
+    while (waits->slots[at] != 0 && !bytes_equal(waits->items[waits->slots[at] - 1].stage, stage)) {
+        at = (at + 1) % waits->slots_count;
     }
-    return &r->slots[at];
+    return &waits->slots[at];
 }
 
-const struct shuffle_wait *shuffle_waits_find(const struct shuffle_waits *r, struct bytes stage)
+const struct shuffle_wait *shuffle_waits_find(const struct shuffle_waits *waits, struct bytes stage)
 {
     uint32_t position;
 
-    if (r->count == 0) {
+    if (waits->count == 0) {
         return NULL;
     }
-    assert(r->items != NULL);
-    position = *slot_of(r, stage);
-    return position == 0 ? NULL : &r->items[position - 1];
+    assert(waits->items != NULL);
+    position = *slot_of(waits, stage);
+    return position == 0 ? NULL : &waits->items[position - 1];
 }
 
-/* Makes room for one more. */
-static void grow(struct shuffle_waits *r)
+/* Makes room for one more entry, and keeps the hash table at most half full. */
+static void grow(struct shuffle_waits *waits)
 {
-    if (2 * (r->count + 1) > r->slots_count) {
-        free(r->slots);
-        r->slots_count = r->slots_count == 0 ? FIRST_SLOTS : 2 * r->slots_count;
-        r->slots = xcalloc(r->slots_count, sizeof(*r->slots));
-        r->items = xrealloc(r->items, r->slots_count / 2 * sizeof(*r->items));
-        for (size_t i = 0; i < r->count; i++) {
-            *slot_of(r, r->items[i].stage) = (uint32_t)i + 1;
+    if (2 * (waits->count + 1) > waits->slots_count) {
+        free(waits->slots);
+        waits->slots_count = waits->slots_count == 0 ? FIRST_SLOTS : 2 * waits->slots_count;
+        waits->slots = xcalloc(waits->slots_count, sizeof(*waits->slots));
+        waits->items = xrealloc(waits->items, waits->slots_count / 2 * sizeof(*waits->items));
+        for (size_t i = 0; i < waits->count; i++) {
+            *slot_of(waits, waits->items[i].stage) = (uint32_t)i + 1;
         }
     }
-    assert(r->items != NULL && r->slots != NULL);
+    assert(waits->items != NULL && waits->slots != NULL);
 }
 
-/* One allocation holds the bytes of both. */
-static void add_wait(struct shuffle_waits *r, struct bytes stage, struct bytes text)
+/* Adds the stage unless it is already listed. Its name and the text share one allocation. */
+static void add_wait(struct shuffle_waits *waits, struct bytes stage, struct bytes text)
 {
     uint8_t *copy;
 
-    if (shuffle_waits_find(r, stage) != NULL) {
+    if (shuffle_waits_find(waits, stage) != NULL) {
         return;
     }
-    grow(r);
+    grow(waits);
     copy = xmalloc(stage.size + text.size + 1);
     memcpy(copy, stage.data, stage.size);
     if (text.size > 0) {
         memcpy(copy + stage.size, text.data, text.size);
     }
-    r->items[r->count++] = (struct shuffle_wait){
+    waits->items[waits->count++] = (struct shuffle_wait){
             .stage = bytes_of(copy, stage.size), .text = bytes_of(copy + stage.size, text.size)};
-    *slot_of(r, stage) = (uint32_t)r->count;
+    *slot_of(waits, stage) = (uint32_t)waits->count;
 }
 
-void shuffle_waits_add(struct shuffle_waits *r, struct bytes stage, const char *format, ...)
+void shuffle_waits_add(struct shuffle_waits *waits, struct bytes stage, const char *format, ...)
 {
     char text[SHUFFLE_WAIT_BYTES];
     va_list args;
@@ -79,62 +79,64 @@ void shuffle_waits_add(struct shuffle_waits *r, struct bytes stage, const char *
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    add_wait(r, stage, bytes_text(text));
+    add_wait(waits, stage, bytes_text(text));
 }
 
-void shuffle_waits_clear(struct shuffle_waits *r)
+void shuffle_waits_clear(struct shuffle_waits *waits)
 {
-    for (size_t i = 0; i < r->count; i++) {
-        free((void *)(uintptr_t)r->items[i].stage.data);
+    for (size_t i = 0; i < waits->count; i++) {
+        free((void *)(uintptr_t)waits->items[i].stage.data);
     }
-    free(r->items);
-    free(r->slots);
-    *r = (struct shuffle_waits){.items = NULL};
+    free(waits->items);
+    free(waits->slots);
+    *waits = (struct shuffle_waits){.items = NULL};
 }
 
-void shuffle_waits_set(struct shuffle_waits *r, const struct shuffle_wait *items, size_t count)
+void shuffle_waits_set(struct shuffle_waits *waits, const struct shuffle_wait *items, size_t count)
 {
-    shuffle_waits_clear(r);
+    shuffle_waits_clear(waits);
     for (size_t i = 0; i < count; i++) {
-        add_wait(r, items[i].stage, items[i].text);
+        add_wait(waits, items[i].stage, items[i].text);
     }
 }
 
-void shuffle_waits_set_names(struct shuffle_waits *r, const struct bytes *names, size_t count)
+void shuffle_waits_set_names(struct shuffle_waits *waits, const struct bytes *names, size_t count)
 {
-    shuffle_waits_clear(r);
+    shuffle_waits_clear(waits);
     for (size_t i = 0; i < count; i++) {
-        add_wait(r, names[i], bytes_of(NULL, 0));
+        add_wait(waits, names[i], bytes_of(NULL, 0));
     }
 }
 
-void shuffle_waits_extend(const struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms,
-        uint64_t long_ms, uint64_t end_ms)
+void shuffle_waits_extend(const struct shuffle_waits *waits, struct shuffle_waits *latest,
+        uint64_t now_ms, uint64_t lasted_min_ms, uint64_t grace_ms)
 {
-    for (size_t i = 0; i < r->count; i++) {
-        const struct shuffle_wait *wait = &r->items[i];
+    for (size_t i = 0; i < waits->count; i++) {
+        const struct shuffle_wait *wait = &waits->items[i];
 
-        if (shuffle_waits_find(by, wait->stage) == NULL &&
-                wait->found_ms >= wait->since_ms + long_ms && now_ms < wait->found_ms + end_ms) {
-            add_wait(by, wait->stage, wait->text);
-            by->items[by->count - 1].found_ms = wait->found_ms;
+        if (shuffle_waits_find(latest, wait->stage) == NULL &&
+                wait->found_ms >= wait->since_ms + lasted_min_ms &&
+                now_ms < wait->found_ms + grace_ms) {
+            add_wait(latest, wait->stage, wait->text);
+            latest->items[latest->count - 1].found_ms = wait->found_ms;
         }
     }
 }
 
-void shuffle_waits_update(struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms)
+void shuffle_waits_update(
+        struct shuffle_waits *waits, struct shuffle_waits *latest, uint64_t now_ms)
 {
-    for (size_t i = 0; i < by->count; i++) {
-        const struct shuffle_wait *before = shuffle_waits_find(r, by->items[i].stage);
+    for (size_t i = 0; i < latest->count; i++) {
+        const struct shuffle_wait *before = shuffle_waits_find(waits, latest->items[i].stage);
 
-        by->items[i].since_ms = before == NULL ? now_ms : before->since_ms;
-        if (by->items[i].found_ms == 0) {
-            by->items[i].found_ms = now_ms;
+        latest->items[i].since_ms = before == NULL ? now_ms : before->since_ms;
+        if (latest->items[i].found_ms == 0) {
+            latest->items[i].found_ms = now_ms;
         }
     }
-    shuffle_waits_clear(r);
-    *r = *by;
-    *by = (struct shuffle_waits){.items = NULL};
+    shuffle_waits_clear(waits);
+    *waits = *latest;
+    *latest = (struct shuffle_waits){.items = NULL};
 }
 
 bool shuffle_waits_equal(const struct shuffle_waits *a, const struct shuffle_waits *b)

@@ -10,11 +10,11 @@ enum {
 struct shuffle_wait {
     struct bytes stage;
     struct bytes text; /* such as "waiting for node 3 …" */
-    uint64_t since_ms; /* only set by shuffle_waits_update */
-    uint64_t found_ms; /* latest time that it was found; set by the same */
+    uint64_t since_ms; /* when the wait began; set by shuffle_waits_update */
+    uint64_t found_ms; /* when the wait was last observed; set by shuffle_waits_update */
 };
 
-/* Each stage at most once. Zero-initialised, the list is empty. */
+/* A list in which each stage appears at most once. A zeroed struct is an empty list. */
 struct shuffle_waits {
     struct shuffle_wait *items; /* their bytes are owned */
     size_t count;
@@ -23,28 +23,30 @@ struct shuffle_waits {
 };
 
 /* Adds copies of the stage's name and the formatted reason, unless the stage is already listed. */
-void shuffle_waits_add(struct shuffle_waits *r, struct bytes stage, const char *format, ...)
+void shuffle_waits_add(struct shuffle_waits *waits, struct bytes stage, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
 /* Replaces the list with copies of the items. */
-void shuffle_waits_set(struct shuffle_waits *r, const struct shuffle_wait *items, size_t count);
+void shuffle_waits_set(struct shuffle_waits *waits, const struct shuffle_wait *items, size_t count);
 
 /* Replaces the list with the named stages, which have no reasons. */
-void shuffle_waits_set_names(struct shuffle_waits *r, const struct bytes *names, size_t count);
+void shuffle_waits_set_names(struct shuffle_waits *waits, const struct bytes *names, size_t count);
 
-/* Replaces the list with `by`, which becomes empty. A stage that is in both keeps its
+/* Replaces the list with `latest`, which becomes empty. A stage that is in both keeps its
  * `since_ms`. */
-void shuffle_waits_update(struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms);
+void shuffle_waits_update(
+        struct shuffle_waits *waits, struct shuffle_waits *latest, uint64_t now_ms);
 
-/* Adds to `by` the waits that have lasted for `long_ms` and were last found less than `end_ms` ago.
- * Call it before the update, so that a slow stage is reported as one long wait and not as many
- * short ones. */
-void shuffle_waits_extend(const struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms,
-        uint64_t long_ms, uint64_t end_ms);
+/* Adds to `latest` the waits that have lasted for `lasted_min_ms` and were last found less than
+ * `grace_ms` ago. Call it before the update, so that a slow stage is reported as one long wait and
+ * not as many short ones. */
+void shuffle_waits_extend(const struct shuffle_waits *waits, struct shuffle_waits *latest,
+        uint64_t now_ms, uint64_t lasted_min_ms, uint64_t grace_ms);
 
-void shuffle_waits_clear(struct shuffle_waits *r);
+void shuffle_waits_clear(struct shuffle_waits *waits);
 
 /* Returns the stage's entry, or NULL. */
-const struct shuffle_wait *shuffle_waits_find(const struct shuffle_waits *r, struct bytes stage);
+const struct shuffle_wait *shuffle_waits_find(
+        const struct shuffle_waits *waits, struct bytes stage);
 
 bool shuffle_waits_equal(const struct shuffle_waits *a, const struct shuffle_waits *b);

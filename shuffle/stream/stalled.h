@@ -2,8 +2,8 @@
  *
  * A stage is stalled if the records of a local source or sink have not moved for a second, or if
  * a source finds no sinks. For exactly-once stages, the node supplies the reasons
- * (`without_epochs`). The program of an established source is sent STATE 1 after ten seconds of
- * waiting, and STATE 0 when its records move again. */
+ * (`without_epochs`). The program of an established source is sent SHUFFLE_STATE_WAITING after ten
+ * seconds of waiting, and SHUFFLE_STATE_ATTACHED when its records move again. */
 #pragma once
 
 #include "shuffle/state/waits.h"

@@ -225,7 +225,7 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
     } else if (laminar != NULL) {
         is_ok = is_ok && shuffle_laminar_client(st, laminar, tag, &frame, &own);
     } else {
-        is_ok = true; /* the client has ended already */
+        is_ok = true; /* The program has already been detached, so its frame is ignored. */
     }
     block_free(own);
     return is_ok;

@@ -13,5 +13,5 @@
 
 #include "shuffle/flow/context.h"
 
-/* Asserts that every program that has work to do is due. */
+/* Asserts that no wake-up was missed: every program that has work to do is scheduled for a turn. */
 void shuffle_turn_check(const struct shuffle_streams *st);

@@ -3,8 +3,8 @@
  * stages cannot be cut.
  *
  * Each epoch of a history has one value, and each member of its cut has written its part. The
- * outcome of a cut is the same on all nodes, and never changes. When the faults end, commits resume;
- * only a majority of emptied voters needs a forced recovery. */
+ * outcome of a cut is the same on all nodes, and never changes. When the faults end, commits
+ * resume; only a majority of emptied voters needs a forced recovery. */
 #include "base/prng.h"
 #include "node/commit/commit.h"
 #include "tests/cmocka.h"
