@@ -48,7 +48,7 @@ static void on_prepare(
         refuse(c, from, r->attempt);
         return;
     }
-    if (c->part.cut == cut) {
+    if (c->part.cut_id == cut) {
         if (commit_is_durable(c)) {
             /* The leader has repeated its request, so the first answer may have been lost. */
             commit_part_send_written(c);
@@ -88,7 +88,7 @@ static void on_decided(
 
 static void on_cancel(struct commit *c, const struct control_commit *r)
 {
-    if (c->part.cut == commit_cut_number(r->proposer, r->generation, r->attempt)) {
+    if (c->part.cut_id == commit_cut_number(r->proposer, r->generation, r->attempt)) {
         commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
     }
 }

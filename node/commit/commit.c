@@ -287,7 +287,7 @@ void commit_check(const struct commit *c)
 
     assert(c->acceptor.accepted.text == NULL || c->acceptor.accepted.epoch == head + 1);
     assert(commit_compare_terms(c->acceptor.accepted.term, c->acceptor.promised) <= 0);
-    assert(c->part.cut == 0 || c->part.epoch == head + 1);
+    assert(c->part.cut_id == 0 || c->part.epoch == head + 1);
     assert(c->cut_epoch <= head);
     assert((c->roster.history != 0) == (c->roster.voters_count > 0));
     assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.tenure == COMMIT_ELECTED);

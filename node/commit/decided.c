@@ -64,7 +64,7 @@ void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit
 {
     uint64_t cut = commit_cut_number(r->proposer, r->generation, r->attempt);
     struct commit_action action = commit_part_end(
-            c, c->part.cut == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
+            c, c->part.cut_id == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(r->epoch == commit_log_head(&c->log) + 1);
     commit_confirm_places(c);
@@ -145,7 +145,7 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
     }
     /* The leader may include a node in epochs before that node considers itself joined. Its part in
      * a cut and its running streams must then be ended like those of any other node. */
-    if (!c->startup.has_joined && c->part.cut == 0 &&
+    if (!c->startup.has_joined && c->part.cut_id == 0 &&
             (c->startup.may_be_stale || c->places_count == 0)) {
         commit_take_places(c, r);
         commit_names_replace(c, r, head);
@@ -153,8 +153,8 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
         set_decided(c, now_ms, r);
         return;
     }
-    outcome = c->part.cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN
-                               : commit_log_find(&c->log, c->part.epoch, c->part.cut);
+    outcome = c->part.cut_id == 0 ? SHUFFLE_OUTCOME_UNKNOWN
+                                  : commit_log_find(&c->log, c->part.epoch, c->part.cut_id);
     own = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
     action = commit_part_end(c, outcome);
     commit_take_places(c, r);

@@ -101,7 +101,7 @@ static bool is_unshared(const struct commit *c, const struct commit_log *other, 
 /* A cut that this node has only taken part in counts too, because others may have decided it. */
 static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
 {
-    return is_unshared(c, other, c->cut_epoch) || c->part.cut != 0 ||
+    return is_unshared(c, other, c->cut_epoch) || c->part.cut_id != 0 ||
            (c->acceptor.accepted.text != NULL && is_cut(c, bytes_text(c->acceptor.accepted.text)));
 }
 

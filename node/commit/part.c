@@ -12,17 +12,19 @@ enum {
 /* The `cut` of the returned action is 0 if no cut was running. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    struct commit_action action = {
-            .type = COMMIT_DECIDED, .cut = c->part.cut, .epoch = c->part.epoch, .outcome = outcome};
+    struct commit_action action = {.type = COMMIT_DECIDED,
+            .cut = c->part.cut_id,
+            .epoch = c->part.epoch,
+            .outcome = outcome};
 
-    c->part.cut = 0;
+    c->part.cut_id = 0;
     c->part.keepalive_ms = DEADLINE_NEVER;
     return action;
 }
 
 void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    if (c->part.cut != 0) {
+    if (c->part.cut_id != 0) {
         commit_emit(c, commit_part_end(c, outcome));
     }
 }
@@ -48,7 +50,7 @@ void commit_part_begin(
     assert(commit_compare_terms(commit_term_of(r), c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
     commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
-    c->part.cut = commit_cut_number(r->proposer, r->generation, r->attempt);
+    c->part.cut_id = commit_cut_number(r->proposer, r->generation, r->attempt);
     c->part.is_written = false;
     c->part.epoch = r->epoch;
     c->part.attempt = r->attempt;
@@ -70,7 +72,7 @@ void commit_part_send_written(struct commit *c)
             .names = c->part.names.items,
             .names_count = c->part.names.count};
 
-    if (c->part.cut != 0 && c->part.is_written) {
+    if (c->part.cut_id != 0 && c->part.is_written) {
         c->part.keepalive_ms = DEADLINE_NEVER;
         commit_send(c, c->part.leader, &written);
     }
@@ -84,7 +86,7 @@ void commit_send_blocked(struct commit *c, uint64_t to)
             .round = c->acceptor.promised.round,
             .term_leader = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
-            .attempt = c->part.cut == 0 ? 0 : c->part.attempt};
+            .attempt = c->part.cut_id == 0 ? 0 : c->part.attempt};
 
     shuffle_waits_set(&waits, c->part.blocked.items, c->part.blocked.count);
     for (size_t i = 0; c->disk.is_failing && i < self->sinks_count; i++) {
@@ -103,7 +105,7 @@ void commit_send_blocked(struct commit *c, uint64_t to)
 void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t stream_checksum,
         const struct shuffle_names *names)
 {
-    if (cut == 0 || cut != c->part.cut) {
+    if (cut == 0 || cut != c->part.cut_id) {
         return;
     }
     c->part.is_written = true;
@@ -120,7 +122,7 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t st
 void commit_not_written(
         struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked)
 {
-    if (cut == 0 || cut != c->part.cut) {
+    if (cut == 0 || cut != c->part.cut_id) {
         return;
     }
     c->part.keepalive_ms = DEADLINE_NEVER;
@@ -135,7 +137,7 @@ void commit_not_written(
 
 void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
 {
-    uint64_t leader = c->part.cut != 0 ? c->part.leader : commit_leader(c);
+    uint64_t leader = c->part.cut_id != 0 ? c->part.leader : commit_leader(c);
     const struct shuffle_member_entry *entry = commit_find_node(c, leader);
 
     shuffle_waits_set(&c->part.blocked, blocked->items, blocked->count);

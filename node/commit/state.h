@@ -284,7 +284,7 @@ struct commit_disk {
 /* This node's part in the latest cut (part.c). */
 struct commit_part {
     /* The cut's number, or 0 if no cut is running here. */
-    uint64_t cut;
+    uint64_t cut_id;
     /* The epoch that the cut becomes if it is decided. */
     uint64_t epoch;
     uint64_t attempt;

@@ -154,7 +154,7 @@ static void begin_cut(struct node *n, const struct control_commit *r)
     }
     shuffle_streams_begin_commit_cut(&n->streams, n->now_ms,
             &(struct shuffle_commit_order){
-                    .checkpoint = commit_cut_number(r->proposer, r->generation, r->attempt),
+                    .cut_id = commit_cut_number(r->proposer, r->generation, r->attempt),
                     .epoch = r->epoch,
                     .members = r->members,
                     .members_count = r->members_count,

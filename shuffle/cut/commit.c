@@ -162,7 +162,7 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     struct shuffle_commit *commit = st->commit;
 
     commit->cut.phase = SHUFFLE_PHASE_WRITING;
-    commit->cut.checkpoint = order->checkpoint;
+    commit->cut.checkpoint = order->cut_id;
     commit->cut.epoch = order->epoch;
     commit->begun_ms = st->now_ms;
     commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
@@ -177,7 +177,7 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
 void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order)
 {
-    assert(order->checkpoint != 0);
+    assert(order->cut_id != 0);
     assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
     shuffle_streams_begin(st, now_ms);
     if (order->wait_ms == 0) {

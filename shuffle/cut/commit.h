@@ -69,7 +69,7 @@ struct shuffle_commit {
 
 /* What a cut asks of the streams. Everything is copied. */
 struct shuffle_commit_order {
-    uint64_t checkpoint; /* number of the cut */
+    uint64_t cut_id; /* number of the cut */
     uint64_t epoch;
     const uint64_t *members; /* nodes that take part */
     size_t members_count;

@@ -239,7 +239,7 @@ static void begin_cut(struct fixture *f)
     f->cut++;
     f->is_written = false;
     shuffle_streams_begin_commit_cut(&f->st, f->now_ms,
-            &(struct shuffle_commit_order){.checkpoint = f->cut,
+            &(struct shuffle_commit_order){.cut_id = f->cut,
                     .epoch = f->cut,
                     .members = members,
                     .members_count = 1,
