@@ -333,6 +333,7 @@ static void finish_list(struct placement *p, uint64_t now_ms, size_t at)
     struct shuffle_wire_sinks sinks = list_sinks(p, &list, &w);
 
     p->lists[at] = p->lists[--p->lists_count];
+    p->lists[p->lists_count].members = NULL; /* The vacated slot owns nothing. */
     if (in_force != NULL) {
         keep_in_force(p, in_force, &sinks, memory + most);
     } else {
