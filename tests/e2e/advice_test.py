@@ -120,6 +120,7 @@ ELSEWHERE = (
     "which knows the latest commits; start it with its data",  # commit_upgrade_test.py
     "has dropped; start them, or if they are lost",  # commit_upgrade_test.py
     "stop the sinks of another stage",  # commit_limits_test.c
+    "another cluster may have written; choose another directory",  # cmd_recv_test.c
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path
 )
 
@@ -757,13 +758,10 @@ class Directories(Advice):
         for epoch in range(1, 200):
             self.path(f"old/words-{epoch:012}-1", "earlier\n")
         sink = self.spawn(node, "recv", "words", "--commit-to", self.path("old"))
-        source = self.spawn(node, "send", "words", self.path("input", "loom\n"))
         self.assertEqual(sink.wait(30), NO)
-        self.assertIn("another cluster may have written; choose another directory",
-                      sink.stderr.read().decode())
-        source.kill()
+        self.assertIn("start again with a new directory", sink.stderr.read().decode())
         self.spawn(node, "recv", "words", "--commit-to", self.path("new"), "--follow")
-        self.works(node, "send", "words", self.path("input"))
+        self.works(node, "send", "words", self.path("input", "loom\n"))
 
 
 class Collected(unittest.TestCase):
