@@ -352,7 +352,10 @@ static int settle_if_due(struct batch_sink *s)
 {
     int rc = committer_settle(&s->committer, &s->error);
 
-    update_ready(s);
+    /* A pass that has failed does not know the first unsettled file. */
+    if (rc == 0) {
+        update_ready(s);
+    }
     return rc;
 }
 

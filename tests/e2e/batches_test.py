@@ -550,6 +550,20 @@ class Failures(Batches):
             self.assertEqual(list(next(batches)), [b"one"])
             batches.close()
 
+    def test_batch_after_a_file_with_an_unknown_outcome_is_held_back(self):
+        """A program that stored the later number would skip the earlier file for good."""
+        path = os.path.join(self.cluster.dir, "mock")
+        os.mkdir(self.directory)
+        for name in (".orders-000000000003-2.77", "orders-000000000005-2"):
+            with open(os.path.join(self.directory, name), "wb") as file:
+                file.write(b"\x89WB\x01\0\0\0\0\3\0\0\0one")
+        with Mock(path, {"outcome": "unknown", "decided": "9", "node": "1"}):
+            self.assertIn("if its records are missing", self.run_c(path))
+            batches = weft.connect(path).batches("orders", self.directory, 0, timeout=30)
+            with self.assertRaisesRegex(weft.StreamError, "if its records are missing"):
+                next(batches)
+        self.assertFalse(os.path.exists(os.path.join(self.cluster.dir, "results.last")))
+
     def test_file_of_an_epoch_that_was_counted_is_removed(self):
         """A node that has restarted numbers marks without a cut from 1 again."""
         path = os.path.join(self.cluster.dir, "mock")
