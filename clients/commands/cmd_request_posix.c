@@ -330,7 +330,7 @@ static int watch(const struct cli *cli, struct client *client, uint64_t deadline
         if (rc == CLIENT_TIMED_OUT) {
             return cmd_timed_out(cli);
         }
-        if (rc == CLIENT_UNREAD) {
+        if (rc == CLIENT_OUTPUT_CLOSED) {
             break;
         }
         if (rc != 0) {

@@ -137,15 +137,15 @@ static void put_nodes(FILE *out, const char *before, struct json_object *ids, co
 
 /* --- tables --- */
 
-struct shown {
+struct table_column {
     struct column column;
     const char *field;
     /* Adds the cell; NULL = the value of the field. */
     void (*cell)(struct columns *c, struct json_object *row, const char *field);
 };
 
-static void put_table(FILE *out, struct json_object *rows, const struct shown *shown, size_t count,
-        const struct columns_style *style)
+static void put_table(FILE *out, struct json_object *rows, const struct table_column *shown,
+        size_t count, const struct columns_style *style)
 {
     struct column columns[COLUMNS_MAX];
     struct columns c;
@@ -156,7 +156,7 @@ static void put_table(FILE *out, struct json_object *rows, const struct shown *s
     columns_init(&c, columns, count, style);
     for (size_t i = 0; i < json_count(rows) * count; i++) {
         struct json_object *row = json_item(rows, i / count);
-        const struct shown *s = &shown[i % count];
+        const struct table_column *s = &shown[i % count];
         char text[FORMAT_TEXT_BYTES];
 
         if (s->cell != NULL) {
@@ -189,7 +189,7 @@ static void cell_count(struct columns *c, struct json_object *row, const char *f
 
 void show_keyring(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    static const struct shown shown[] = {
+    static const struct table_column shown[] = {
             {{"FINGERPRINT", false, 0}, "fingerprint", NULL},
             {{"USED BY", true, 0}, "used_by", cell_count},
             {{"HELD BY", true, 0}, "held_by", cell_count},
@@ -244,7 +244,7 @@ static void cell_heard(struct columns *c, struct json_object *member, const char
 
 void show_members(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    static const struct shown shown[] = {
+    static const struct table_column shown[] = {
             {{"ID", true, 0}, "id", NULL},
             {{"NAME", false, 0}, "name", cell_name},
             {{"STATE", false, 0}, "state", cell_state},
@@ -427,7 +427,7 @@ static void cell_ids(struct columns *c, struct json_object *stage, const char *f
     free(w.data);
 }
 
-static const struct shown peers_shown[] = {
+static const struct table_column peers_shown[] = {
         {{"PEER", true, 0}, "id", NULL},
         {{"ADDRESS", false, 0}, "addr", NULL},
         {{"DIALECT", false, 0}, "dialect", NULL},
@@ -441,7 +441,7 @@ static const struct shown peers_shown[] = {
         {{"LAST ERROR", false, 0}, "last_error", NULL},
 };
 
-static const struct shown stages_shown[] = {
+static const struct table_column stages_shown[] = {
         {{"STAGE", false, 0}, "name", NULL},
         {{"SOURCES", true, 0}, "sources", NULL},
         {{"SINKS", true, 0}, "sinks", NULL},
@@ -454,7 +454,7 @@ static const struct shown stages_shown[] = {
         {{"PLACEMENT", false, 0}, "placement", cell_ids},
 };
 
-static const struct shown names_shown[] = {
+static const struct table_column names_shown[] = {
         {{"SOURCE", false, 0}, "name", NULL},
         {{"STAGE", false, 0}, "stage", NULL},
         {{"COMMITTED", true, 0}, "records", NULL},
@@ -462,8 +462,8 @@ static const struct shown names_shown[] = {
         {{"ENDED IN EPOCH", true, 0}, "ended", NULL},
 };
 
-static void put_rows(FILE *out, struct json_object *rows, const struct shown *shown, size_t count,
-        const struct columns_style *style)
+static void put_rows(FILE *out, struct json_object *rows, const struct table_column *shown,
+        size_t count, const struct columns_style *style)
 {
     if (json_count(rows) > 0) {
         (void)fputc('\n', out);
@@ -557,7 +557,7 @@ static void cell_outcome(struct columns *c, struct json_object *checkpoint, cons
 
 void show_checkpoints(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    static const struct shown shown[] = {
+    static const struct table_column shown[] = {
             {{"EPOCH", true, 0}, "epoch", NULL},
             {{"LEADER", true, 0}, "leader", NULL},
             {{"OUTCOME", false, 0}, "outcome", cell_outcome},
@@ -587,7 +587,7 @@ static void cell_text(struct columns *c, struct json_object *row, const char *fi
 
 void show_keys(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    static const struct shown shown[] = {
+    static const struct table_column shown[] = {
             {{"NODE", true, 0}, "node", cell_text},
             {{"VERSION", true, 0}, "version", cell_text},
             {{"KEY", false, 0}, "key", cell_text},

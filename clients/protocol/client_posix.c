@@ -42,7 +42,7 @@ void client_adopt(struct client *c, int fd)
     *c = (struct client){.fd = fd, .out_fd = -1, .frame_max = SHUFFLE_FRAME_MAX};
     (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
     (void)fcntl(fd, F_SETFL, O_NONBLOCK);
-    client_widen(fd);
+    client_enlarge_send_buffer(fd);
 }
 
 int client_release(struct client *c)
@@ -53,7 +53,7 @@ int client_release(struct client *c)
     return fd;
 }
 
-void client_widen(int fd)
+void client_enlarge_send_buffer(int fd)
 {
     const int bytes = CLIENT_SOCKET_BYTES;
 
@@ -335,7 +335,7 @@ static int wait_once(struct client *c, uint64_t deadline_ms, struct error *err)
         return ready == 0 ? CLIENT_TIMED_OUT : 0;
     }
     if ((fds[1].revents & (POLLERR | POLLHUP)) != 0) {
-        return CLIENT_UNREAD;
+        return CLIENT_OUTPUT_CLOSED;
     }
     if ((fds[0].revents & POLLOUT) != 0) {
         client_flush(c);

@@ -27,7 +27,7 @@ enum {
     CLIENT_READ_BYTES = 128 << 10, /* per read */
     CLIENT_SOCKET_BYTES = 512 << 10,
     CLIENT_TIMED_OUT = 1, /* deadline passed */
-    CLIENT_UNREAD = 2, /* the reader of `out_fd` has closed it */
+    CLIENT_OUTPUT_CLOSED = 2, /* the reader of `out_fd` has closed it */
     CLIENT_BUSY = 3, /* the node's queue of new connections is full */
 };
 
@@ -65,7 +65,7 @@ void client_adopt(struct client *c, int fd);
 int client_release(struct client *c);
 
 /* Enlarges the socket's send buffer. */
-void client_widen(int fd);
+void client_enlarge_send_buffer(int fd);
 
 void client_close(struct client *c);
 
@@ -113,7 +113,7 @@ struct client_answer {
 void client_call(struct client *c, const struct request *request);
 void client_call_json(struct client *c, struct bytes json);
 
-/* Waits for the next answer to the latest CALL: 0, CLIENT_TIMED_OUT, CLIENT_UNREAD,
+/* Waits for the next answer to the latest CALL: 0, CLIENT_TIMED_OUT, CLIENT_OUTPUT_CLOSED,
  * or ERR_IO if the node closed the connection first. */
 int client_answer(
         struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err);

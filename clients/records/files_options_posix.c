@@ -64,7 +64,7 @@ static bool is_terminal(const char *path)
     return is_tty;
 }
 
-bool files_are_typed(const struct files_options *options)
+bool files_include_terminal(const struct files_options *options)
 {
     for (size_t i = 0; options->spool == NULL && i < files_count(options); i++) {
         if (is_terminal(files_path_at(options, i))) {

@@ -39,4 +39,4 @@ enum magic_status files_find_magic(
         const struct input *in, const struct files_options *options, const struct magic **magic);
 
 /* True if one of the files, or standard input, is a terminal. */
-bool files_are_typed(const struct files_options *options);
+bool files_include_terminal(const struct files_options *options);

@@ -564,7 +564,7 @@ int send_run(int fd, const struct send_options *options)
     };
 
     files_init(&s.files, &options->files);
-    progress_init(&s.progress, options->shows_progress, files_are_typed(&options->files));
+    progress_init(&s.progress, options->shows_progress, files_include_terminal(&options->files));
     if (options->files.spool != NULL && !options->files.spool->is_of_pipe) {
         options->files.spool->report =
                 (struct spool_report){.print = print_spool_message, .context = &s};

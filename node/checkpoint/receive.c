@@ -3,7 +3,7 @@
 
 enum {
     /* The number of older unknown outcomes that are requested in each round. */
-    ASKED_IN_TURN = 3,
+    OLDER_OUTCOMES_PER_ROUND = 3,
 };
 
 static enum shuffle_outcome_code code_of(const struct control_announcement *a)
@@ -133,8 +133,8 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
         if (!is_unknown(entry)) {
             continue;
         }
-        if (unknown == 0 ||
-                (unknown > c->inquiry.offset && unknown <= c->inquiry.offset + ASKED_IN_TURN)) {
+        if (unknown == 0 || (unknown > c->inquiry.offset &&
+                                    unknown <= c->inquiry.offset + OLDER_OUTCOMES_PER_ROUND)) {
             checkpoint_send_all(c, &(struct control_request){.why = CONTROL_WHY_OUTCOME,
                                            .leader = entry->leader,
                                            .generation = entry->generation,
@@ -142,7 +142,7 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
         }
         unknown++;
     }
-    c->inquiry.offset += ASKED_IN_TURN;
+    c->inquiry.offset += OLDER_OUTCOMES_PER_ROUND;
     if (c->inquiry.offset + 1 >= unknown) {
         c->inquiry.offset = 0;
     }

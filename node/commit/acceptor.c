@@ -42,7 +42,7 @@ static void on_elect(
 static void on_prepare(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
-    uint64_t cut = commit_cut_number(r->proposer, r->generation, r->attempt);
+    uint64_t cut = commit_cut_id(r->proposer, r->generation, r->attempt);
 
     if (!is_next(c, r)) {
         refuse(c, from, r->attempt);
@@ -88,8 +88,8 @@ static void on_decided(
 
 static void on_cancel(struct commit *c, const struct control_commit *r)
 {
-    if (c->part.cut_id == commit_cut_number(r->proposer, r->generation, r->attempt)) {
-        commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
+    if (c->part.cut_id == commit_cut_id(r->proposer, r->generation, r->attempt)) {
+        commit_part_cancel(c, SHUFFLE_OUTCOME_ABORTED);
     }
 }
 

@@ -99,13 +99,13 @@ void commit_close(struct commit *c)
     actions_close(&c->actions);
 }
 
-void commit_generation(struct commit *c, uint64_t generation)
+void commit_set_generation(struct commit *c, uint64_t generation)
 {
     assert(generation > c->options.generation);
     c->options.generation = generation;
     commit_self(c)->generation = generation;
     /* The other members may still commit the cut, so its outcome is unknown. */
-    commit_cancel_cut(c, SHUFFLE_OUTCOME_UNKNOWN);
+    commit_part_cancel(c, SHUFFLE_OUTCOME_UNKNOWN);
     commit_lead_close(&c->lead);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
@@ -121,7 +121,7 @@ static void members_changed(struct commit *c, uint64_t now_ms)
     commit_tick(c, now_ms);
 }
 
-void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining)
+void commit_set_node_state(struct commit *c, uint64_t now_ms, bool active, bool draining)
 {
     commit_self(c)->active = active && c->options.has_disk;
     commit_self(c)->draining = draining && c->options.has_disk;
@@ -133,7 +133,7 @@ void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining)
     members_changed(c, now_ms);
 }
 
-void commit_sinks(
+void commit_set_sinks(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count)
 {
     struct shuffle_member facts = *commit_self(c);

@@ -76,7 +76,7 @@ enum commit_action_type {
     COMMIT_CUT,
     /* Unless `cut` is 0, this node's part in that cut for `epoch` has ended with `outcome`. Unless
      * `record` is NULL, its placements are now in force. */
-    COMMIT_DECIDED,
+    COMMIT_OUTCOME,
     /* This node has missed a cut. End its sources and sinks of all exactly-once stages except those
      * in the `without` list of `record`. */
     COMMIT_MISSED,
@@ -90,7 +90,7 @@ enum commit_action_type {
     /* A name has left the table for the reason in `removal`. `record` contains its last entry. */
     COMMIT_NAME_REMOVED,
     /* Write `text` to the log. */
-    COMMIT_LOG,
+    COMMIT_STORE_FAILED,
 };
 
 struct commit_action {
@@ -114,7 +114,7 @@ void commit_close(struct commit *c);
 
 /* Reports that the node has rejoined under a higher generation. This ends its term, and its part in
  * a running cut. */
-void commit_generation(struct commit *c, uint64_t generation);
+void commit_set_generation(struct commit *c, uint64_t generation);
 
 /* Returns the facts about this node that it publishes to the others. */
 static inline struct shuffle_member *commit_self(const struct commit *c)
@@ -137,10 +137,10 @@ static inline bool commit_term_is_new(const struct commit *c)
 /* --- events that the node reports --- */
 
 /* Reports whether this node is active, is draining, or is neither. */
-void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining);
+void commit_set_node_state(struct commit *c, uint64_t now_ms, bool active, bool draining);
 
 /* Replaces the list of this node's committing sinks. */
-void commit_sinks(
+void commit_set_sinks(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count);
 
 /* Reports that the member with that id has changed or was removed from the table. */
@@ -162,7 +162,7 @@ void commit_not_written(
 
 /* Reports the stages that cannot be cut on this node. Call it whenever the list changes, and every
  * second while the list is not empty. */
-void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
+void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
 
 /* Completes COMMIT_STORE. `error` is NULL, or the system's description of the failure. */
 void commit_stored(struct commit *c, uint64_t now_ms, const char *error);
@@ -220,7 +220,7 @@ bool commit_next(struct commit *c, struct commit_action *action);
 bool commit_delays_shutdown(const struct commit *c);
 
 /* Returns whether gossip shows that voter as live, with the listed disk id. */
-bool commit_quorum_is_present(const struct commit *c, const struct control_node *voter);
+bool commit_voter_is_present(const struct commit *c, const struct control_node *voter);
 
 /* Returns whether the cluster still follows the rule of earlier releases and cannot switch to
  * voters yet. `why` may be NULL. */

@@ -55,14 +55,14 @@ void commit_confirm_places(struct commit *c)
                 (struct shuffle_cut_placement){bytes_text(c->places[i].stage), c->places[i].sinks};
     }
     if (c->startup.may_be_stale) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_DECIDED, .record = &r});
+        commit_emit(c, (struct commit_action){.type = COMMIT_OUTCOME, .record = &r});
     }
     c->startup.may_be_stale = false;
 }
 
 void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    uint64_t cut = commit_cut_number(r->proposer, r->generation, r->attempt);
+    uint64_t cut = commit_cut_id(r->proposer, r->generation, r->attempt);
     struct commit_action action = commit_part_end(
             c, c->part.cut_id == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
@@ -163,7 +163,7 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
          * effect. */
         commit_emit(c, action);
         end_missed(c, head, own);
-        action = (struct commit_action){.type = COMMIT_DECIDED};
+        action = (struct commit_action){.type = COMMIT_OUTCOME};
     }
     action.record = r;
     commit_emit(c, action);

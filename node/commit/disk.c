@@ -25,7 +25,7 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
         return;
     }
     if (!commit_write_state(c, CONTROL_STATE, 0, "")) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_LOG,
+        commit_emit(c, (struct commit_action){.type = COMMIT_STORE_FAILED,
                                .text = "the placements of all stages and the names of their "
                                        "sources exceed the limit of 1 MiB"});
         c->disk.is_failing = true;
@@ -87,7 +87,7 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
             answer_step(c, c->disk.running_answer.to, c->disk.running_answer.step);
         }
     } else {
-        commit_emit(c, (struct commit_action){.type = COMMIT_LOG, .text = error});
+        commit_emit(c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
         c->disk.retry_ms = now_ms + STORE_RETRY_MS;
         c->disk.is_dirty = true;
         if (c->disk.next_answer.to == 0) {

@@ -67,7 +67,7 @@ static uint64_t find_absent_voter(
     for (size_t i = 0; i < c->roster.voters_count; i++) {
         const struct control_node *voter = &c->roster.voters[i];
 
-        if (!commit_quorum_is_present(c, voter) && is_given_up(forget, voter->id) == named) {
+        if (!commit_voter_is_present(c, voter) && is_given_up(forget, voter->id) == named) {
             return voter->id;
         }
     }
@@ -82,7 +82,7 @@ static int check_not_running(
         uint64_t id = forget->ids[i];
         const struct shuffle_member_entry *entry = commit_find_node(c, id);
         const struct control_node *voter = commit_roster_find_voter(&c->roster, id);
-        bool is_lost = voter != NULL ? !commit_quorum_is_present(c, voter)
+        bool is_lost = voter != NULL ? !commit_voter_is_present(c, voter)
                                      : c->roster.history == 0 && !commit_quorum_is_possible(c);
 
         if (entry != NULL && commit_is_participant(c, entry) && !is_lost) {

@@ -78,7 +78,7 @@ uint64_t commit_history_holder(const struct commit *c)
 uint64_t commit_history_of_proposer(const struct control_commit *value)
 {
     bool is_founding =
-            value->history == commit_cut_number(value->proposer, value->generation, value->attempt);
+            value->history == commit_cut_id(value->proposer, value->generation, value->attempt);
 
     return is_founding ? value->former : value->history;
 }

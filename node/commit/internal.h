@@ -147,7 +147,7 @@ struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code
 void commit_part_report_disk(struct commit *c, uint64_t now_ms);
 
 /* Ends this node's part in the running cut, if there is one. */
-void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome);
+void commit_part_cancel(struct commit *c, enum shuffle_outcome_code outcome);
 
 /* Reports the stages that cannot be cut on this node. The message also serves as a keepalive. */
 void commit_send_blocked(struct commit *c, uint64_t to);

@@ -7,7 +7,7 @@
 
 #include "base/hash.h"
 
-uint64_t commit_cut_number(uint64_t leader, uint64_t generation, uint64_t attempt)
+uint64_t commit_cut_id(uint64_t leader, uint64_t generation, uint64_t attempt)
 {
     const uint64_t parts[] = {leader, generation, attempt};
     uint64_t number = hash_words(parts, 3);
@@ -54,7 +54,7 @@ void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader, uin
 
 static uint64_t cut_of(const struct commit_range *r, uint64_t epoch)
 {
-    return commit_cut_number(r->leader, r->generation, r->attempt + (epoch - r->first));
+    return commit_cut_id(r->leader, r->generation, r->attempt + (epoch - r->first));
 }
 
 enum shuffle_outcome_code commit_log_find(

@@ -36,7 +36,7 @@ struct commit_log {
 };
 
 /* Returns the number by which programs and streams identify a cut. It is never 0. */
-uint64_t commit_cut_number(uint64_t leader, uint64_t generation, uint64_t attempt);
+uint64_t commit_cut_id(uint64_t leader, uint64_t generation, uint64_t attempt);
 
 /* Returns the latest decided epoch, or 0 if there is none. */
 uint64_t commit_log_head(const struct commit_log *log);

@@ -12,7 +12,7 @@ enum {
 /* The `cut` of the returned action is 0 if no cut was running. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    struct commit_action action = {.type = COMMIT_DECIDED,
+    struct commit_action action = {.type = COMMIT_OUTCOME,
             .cut = c->part.cut_id,
             .epoch = c->part.epoch,
             .outcome = outcome};
@@ -22,7 +22,7 @@ struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code
     return action;
 }
 
-void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
+void commit_part_cancel(struct commit *c, enum shuffle_outcome_code outcome)
 {
     if (c->part.cut_id != 0) {
         commit_emit(c, commit_part_end(c, outcome));
@@ -49,8 +49,8 @@ void commit_part_begin(
     assert(r->epoch == commit_log_head(&c->log) + 1);
     assert(commit_compare_terms(commit_term_of(r), c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
-    commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
-    c->part.cut_id = commit_cut_number(r->proposer, r->generation, r->attempt);
+    commit_part_cancel(c, SHUFFLE_OUTCOME_ABORTED);
+    c->part.cut_id = commit_cut_id(r->proposer, r->generation, r->attempt);
     c->part.is_written = false;
     c->part.epoch = r->epoch;
     c->part.attempt = r->attempt;
@@ -127,7 +127,7 @@ void commit_not_written(
     }
     c->part.keepalive_ms = DEADLINE_NEVER;
     if (c->part.can_skip_stages) {
-        commit_blocked(c, now_ms, blocked);
+        commit_report_blocked(c, now_ms, blocked);
     } else {
         commit_send_state(c, c->part.leader, CONTROL_REFUSE, c->part.attempt,
                 "a stage is not ready to commit");
@@ -135,7 +135,7 @@ void commit_not_written(
     }
 }
 
-void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
+void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
 {
     uint64_t leader = c->part.cut_id != 0 ? c->part.leader : commit_leader(c);
     const struct shuffle_member_entry *entry = commit_find_node(c, leader);

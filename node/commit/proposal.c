@@ -16,7 +16,7 @@ bool commit_proposal_is_due(const struct commit *c)
 }
 
 /* Plans the next placements, and returns whether there is any reason for an epoch. */
-static bool is_needed(struct commit *c, struct commit_plan *plan)
+static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 {
     commit_plan(c, plan);
     if (plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
@@ -57,7 +57,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
     }
     if (c->lead.change == COMMIT_STARTS_HISTORY) {
         next->former = c->roster.history;
-        next->history = commit_cut_number(value.proposer, value.generation, value.attempt);
+        next->history = commit_cut_id(value.proposer, value.generation, value.attempt);
     }
     commit_roster_write(next, &value);
     value.keeper = commit_keeper_choose(c, plan, next);
@@ -118,7 +118,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
 
 /* The roster changes only in the first epoch of a term. A change that the last election has chosen
  * is proposed before the roster is reviewed again. */
-static bool needs_other_roster(struct commit *c)
+static bool review_roster(struct commit *c)
 {
     if (!commit_agenda_has(c, COMMIT_DUE_ROSTER) || c->lead.change != COMMIT_KEEPS_ROSTER) {
         return false;
@@ -133,11 +133,11 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
     struct commit_plan plan;
 
     commit_blocked_update(c, now_ms);
-    if (needs_other_roster(c)) {
+    if (review_roster(c)) {
         commit_phase_begin_election(c, now_ms);
         return;
     }
-    if (is_needed(c, &plan)) {
+    if (plan_next_epoch(c, &plan)) {
         if (c->lead.state == COMMIT_FOLLOWING) {
             commit_phase_begin_election(c, now_ms);
         } else {

@@ -81,7 +81,7 @@ bool commit_quorum_is_reached(const struct commit *c)
 
 /* --- according to gossip --- */
 
-bool commit_quorum_is_present(const struct commit *c, const struct control_node *voter)
+bool commit_voter_is_present(const struct commit *c, const struct control_node *voter)
 {
     const struct shuffle_member_entry *entry = commit_find_node(c, voter->id);
 
@@ -94,7 +94,7 @@ size_t commit_quorum_count_present(const struct commit *c)
     size_t count = 0;
 
     for (size_t i = 0; i < c->roster.voters_count; i++) {
-        count += commit_quorum_is_present(c, &c->roster.voters[i]) ? 1 : 0;
+        count += commit_voter_is_present(c, &c->roster.voters[i]) ? 1 : 0;
     }
     return count;
 }

@@ -16,7 +16,7 @@ static const char *list_absent(const struct commit *c, char text[static IDS_BYTE
     for (size_t i = 0; i < c->roster.voters_count; i++) {
         const struct control_node *voter = &c->roster.voters[i];
 
-        if (!commit_quorum_is_present(c, voter)) {
+        if (!commit_voter_is_present(c, voter)) {
             size += (size_t)snprintf(text + size, IDS_BYTES - size, " %" PRIu64, voter->id);
         }
     }

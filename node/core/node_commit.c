@@ -57,7 +57,7 @@ void node_publish_commits(struct node *n)
         return;
     }
     count = shuffle_streams_sinks(&n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
-    commit_sinks(&n->commit, n->now_ms, sinks, count);
+    commit_set_sinks(&n->commit, n->now_ms, sinks, count);
     if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, NODE_COMMITS_KEY, n->scratch->value);
     } else {
@@ -82,7 +82,7 @@ void node_update_commit(struct node *n)
     if (n->options.checkpoint.has_disk &&
             (is_active != commit_self(&n->commit)->active ||
                     is_draining != commit_self(&n->commit)->draining)) {
-        commit_state(&n->commit, n->now_ms, is_active, is_draining);
+        commit_set_node_state(&n->commit, n->now_ms, is_active, is_draining);
     }
 }
 
@@ -154,7 +154,7 @@ static void begin_cut(struct node *n, const struct control_commit *r)
     }
     shuffle_streams_begin_commit_cut(&n->streams, n->now_ms,
             &(struct shuffle_commit_order){
-                    .cut_id = commit_cut_number(r->proposer, r->generation, r->attempt),
+                    .cut_id = commit_cut_id(r->proposer, r->generation, r->attempt),
                     .epoch = r->epoch,
                     .members = r->members,
                     .members_count = r->members_count,
@@ -193,7 +193,7 @@ bool node_commit_action(
     case COMMIT_CUT:
         begin_cut(n, action->record);
         break;
-    case COMMIT_DECIDED:
+    case COMMIT_OUTCOME:
         pass_outcome(n, action);
         break;
     case COMMIT_MISSED:
@@ -218,7 +218,7 @@ bool node_commit_action(
     case COMMIT_NAME_REMOVED:
         node_name_removed(n, &action->record->names[0], action->removal);
         break;
-    case COMMIT_LOG:
+    case COMMIT_STORE_FAILED:
         node_log(n, NODE_WARNING, "cannot store commit decisions: %s", action->text);
         break;
     }

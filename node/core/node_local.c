@@ -122,7 +122,7 @@ static void take_program_frames(struct node *n, uint32_t client)
     struct frame frame;
     enum local_input input;
 
-    while ((input = local_next(&n->local, client, &frame)) == LOCAL_FRAME) {
+    while ((input = local_next_frame(&n->local, client, &frame)) == LOCAL_FRAME) {
         take_program_frame(n, client, &frame, local_take(&n->local, client));
     }
     if (input == LOCAL_TOO_LONG &&

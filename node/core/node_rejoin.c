@@ -54,7 +54,7 @@ static void begin_session(struct node *n, uint64_t past)
     n->session = n->options.generation;
     shuffle_streams_generation(&n->streams, n->session);
     checkpoint_generation(&n->checkpoint, node_now_us(n), n->session);
-    commit_generation(&n->commit, n->session);
+    commit_set_generation(&n->commit, n->session);
     announce_generation(n);
 }
 

@@ -348,7 +348,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         }
         break;
     case SHUFFLE_STREAMS_COMMIT_BLOCKED:
-        commit_blocked(&n->commit, n->now_ms, &n->streams.commit->blocked);
+        commit_report_blocked(&n->commit, n->now_ms, &n->streams.commit->blocked);
         break;
     case SHUFFLE_STREAMS_NAME_WANTED:
         want_name(n, action);

@@ -232,7 +232,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
         free(client);
         return;
     }
-    client_widen(fd);
+    client_enlarge_send_buffer(fd);
     client->poll.data = client;
     client->owner = self;
     client->fd = fd;

@@ -72,7 +72,7 @@ static void unlist(struct local *l, enum local_list_name name, uint32_t client)
 }
 
 /* Returns the client, and marks it as one that may have an action. */
-static struct local_client *client_at(struct local *l, uint32_t client)
+static struct local_client *touch_client(struct local *l, uint32_t client)
 {
     assert(client < l->clients_count);
     assert(l->clients[client].role != LOCAL_FREE);
@@ -117,7 +117,8 @@ static void end_idle(struct local *l)
 
     for (uint32_t i = 0; i < l->clients_count; i++) {
         if (is_idle(&l->clients[i]) &&
-                (idlest == LOCAL_NOBODY || l->clients[i].fed_at < l->clients[idlest].fed_at)) {
+                (idlest == LOCAL_NOBODY ||
+                        l->clients[i].activity_seq < l->clients[idlest].activity_seq)) {
             idlest = i;
         }
     }
@@ -182,7 +183,7 @@ int local_accept(struct local *l, uint64_t now_ms)
 
 void local_remove(struct local *l, uint32_t client)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
 
     for (size_t i = 0; i < LOCAL_LISTS; i++) {
         unlist(l, (enum local_list_name)i, client);
@@ -212,9 +213,9 @@ void local_close(struct local *l)
 
 void local_feed(struct local *l, uint32_t client, struct bytes bytes)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
 
-    c->fed_at = ++l->feeds;
+    c->activity_seq = ++l->feeds;
     if (!c->ending && !c->refused) {
         inbox_feed(&c->in, bytes);
     }
@@ -282,9 +283,9 @@ static bool reserve_long_frame(struct local *l, struct local_client *c)
     return !c->starved;
 }
 
-enum local_input local_next(struct local *l, uint32_t client, struct frame *frame)
+enum local_input local_next_frame(struct local *l, uint32_t client, struct frame *frame)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
 
     if (c->ending || c->refused) {
         return LOCAL_MORE;
@@ -312,7 +313,7 @@ enum local_input local_next(struct local *l, uint32_t client, struct frame *fram
 
 struct block *local_take(struct local *l, uint32_t client)
 {
-    return inbox_take(&client_at(l, client)->in);
+    return inbox_take(&touch_client(l, client)->in);
 }
 
 /* Makes room for `bytes` more in the client's stash. */
@@ -339,7 +340,7 @@ static bool make_stash_room(struct local *l, struct local_client *c, size_t byte
 
 void local_stash(struct local *l, uint32_t client, const struct frame *frame)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
     uint8_t header[FRAME_HEADER_BYTES];
 
     if (!make_stash_room(l, c, sizeof(header) + frame->payload.size)) {
@@ -353,7 +354,7 @@ void local_stash(struct local *l, uint32_t client, const struct frame *frame)
 
 struct block *local_unstash(struct local *l, uint32_t client)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
     struct block *stash = c->stash;
 
     c->stash = NULL;
@@ -363,7 +364,7 @@ struct block *local_unstash(struct local *l, uint32_t client)
 bool local_retry(struct local *l, uint32_t client)
 {
     return client < l->clients_count && l->clients[client].role != LOCAL_FREE &&
-           l->clients[client].starved && reserve_long_frame(l, client_at(l, client));
+           l->clients[client].starved && reserve_long_frame(l, touch_client(l, client));
 }
 
 /* Even short frames may exceed the reserve, if many programs get one in the same turn. */
@@ -381,7 +382,7 @@ static bool queue(struct outbox *out, struct outbox_frame frame)
 
 static void push(struct local *l, uint32_t client, const struct outbox_frame *frame)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
 
     if (c->ending) {
         return;
@@ -400,15 +401,15 @@ static bool has_unread_answers(const struct local_client *c)
 }
 
 /* Returns true if the rest of the reserve is for frames to attached programs. */
-static bool is_reserve_short(const struct local *l)
+static bool is_reserve_low(const struct local *l)
 {
     return l->reserve.used_bytes > LOCAL_RESERVE_BYTES / 2;
 }
 
 void local_push(struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
 {
-    const struct local_client *c = client_at(l, client);
-    bool is_long = has_unread_answers(c) || (c->role == LOCAL_CALLER && is_reserve_short(l));
+    const struct local_client *c = touch_client(l, client);
+    bool is_long = has_unread_answers(c) || (c->role == LOCAL_CALLER && is_reserve_low(l));
     struct outbox_frame frame = {is_long ? OUTBOX_BULK : OUTBOX_CONTROL, tag, head, body, NULL};
 
     push(l, client, &frame);
@@ -424,7 +425,7 @@ void local_push_long(
 
 void local_push_block(struct local *l, uint32_t client, struct block *block)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
 
     if (c->ending) {
         block_free(block);
@@ -436,12 +437,12 @@ void local_push_block(struct local *l, uint32_t client, struct block *block)
 
 void local_pause(struct local *l, uint32_t client, bool hold)
 {
-    client_at(l, client)->hold = hold;
+    touch_client(l, client)->hold = hold;
 }
 
 void local_end(struct local *l, uint32_t client)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
 
     c->ending = true;
     if (outbox_is_empty(&c->out)) {
@@ -451,14 +452,14 @@ void local_end(struct local *l, uint32_t client)
 
 size_t local_output(struct local *l, uint32_t client, struct bytes pieces[], size_t pieces_max)
 {
-    return outbox_gather(&client_at(l, client)->out, pieces, pieces_max, 1024 * 1024);
+    return outbox_gather(&touch_client(l, client)->out, pieces, pieces_max, 1024 * 1024);
 }
 
 void local_written(struct local *l, uint32_t client, size_t bytes)
 {
-    struct local_client *c = client_at(l, client);
+    struct local_client *c = touch_client(l, client);
 
-    c->fed_at = ++l->feeds;
+    c->activity_seq = ++l->feeds;
     outbox_advance(&c->out, bytes);
     if (c->ending && outbox_is_empty(&c->out)) {
         c->wants_close = true;
@@ -494,8 +495,8 @@ void local_tick(struct local *l, uint64_t now_ms)
         if (limit == UINT64_MAX) {
             continue;
         }
-        if (c->role == LOCAL_CALLER && c->seen != c->fed_at) {
-            c->seen = c->fed_at;
+        if (c->role == LOCAL_CALLER && c->seen != c->activity_seq) {
+            c->seen = c->activity_seq;
             c->since_ms = now_ms;
         }
         if (now_ms >= c->since_ms + limit) {
@@ -523,7 +524,7 @@ uint64_t local_deadline_ms(const struct local *l)
 }
 
 /* The client's next action; closing comes first. */
-static bool next_of(struct local *l, uint32_t i, struct local_action *action)
+static bool next_action_of(struct local *l, uint32_t i, struct local_action *action)
 {
     struct local_client *c = &l->clients[i];
     bool read = !c->hold && !c->starved && !c->refused && !c->ending && !has_unread_answers(c);
@@ -565,7 +566,7 @@ bool local_next_action(struct local *l, struct local_action *action)
     uint32_t first;
 
     while ((first = l->lists[LOCAL_CHANGED].first) != LOCAL_NOBODY) {
-        if (next_of(l, first, action)) {
+        if (next_action_of(l, first, action)) {
             return true;
         }
         settle(l, first);

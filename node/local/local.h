@@ -127,8 +127,8 @@ struct local_client {
     bool wants_close;
     uint64_t since_ms; /* when it was accepted, or seen to be active */
     /* serial number of its latest input or output among all clients */
-    uint64_t fed_at;
-    uint64_t seen; /* `fed_at` at since_ms */
+    uint64_t activity_seq;
+    uint64_t seen; /* `activity_seq` at since_ms */
     struct inbox in;
     struct outbox out;
     /* frames received before the node was active, or NULL */
@@ -200,7 +200,7 @@ enum local_input {
 };
 
 /* Returns the client's next frame, if its role allows that frame. The first frame sets the role. */
-enum local_input local_next(struct local *l, uint32_t client, struct frame *frame);
+enum local_input local_next_frame(struct local *l, uint32_t client, struct frame *frame);
 
 /* Takes over the memory of the long frame that `local_next` returned last; NULL if
  * it is shared. */

@@ -37,7 +37,7 @@ static struct shuffle_wire_mark stream_mark(
 }
 
 /* Checkpoints detect missing marks with barriers, so there is nothing to count. */
-static bool count_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+static bool before_sink_mark(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     (void)st;
     (void)sink;
@@ -154,7 +154,7 @@ const struct shuffle_mode shuffle_at_most_once = {
         .needs_mark = needs_mark,
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
-        .count_sink = count_sink,
+        .before_sink_mark = before_sink_mark,
         .sink_echoed = sink_echoed,
         .stream_opened = shuffle_cut_stream_opened,
         .source_established = source_established,

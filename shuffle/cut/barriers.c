@@ -80,7 +80,7 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     st->barriers->cut.phase = SHUFFLE_PHASE_FAILED;
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
     emit(st, SHUFFLE_CUT_FAILED, peer, text);
 }
 
@@ -351,7 +351,7 @@ void shuffle_streams_cut(
         send_barriers(st);
     }
     shuffle_open_accept_resume(st);
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 /* ---- the Barriers of others ---- */
@@ -406,7 +406,7 @@ void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
     if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
         listed->is_due = true;
         b->has_due = true;
-        shuffle_streams_unsettle(st);
+        shuffle_streams_request_turn(st);
     }
 }
 
@@ -522,7 +522,7 @@ void shuffle_streams_outcome(
     if (cut->phase == SHUFFLE_PHASE_NONE) {
         release_cut(st);
     }
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 /* ---- invariants ---- */

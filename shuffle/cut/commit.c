@@ -195,7 +195,7 @@ void shuffle_streams_begin_commit_cut(
     list_names(st);
     shuffle_cut_begin_writing(st, &st->commit->cut);
     shuffle_streams_arm(st, late_ms(st));
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 /* ---- at the sinks ---- */
@@ -256,7 +256,7 @@ void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instr
     }
     shuffle_window_drop(in);
     st->commit->must_check_rollback = true;
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
@@ -310,7 +310,7 @@ bool shuffle_commit_sink_lost(struct shuffle_streams *st, struct shuffle_outstre
         shuffle_outstream_unlink(st, out);
         out->state = SHUFFLE_OUT_LOST;
         st->commit->report_lost_ms = 0;
-        shuffle_streams_unsettle(st);
+        shuffle_streams_request_turn(st);
     }
     return true;
 }
@@ -614,7 +614,7 @@ void shuffle_streams_commit_waiting(
     if (!shuffle_waits_equal(&st->without_epochs, waiting)) {
         shuffle_waits_set(&st->without_epochs, waiting->items, waiting->count);
         st->must_recheck = true;
-        shuffle_streams_unsettle(st);
+        shuffle_streams_request_turn(st);
     }
 }
 
@@ -641,7 +641,7 @@ void shuffle_commit_flush(struct shuffle_streams *st)
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
     if (!shuffle_cut_is_running(&st->commit->cut)) {
-        shuffle_demand_flush(st);
+        shuffle_demand_request_epoch(st);
     } else if (shuffle_cut_is_written(st, &st->commit->cut)) {
         answer_cut(st, true);
     } else {

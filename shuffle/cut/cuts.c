@@ -171,7 +171,7 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
             s = shuffle_source_from(s->next, cut->mode)) {
         shuffle_route_release(s);
     }
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
@@ -237,7 +237,7 @@ void shuffle_cut_unmark(
             shuffle_cut_remove_mark(in);
         }
     }
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in)
@@ -247,7 +247,7 @@ bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_
 
 /* Releases the records that the cut has parked, because the client has its MARK or will get
  * none. */
-static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
+static void set_marked_and_unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_cut *cut = sink->mode->cut(st);
 
@@ -274,7 +274,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
         if (sink->state != SHUFFLE_SINK_END_SENT && shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
         } else if (!sink->mode->ends_with_commit) {
-            unpark(st, sink);
+            set_marked_and_unpark(st, sink);
         }
     }
 }
@@ -308,11 +308,11 @@ bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink
 
     if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
             shuffle_pending_echoes_is_full(&sink->cut.echoes) || !are_delivered(st, sink) ||
-            !sink->mode->count_sink(st, sink)) {
+            !sink->mode->before_sink_mark(st, sink)) {
         return false;
     }
     shuffle_cut_send_mark(st, sink, &mark);
-    unpark(st, sink);
+    set_marked_and_unpark(st, sink);
     return true;
 }
 

@@ -178,7 +178,7 @@ static void ask_for_epoch(struct shuffle_streams *st)
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
 
-void shuffle_demand_flush(struct shuffle_streams *st)
+void shuffle_demand_request_epoch(struct shuffle_streams *st)
 {
     report_lost(st);
     ask_for_epoch(st);

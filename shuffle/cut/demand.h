@@ -11,4 +11,4 @@
 #include "shuffle/flow/context.h"
 
 /* Sends the requests that are due. Called at the end of each turn in which no cut is running. */
-void shuffle_demand_flush(struct shuffle_streams *st);
+void shuffle_demand_request_epoch(struct shuffle_streams *st);

@@ -193,7 +193,7 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
     if (former->node != 0) {
         end_streams(st, former);
     }
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 void shuffle_streams_name_removed(

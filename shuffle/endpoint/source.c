@@ -234,7 +234,7 @@ static void give_up(struct shuffle_streams *st, struct shuffle_source *source, c
     if (!shuffle_source_has_read_all(source)) {
         shuffle_route_abandon(source, why);
         source->mode->input_abandoned(st);
-        shuffle_streams_unsettle(st);
+        shuffle_streams_request_turn(st);
     }
 }
 

@@ -11,7 +11,7 @@ void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms)
     shuffle_programs_make_due(st);
 }
 
-void shuffle_streams_unsettle(struct shuffle_streams *st)
+void shuffle_streams_request_turn(struct shuffle_streams *st)
 {
     st->is_unsettled = true;
     shuffle_programs_make_due(st);

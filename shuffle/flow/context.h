@@ -120,7 +120,7 @@ struct shuffle_streams {
 void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms);
 
 /* Requests another turn, in which all programs are due, before the node waits for input. */
-void shuffle_streams_unsettle(struct shuffle_streams *st);
+void shuffle_streams_request_turn(struct shuffle_streams *st);
 
 /* Requests a tick no later than `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);

@@ -82,7 +82,7 @@ struct shuffle_mode {
     bool (*mark_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
 
     /* Called just before the sink is sent its MARK. Returns false to withhold the MARK. */
-    bool (*count_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
+    bool (*before_sink_mark)(struct shuffle_streams *st, struct shuffle_sink *sink);
 
     /* The sink's client has echoed a MARK. Returns false if it was not sent that MARK. */
     bool (*sink_echoed)(struct shuffle_streams *st, struct shuffle_sink *sink,

@@ -308,7 +308,7 @@ void shuffle_streams_fence(struct shuffle_streams *st, uint64_t now_ms, bool is_
 {
     shuffle_streams_begin(st, now_ms);
     st->is_fenced = is_fenced;
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate)
@@ -326,7 +326,7 @@ void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, 
         shuffle_sink_declared_dead(st, st->sinks, fate);
     }
     shuffle_laminar_end(st, SHUFFLE_FAIL_NODE_LOST, reason);
-    shuffle_streams_unsettle(st);
+    shuffle_streams_request_turn(st);
 }
 
 bool shuffle_streams_is_idle(const struct shuffle_streams *st)

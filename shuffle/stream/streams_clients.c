@@ -155,7 +155,7 @@ void shuffle_streams_set_ended_sources(
     struct shuffle_sink *sink = shuffle_sink_find(st, client);
 
     if (sink != NULL && shuffle_sink_count_named(sink, sources)) {
-        shuffle_streams_unsettle(st);
+        shuffle_streams_request_turn(st);
     }
 }
 

@@ -46,7 +46,7 @@ static void take_frames(struct fuzz *f, uint32_t client, bool stashes)
     struct frame frame;
     enum local_input input;
 
-    while ((input = local_next(&f->local, client, &frame)) == LOCAL_FRAME) {
+    while ((input = local_next_frame(&f->local, client, &frame)) == LOCAL_FRAME) {
         assert(may_say(f->local.clients[client].role, frame.tag));
         assert(frame.tag == SHUFFLE_TAG_DATA ||
                 frame.payload.size <= shuffle_wire_payload_max(frame.tag, MAX_FRAME));

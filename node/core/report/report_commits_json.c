@@ -17,7 +17,7 @@ void report_add_voters(struct json_object *object, const struct node *n)
         struct json_object *row = json_append_object(rows);
 
         json_add_digits(row, "id", roster->voters[i].id);
-        json_add_flag(row, "present", commit_quorum_is_present(&n->commit, &roster->voters[i]));
+        json_add_flag(row, "present", commit_voter_is_present(&n->commit, &roster->voters[i]));
     }
     json_add_text_or_null(object, "voters_obstacle",
             commit_keeper_rule_is_required(&n->commit, &why) ? why.text : "");

@@ -104,7 +104,7 @@ static struct agreement_proposal *note_proposal(struct agreement *a, const struc
     }
     p.term = (struct commit_term){r.round, r.term_leader};
     p.epoch = r.epoch;
-    p.cut = commit_cut_number(r.proposer, r.generation, r.attempt);
+    p.cut = commit_cut_id(r.proposer, r.generation, r.attempt);
     commit_roster_read(&p.after, &r);
     for (size_t i = a->proposals_count; i > 0; i--) {
         struct agreement_proposal *known = &a->proposals[i - 1];
@@ -218,7 +218,7 @@ static uint64_t latest_cut(const struct commit_log *log)
 {
     const struct commit_range *r = &log->ranges[log->count - 1];
 
-    return commit_cut_number(r->leader, r->generation, r->attempt + (r->last - r->first));
+    return commit_cut_id(r->leader, r->generation, r->attempt + (r->last - r->first));
 }
 
 /* A node may give up its log only together with its disk id. */
@@ -274,7 +274,7 @@ void agreement_print(struct world *w)
             const struct control_node *voter = &c->roster.voters[k];
 
             (void)fprintf(w->options.out, " %" PRIu64 "%s", voter->id,
-                    commit_quorum_is_present(c, voter) ? "" : " (absent)");
+                    commit_voter_is_present(c, voter) ? "" : " (absent)");
         }
         (void)fputc('\n', w->options.out);
     }

@@ -101,7 +101,7 @@ void world_check_log(struct world *w, struct world_node *n)
 
         for (uint64_t epoch = r->first; epoch <= r->last; epoch++) {
             world_check_decision(w, n->number, epoch,
-                    commit_cut_number(r->leader, r->generation, r->attempt + (epoch - r->first)),
+                    commit_cut_id(r->leader, r->generation, r->attempt + (epoch - r->first)),
                     SHUFFLE_OUTCOME_COMMITTED);
         }
     }

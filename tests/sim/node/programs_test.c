@@ -377,7 +377,7 @@ TEST(outcome_comes_with_the_latest_decided_epoch)
     commit_log_add(&world_node(w, 1)->commit.log, 7, 1, 1, 1);
     (void)snprintf(json, sizeof(json),
             "{\"cmd\":\"outcome\",\"epoch\":\"7\",\"checkpoint\":\"%" PRIu64 "\"}",
-            commit_cut_number(1, 1, 1));
+            commit_cut_id(1, 1, 1));
     assert_string_equal(ask(w, 1, json, &result),
             "{\"outcome\":\"committed\",\"decided\":\"7\",\"node\":\"1\","
             "\"sinks\":\"shared\"}");

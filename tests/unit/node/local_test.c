@@ -81,7 +81,7 @@ static enum local_input feed(struct fixture *f, uint32_t client, struct bytes by
 
     *frames = 0;
     local_feed(&f->local, client, bytes);
-    while ((input = local_next(&f->local, client, &frame)) == LOCAL_FRAME) {
+    while ((input = local_next_frame(&f->local, client, &frame)) == LOCAL_FRAME) {
         (*frames)++;
     }
     return input;
@@ -285,13 +285,13 @@ FIXTURE_TEST(a_long_frame_waits_for_memory)
 
     budget_release(&f->budget, taken_bytes);
     assert_true(local_retry(&f->local, client));
-    assert_int_equal(local_next(&f->local, client, &frame), LOCAL_MORE);
+    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_MORE);
     assert_true(expect(f, LOCAL_READ, client).on);
     local_feed(&f->local, client, bytes_of(bytes + READ, size - READ));
-    assert_int_equal(local_next(&f->local, client, &frame), LOCAL_FRAME);
+    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_FRAME);
     assert_int_equal(frame.payload.size, PAYLOAD);
     assert_memory_equal(frame.payload.data, bytes + FRAME_HEADER_BYTES, PAYLOAD);
-    assert_int_equal(local_next(&f->local, client, &frame), LOCAL_MORE);
+    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_MORE);
     free(bytes);
 }
 

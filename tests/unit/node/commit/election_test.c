@@ -52,8 +52,8 @@ static void begin_election(struct leader *l)
                                                  .can_commit = true});
     }
     assert_int_equal(commit_init(&l->commit, &options, &l->members, NULL), 0);
-    commit_sinks(&l->commit, 0, &sink, 1);
-    commit_state(&l->commit, 0, true, false);
+    commit_set_sinks(&l->commit, 0, &sink, 1);
+    commit_set_node_state(&l->commit, 0, true, false);
     take_actions(l);
     assert_int_not_equal(l->round, 0);
 }

@@ -143,7 +143,7 @@ static struct cut *cut_of(struct cluster *c, uint64_t number)
 
 static void begin_cut(struct cluster *c, struct node *n, const struct control_commit *r)
 {
-    struct cut *cut = cut_of(c, commit_cut_number(r->proposer, r->generation, r->attempt));
+    struct cut *cut = cut_of(c, commit_cut_id(r->proposer, r->generation, r->attempt));
 
     cut->members = 0;
     for (size_t i = 0; i < r->members_count; i++) {
@@ -215,7 +215,7 @@ static void check_one_value(struct cluster *c, struct decision decision)
 static void check_decided(struct cluster *c, const struct control_commit *r)
 {
     const struct cut *cut;
-    uint64_t number = commit_cut_number(r->proposer, r->generation, r->attempt);
+    uint64_t number = commit_cut_id(r->proposer, r->generation, r->attempt);
 
     if (r->step == CONTROL_DECIDED) {
         check_one_value(c, (struct decision){r->history, r->epoch, number});
@@ -249,7 +249,7 @@ static void settle(struct cluster *c, size_t at)
         case COMMIT_CUT:
             begin_cut(c, n, action.record);
             break;
-        case COMMIT_DECIDED:
+        case COMMIT_OUTCOME:
             if (action.cut != 0) {
                 check_outcome(c, action.cut, action.outcome);
             }
@@ -262,7 +262,7 @@ static void settle(struct cluster *c, size_t at)
         case COMMIT_NAMED:
         case COMMIT_NAME_REMOVED:
         case COMMIT_MISSED:
-        case COMMIT_LOG:
+        case COMMIT_STORE_FAILED:
             break;
         }
     }
@@ -327,8 +327,8 @@ static void start(struct cluster *c, size_t at)
         set_view(c, at, i, c->nodes[i].is_up);
         set_view(c, i, at, true);
     }
-    commit_sinks(&n->commit, c->now_ms, sinks, STAGES);
-    commit_state(&n->commit, c->now_ms, !n->is_draining, n->is_draining);
+    commit_set_sinks(&n->commit, c->now_ms, sinks, STAGES);
+    commit_set_node_state(&n->commit, c->now_ms, !n->is_draining, n->is_draining);
     settle(c, at);
 }
 
@@ -338,7 +338,7 @@ static void drain(struct cluster *c, size_t at)
 
     if (n->is_up) {
         n->is_draining = true;
-        commit_state(&n->commit, c->now_ms, false, true);
+        commit_set_node_state(&n->commit, c->now_ms, false, true);
         settle(c, at);
     }
 }
@@ -432,7 +432,7 @@ static uint64_t cut_at(const struct commit_log *log, uint64_t epoch)
         const struct commit_range *r = &log->ranges[i];
 
         if (epoch >= r->first && epoch <= r->last) {
-            return commit_cut_number(r->leader, r->generation, r->attempt + epoch - r->first);
+            return commit_cut_id(r->leader, r->generation, r->attempt + epoch - r->first);
         }
     }
     return 0;
@@ -612,7 +612,7 @@ static void recover(struct cluster *c, size_t at)
         return;
     }
     for (size_t i = 0; i < commit->roster.voters_count; i++) {
-        if (!commit_quorum_is_present(commit, &commit->roster.voters[i])) {
+        if (!commit_voter_is_present(commit, &commit->roster.voters[i])) {
             forget.ids[forget.count++] = commit->roster.voters[i].id;
         }
     }
@@ -935,7 +935,7 @@ TEST(histories_that_share_all_their_cuts_become_one)
     stop(c, 1);
     for (size_t at = 0; at < 2; at++) {
         start(c, at);
-        commit_sinks(&c->nodes[at].commit, c->now_ms, NULL, 0);
+        commit_set_sinks(&c->nodes[at].commit, c->now_ms, NULL, 0);
         run_without_gossip(c, 100);
         histories[at] = c->nodes[at].commit.roster.history;
         stop(c, at);

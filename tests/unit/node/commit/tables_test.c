@@ -109,7 +109,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
     l->commit.disk.is_dirty = true;
     commit_tick(&l->commit, 5000);
     assert_true(commit_next(&l->commit, &action));
-    assert_int_equal(action.type, COMMIT_LOG);
+    assert_int_equal(action.type, COMMIT_STORE_FAILED);
     assert_non_null(strstr(action.text, "exceed the limit of 1 MiB"));
     assert_true(commit_deadline_ms(&l->commit) > 5000);
 
@@ -140,8 +140,7 @@ TEST(full_log_forgets_its_oldest_range_and_can_be_read_back)
     assert_false(w.failed);
     assert_true(commit_log_merge(&copy, writer_bytes(&w)));
     for (uint64_t i = 0; i <= COMMIT_RANGES_MAX; i++) {
-        assert_int_equal(
-                commit_log_find(&copy, base + i, commit_cut_number(base, base, base + 2 * i)),
+        assert_int_equal(commit_log_find(&copy, base + i, commit_cut_id(base, base, base + 2 * i)),
                 i == 0 ? SHUFFLE_OUTCOME_UNKNOWN : SHUFFLE_OUTCOME_COMMITTED);
     }
 }
