@@ -38,6 +38,7 @@ class RollingUpgrade(Files):
         """Replaces nodes that have sinks, while a source on the third node keeps sending."""
         sinks = {number: self.sink(number) for number in (1, 2, 3) if number != source}
         dirs = [self.dirs[number - 1] for number in sinks]
+        self.addCleanup(lambda: print("    sinks:", [sink.said() for sink in sinks.values()]))
         self.placed(*sinks)
         flow = self.flow(source)
         self.next_epochs(dirs)
