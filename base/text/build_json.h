@@ -30,5 +30,5 @@ struct json_object *json_append_object(struct json_object *array);
 void json_append_id(struct json_object *array, uint64_t id);
 void json_add_ids(struct json_object *object, const char *name, const uint64_t *ids, size_t count);
 
-/* Frees the document and returns its text, which the caller frees. */
+/* Frees the document and returns its text, which the caller releases with free(). */
 char *json_finish(struct json_object *document);

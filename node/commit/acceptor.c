@@ -25,8 +25,8 @@ static bool is_next(const struct commit *c, const struct control_commit *r)
            continues_state(c, r);
 }
 
-/* A node with a history promises only to leaders of that history. Leaders of earlier releases name
- * none, and learn from the refusal that they can no longer decide. */
+/* A node with a history promises only to leaders of that history. Leaders of earlier releases send
+ * no history, and learn from the refusal that they can no longer decide. */
 static void on_elect(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {

@@ -74,8 +74,8 @@ enum commit_action_type {
     /* Begin the cut of `record`, a PREPARE_CUT. Report the result with commit_written or
      * commit_not_written. */
     COMMIT_CUT,
-    /* Unless `cut` is 0, this node's part in that cut for `epoch` has ended with `outcome`. Unless
-     * `record` is NULL, its placements are now in force. */
+    /* If `cut` is not 0, this node's part in that cut for `epoch` has ended with `outcome`. If
+     * `record` is not NULL, its placements are now in force. */
     COMMIT_OUTCOME,
     /* This node has missed a cut. End its sources and sinks of all exactly-once stages except those
      * in the `without` list of `record`. */
@@ -89,7 +89,7 @@ enum commit_action_type {
     COMMIT_NAMED,
     /* A name has left the table for the reason in `removal`. `record` contains its last entry. */
     COMMIT_NAME_REMOVED,
-    /* Write `text` to the log. */
+    /* The state could not be stored. Warn the operator with `text`. */
     COMMIT_STORE_FAILED,
 };
 
@@ -102,7 +102,7 @@ struct commit_action {
     enum commit_removal removal;
     /* `text` and `record` are valid until the next call of the core. */
     const char *text;
-    /* The copy omits the log, the lists of the roster, the accepted value and the reason. */
+    /* A partial copy, without the log, the roster's lists, the accepted value and the reason. */
     const struct control_commit *record;
 };
 
@@ -198,8 +198,8 @@ struct commit_forget {
  * majority is lost and the command does not allow a recovery. */
 int commit_forget_begin(const struct commit *c, struct commit_forget *forget, struct error *err);
 
-/* Asks the leader to give up the nodes. Repeat the call several times a second, until it fails or
- * sets `is_done`. */
+/* Asks the leader to remove the nodes from the voters. Repeat the call several times a second,
+ * until it fails or sets `is_done`. */
 int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commit_forget *forget,
         bool *is_done, struct error *err);
 

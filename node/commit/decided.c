@@ -45,6 +45,8 @@ static void note_cut(struct commit *c, const struct control_commit *r)
     c->cut_epoch = r->epoch;
 }
 
+/* Placements that were restored from disk reach the streams only once they are known to be current.
+ * They travel in an outcome that belongs to no cut. */
 void commit_confirm_places(struct commit *c)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];

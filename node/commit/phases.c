@@ -218,7 +218,8 @@ static bool is_current(const struct commit *c, const struct control_commit *r)
 }
 
 /* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
- * are still in transit, or were lost with their sink. */
+ * are still in transit, or were lost with their sink. The cut is also retried if the new counts of
+ * the named sources do not fit into the epoch. */
 void commit_phase_on_written(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {

@@ -127,7 +127,8 @@ static bool review_roster(struct commit *c)
     return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
 }
 
-/* A node that has no term yet holds an election first, and proposes at a later tick. */
+/* Proposes the next epoch if one is needed. If this node has no term yet, or the voters must change,
+ * it holds an election instead and proposes at a later tick. */
 void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 {
     struct commit_plan plan;

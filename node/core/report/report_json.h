@@ -60,7 +60,6 @@ char *report_key(const struct report_key *key);
 /* The cluster's keys that this node has, and the nodes that use, hold or lack each. */
 char *report_keyring(const struct node *n);
 
-/* An order to change the keys: the nodes that have yet to carry it out. */
 struct node_key_order;
 
 /* The nodes that have yet to carry out an order to change the cluster keys. */
