@@ -188,8 +188,8 @@ bool local_wait_stays(enum local_wait wait);
 /* Returns true if fewer than LOCAL_STAYING_MAX other clients are long-lived. */
 bool local_may_stay(const struct local *l, uint32_t client);
 
-/* Supplies bytes that were read from a client. They are borrowed until local_next returns
- * LOCAL_MORE. */
+/* Supplies bytes that were read from a client. They are borrowed until local_next_frame returns
+ * LOCAL_MORE. The client must not be waiting for memory; it is not read while it does. */
 void local_feed(struct local *l, uint32_t client, struct bytes bytes);
 
 enum local_input {
@@ -213,7 +213,7 @@ void local_stash(struct local *l, uint32_t client, const struct frame *frame);
 /* Returns the frames that local_stash has stored, or NULL. The caller frees the block. */
 struct block *local_unstash(struct local *l, uint32_t client);
 
-/* Retries a reservation that has failed; true if local_next can continue. */
+/* Retries a reservation that has failed; true if local_next_frame can continue. */
 bool local_retry(struct local *l, uint32_t client);
 
 /* Queues a frame: a short one, a part of a long answer, or a block of whole frames,

@@ -63,8 +63,12 @@ static void take_frames(struct fuzz *f, uint32_t client, bool stashes)
 
 static void receive(struct fuzz *f, uint32_t client, struct bytes bytes)
 {
-    uint8_t *copy = fuzz_copy(bytes);
+    uint8_t *copy;
 
+    if (f->local.clients[client].starved) {
+        return; /* The node does not read from a client whose frame is waiting for memory. */
+    }
+    copy = fuzz_copy(bytes);
     local_feed(&f->local, client, bytes_of(copy, bytes.size));
     take_frames(f, client, bytes.size % 2 == 1);
     free(copy);
