@@ -15,7 +15,7 @@ void marks_add(struct marks *marks, const struct shuffle_wire_mark *wire)
 const struct mark *marks_find(const struct marks *marks, uint64_t checkpoint)
 {
     for (size_t i = marks->count; i > 0; i--) {
-        if (marks->items[i - 1].wire.checkpoint == checkpoint) {
+        if (marks->items[i - 1].wire.cut_id == checkpoint) {
             return &marks->items[i - 1];
         }
     }

@@ -5,9 +5,9 @@
 int outcome_request(struct client *client, const struct commit_file *file, uint64_t deadline_ms,
         struct client_answer *answer, struct error *err)
 {
-    client_call(client, &(struct request){.command = REQUEST_OUTCOME,
-                                .epoch = file->epoch,
-                                .checkpoint = file->checkpoint});
+    client_call(client,
+            &(struct request){
+                    .command = REQUEST_OUTCOME, .epoch = file->epoch, .checkpoint = file->cut_id});
     return client_answer(client, deadline_ms, answer, err);
 }
 

@@ -99,7 +99,7 @@ static int create_marker(struct run_file *r, uint64_t node, uint64_t epoch, stru
     r->file = (struct commit_file){.epoch = epoch, .node = node};
     memcpy(r->file.stage, r->dir->stage.data, r->dir->stage.size);
     while (rc == SINK_HELD) {
-        if (getrandom(&r->file.checkpoint, sizeof(r->file.checkpoint), 0) < 0) {
+        if (getrandom(&r->file.cut_id, sizeof(r->file.cut_id), 0) < 0) {
             return sink_dir_fail(r->dir, "name a file in", "", err);
         }
         commit_files_name(&r->file, name);

@@ -140,7 +140,7 @@ bool stream_notify_mark(struct stream *st, const struct shuffle_wire_mark *mark)
 {
     return stream_notify(st,
             &(struct weft_event){.type = WEFT_MARK,
-                    .checkpoint = mark->checkpoint,
+                    .checkpoint = mark->cut_id,
                     .epoch = mark->epoch,
                     .records = mark->next},
             bytes_of(NULL, 0));
@@ -197,11 +197,11 @@ void stream_on_outcome(struct stream *st, struct bytes payload)
     if (!shuffle_wire_decode(SHUFFLE_TAG_OUTCOME, payload, &outcome)) {
         return;
     }
-    mark = marks_find(&st->marks, outcome.checkpoint);
+    mark = marks_find(&st->marks, outcome.cut_id);
     (void)stream_notify(st,
             &(struct weft_event){
                     .type = types[outcome.code],
-                    .checkpoint = outcome.checkpoint,
+                    .checkpoint = outcome.cut_id,
                     .epoch = outcome.epoch,
                     .records = mark == NULL ? WEFT_NO_MARK : mark->wire.next,
             },

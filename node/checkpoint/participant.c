@@ -131,7 +131,7 @@ static void begin_cut(struct checkpoint *c, uint64_t now_us)
         }
     }
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_CUT,
-                               .order = {.checkpoint = c->participant.cut,
+                               .order = {.cut_id = c->participant.cut,
                                        .announced = attempt->checkpoint_id,
                                        .epoch = attempt->epoch,
                                        .members = members,
@@ -396,7 +396,7 @@ static void notify_streams(struct checkpoint *c, uint64_t cut, const struct chec
         checkpoint_keep_record(&c->placement, c->text, a);
     }
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_OUTCOME,
-                               .outcome = {.checkpoint = cut,
+                               .outcome = {.cut_id = cut,
                                        .epoch = a->epoch,
                                        .code = entry->outcome,
                                        .text = entry->reason,

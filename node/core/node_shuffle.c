@@ -169,8 +169,8 @@ bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
         take_laminar(n, action);
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
-        shuffle_streams_barrier_sent(&n->streams, n->now_ms, action->peer, action->checkpoint,
-                action->code, action->text);
+        shuffle_streams_barrier_sent(
+                &n->streams, n->now_ms, action->peer, action->cut_id, action->code, action->text);
         break;
     case SHUFFLE_POOL_REFUSED:
         node_refuse_connection(n, action);
@@ -340,11 +340,11 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
         if (action->is_written) {
-            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint,
-                    action->stream_checksum, &n->streams.commit->names);
+            commit_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum,
+                    &n->streams.commit->names);
         } else {
             commit_not_written(
-                    &n->commit, n->now_ms, action->barrier.checkpoint, &n->streams.commit->blocked);
+                    &n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);
         }
         break;
     case SHUFFLE_STREAMS_COMMIT_BLOCKED:
@@ -357,7 +357,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         want_commit(n, action);
         break;
     case SHUFFLE_STREAMS_CUT:
-        checkpoint_cut(&n->checkpoint, node_now_us(n), action->barrier.checkpoint, action->event,
+        checkpoint_cut(&n->checkpoint, node_now_us(n), action->barrier.cut_id, action->event,
                 action->peer, (const char *)action->text.data,
                 shuffle_streams_parked_bytes(&n->streams));
         break;

@@ -143,7 +143,7 @@ static void on_outcome(struct world *w, struct world_attempt *a, enum shuffle_ou
 void world_check_outcome(
         struct world *w, const struct world_program *c, const struct shuffle_wire_outcome *outcome)
 {
-    struct world_attempt *a = w->shares_ids ? NULL : find_attempt(w, outcome->checkpoint);
+    struct world_attempt *a = w->shares_ids ? NULL : find_attempt(w, outcome->cut_id);
 
     if (a != NULL) {
         on_outcome(w, a, (enum shuffle_outcome_code)outcome->code, "a program", c->node);

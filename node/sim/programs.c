@@ -234,7 +234,7 @@ static void add_mark(
 {
     c->marks = grow(c->marks, c->marks_count, sizeof(c->marks[0]));
     c->marks[c->marks_count++] = (struct world_mark){
-            .checkpoint = mark->checkpoint, .epoch = mark->epoch, .records = records};
+            .checkpoint = mark->cut_id, .epoch = mark->epoch, .records = records};
 }
 
 static void on_mark(struct world *w, struct world_program *c, const union message *m)
@@ -244,11 +244,11 @@ static void on_mark(struct world *w, struct world_program *c, const union messag
 
     world_trace(w, c->node,
             "%s %zu: mark of epoch %" PRIu64 " (%" PRIx64 ") at %" PRIu64 ", flags %" PRIu64,
-            role_name(c), c->number, mark->epoch, mark->checkpoint, records, mark->flags);
+            role_name(c), c->number, mark->epoch, mark->cut_id, records, mark->flags);
     if (c->role == WORLD_SOURCE) {
         add_mark(c, mark, records);
-        if (world_is_committed(w, mark->checkpoint)) {
-            world_check_cut(w, c, mark->checkpoint);
+        if (world_is_committed(w, mark->cut_id)) {
+            world_check_cut(w, c, mark->cut_id);
         }
     } else if ((mark->flags & SHUFFLE_FLAG_DRAIN) != 0) {
         const struct shuffle_wire_done done = {.taken = c->taken};

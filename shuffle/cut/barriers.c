@@ -60,8 +60,7 @@ static void emit(
         struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t peer, const char *text)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
-            .barrier = {.checkpoint = st->barriers->cut.checkpoint,
-                    .epoch = st->barriers->cut.epoch},
+            .barrier = {.cut_id = st->barriers->cut.cut_id, .epoch = st->barriers->cut.epoch},
             .event = event,
             .peer = peer};
 
@@ -231,7 +230,7 @@ static void send_barrier(struct shuffle_streams *st, const struct shuffle_barrie
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
             .peer = peer->id,
-            .barrier = {.checkpoint = peer->speaks_weft ? cut->checkpoint : cut->announced,
+            .barrier = {.cut_id = peer->speaks_weft ? cut->cut_id : cut->announced,
                     .epoch = cut->epoch}};
 
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
@@ -270,7 +269,7 @@ static void send_barriers(struct shuffle_streams *st)
 
 static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_order *order)
 {
-    b->cut.checkpoint = order->checkpoint;
+    b->cut.cut_id = order->cut_id;
     b->cut.announced = order->announced;
     b->cut.epoch = order->epoch;
     shuffle_waits_set_names(&b->cut.moving, order->rotate, order->rotate_count);
@@ -297,7 +296,7 @@ static void apply_early(struct shuffle_streams *st)
         const struct shuffle_barriers_early *early = &b->early[i];
         struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, early->node);
 
-        if (early->checkpoint != b->cut.checkpoint) {
+        if (early->cut_id != b->cut.cut_id) {
             continue;
         }
         if (peer != NULL) {
@@ -307,19 +306,19 @@ static void apply_early(struct shuffle_streams *st)
             shuffle_barriers_fail(st, early->node, "%s", early->failure);
         }
     }
-    shuffle_barriers_remove_early(b, b->cut.checkpoint);
+    shuffle_barriers_remove_early(b, b->cut.cut_id);
 }
 
 void shuffle_streams_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order)
 {
     struct shuffle_cut *cut = &st->barriers->cut;
-    bool is_late = shuffle_cut_find_finished(cut, order->checkpoint) != NULL;
+    bool is_late = shuffle_cut_find_finished(cut, order->cut_id) != NULL;
     uint64_t unlisted;
 
-    assert(order->checkpoint != 0); /* a stream without a mark has 0 */
+    assert(order->cut_id != 0); /* a stream without a mark has 0 */
     shuffle_streams_begin(st, now_ms);
-    if (shuffle_cut_is_current(cut, order->checkpoint)) {
+    if (shuffle_cut_is_current(cut, order->cut_id)) {
         return; /* a repeated Prepare */
     }
     if (cut->phase != SHUFFLE_PHASE_NONE) {
@@ -367,13 +366,13 @@ void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32
         shuffle_laminar_barrier(st, link, peer, barrier);
         return;
     }
-    if (shuffle_cut_is_current(cut, barrier->checkpoint)) {
+    if (shuffle_cut_is_current(cut, barrier->cut_id)) {
         listed = shuffle_barriers_peer(st, peer);
         if (listed != NULL) {
             listed->has_barrier = true;
         }
-    } else if (shuffle_cut_find_finished(cut, barrier->checkpoint) == NULL) {
-        shuffle_barriers_early(st, barrier->checkpoint, peer)->has_barrier = true;
+    } else if (shuffle_cut_find_finished(cut, barrier->cut_id) == NULL) {
+        shuffle_barriers_early(st, barrier->cut_id, peer)->has_barrier = true;
     }
 }
 
@@ -385,7 +384,7 @@ void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, u
 
     shuffle_streams_begin(st, now_ms);
     if (code == 0 || listed == NULL ||
-            checkpoint != (listed->speaks_weft ? cut->checkpoint : cut->announced)) {
+            checkpoint != (listed->speaks_weft ? cut->cut_id : cut->announced)) {
         return;
     }
     shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
@@ -486,15 +485,14 @@ static void notify_clients(
 static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
     struct shuffle_barriers *b = st->barriers;
-    const struct shuffle_cut_finished *before =
-            shuffle_cut_find_finished(&b->cut, outcome->checkpoint);
-    const struct shuffle_cut_finished finished = {.checkpoint = outcome->checkpoint,
+    const struct shuffle_cut_finished *before = shuffle_cut_find_finished(&b->cut, outcome->cut_id);
+    const struct shuffle_cut_finished finished = {.cut_id = outcome->cut_id,
             .announced = before == NULL ? 0 : before->announced,
             .epoch = outcome->epoch,
             .is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED};
 
-    shuffle_barriers_remove_early(b, outcome->checkpoint);
-    shuffle_cut_unmark(st, &b->cut, outcome->checkpoint);
+    shuffle_barriers_remove_early(b, outcome->cut_id);
+    shuffle_cut_unmark(st, &b->cut, outcome->cut_id);
     shuffle_cut_add_finished(&b->cut, &finished);
 }
 
@@ -503,10 +501,10 @@ void shuffle_streams_outcome(
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_wire_outcome wire = {
-            outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
+            outcome->cut_id, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
-    bool is_current = shuffle_cut_is_current(cut, outcome->checkpoint);
-    bool is_new = !is_current && shuffle_cut_find_finished(cut, outcome->checkpoint) == NULL;
+    bool is_current = shuffle_cut_is_current(cut, outcome->cut_id);
+    bool is_new = !is_current && shuffle_cut_find_finished(cut, outcome->cut_id) == NULL;
 
     shuffle_streams_begin(st, now_ms);
     notify_clients(st, &wire, is_new);
@@ -530,11 +528,11 @@ void shuffle_streams_outcome(
 static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     const struct shuffle_barriers *b = st->barriers;
-    uint64_t checkpoint = in->mark.checkpoint;
-    bool is_known = checkpoint == 0 || checkpoint == b->cut.checkpoint;
+    uint64_t checkpoint = in->mark.cut_id;
+    bool is_known = checkpoint == 0 || checkpoint == b->cut.cut_id;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        is_known |= checkpoint == b->early[i].checkpoint;
+        is_known |= checkpoint == b->early[i].cut_id;
     }
     assert(is_known);
     assert(checkpoint != 0 || in->park_at == UINT64_MAX);
@@ -557,7 +555,7 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
     const struct shuffle_instream *in = NULL;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        uint64_t checkpoint = b->early[i].checkpoint;
+        uint64_t checkpoint = b->early[i].cut_id;
 
         assert(i == 0 || b->early[i - 1].since_ms <= b->early[i].since_ms);
         assert(!shuffle_cut_is_current(&b->cut, checkpoint));

@@ -26,7 +26,7 @@ struct shuffle_barriers_peer {
 
 /* What a node has sent for a cut that is not announced yet. */
 struct shuffle_barriers_early {
-    uint64_t checkpoint;
+    uint64_t cut_id;
     uint64_t node;
     uint64_t since_ms;
     bool has_barrier;

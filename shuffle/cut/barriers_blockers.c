@@ -117,7 +117,7 @@ static void count_stream(
 {
     uint64_t next = in->received_records;
 
-    if (in->mark.checkpoint == st->barriers->cut.checkpoint) {
+    if (in->mark.cut_id == st->barriers->cut.cut_id) {
         next = in->mark.next;
     } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
         next = in->end_next;

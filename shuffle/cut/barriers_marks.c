@@ -23,7 +23,7 @@ void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoi
     size_t kept = 0;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        if (b->early[i].checkpoint != checkpoint) {
+        if (b->early[i].cut_id != checkpoint) {
             b->early[kept++] = b->early[i];
         }
     }
@@ -36,7 +36,7 @@ static void discard(struct shuffle_streams *st, uint64_t checkpoint)
 
     shuffle_barriers_remove_early(b, checkpoint);
     shuffle_cut_unmark(st, &b->cut, checkpoint);
-    shuffle_cut_add_finished(&b->cut, &(struct shuffle_cut_finished){.checkpoint = checkpoint});
+    shuffle_cut_add_finished(&b->cut, &(struct shuffle_cut_finished){.cut_id = checkpoint});
     b->discarded++;
 }
 
@@ -50,7 +50,7 @@ static uint64_t expires_ms(const struct shuffle_streams *st)
 void shuffle_barriers_expire(struct shuffle_streams *st)
 {
     while (st->now_ms >= expires_ms(st)) {
-        discard(st, st->barriers->early[0].checkpoint);
+        discard(st, st->barriers->early[0].cut_id);
     }
     shuffle_streams_arm(st, expires_ms(st));
 }
@@ -64,15 +64,15 @@ struct shuffle_barriers_early *shuffle_barriers_early(
     while (at < b->early_count && b->early[at].node != node) {
         at++;
     }
-    if (at < b->early_count && b->early[at].checkpoint == checkpoint) {
+    if (at < b->early_count && b->early[at].cut_id == checkpoint) {
         return &b->early[at];
     }
     if (at < b->early_count) {
-        discard(st, b->early[at].checkpoint);
+        discard(st, b->early[at].cut_id);
     }
     b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
     b->early[b->early_count++] = (struct shuffle_barriers_early){
-            .checkpoint = checkpoint, .node = node, .since_ms = st->now_ms};
+            .cut_id = checkpoint, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, expires_ms(st));
     return &b->early[b->early_count - 1];
 }
@@ -120,9 +120,9 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
 static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
-    uint64_t checkpoint = mark->checkpoint;
+    uint64_t checkpoint = mark->cut_id;
 
-    if (in->mark.checkpoint == checkpoint) {
+    if (in->mark.cut_id == checkpoint) {
         return in->mark.next == mark->next ||
                reject_mark(st, in, checkpoint, mark->next, in->mark.next, "were reported earlier");
     }
@@ -140,21 +140,21 @@ void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream
         const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    bool is_current = shuffle_cut_is_current(cut, mark->checkpoint);
+    bool is_current = shuffle_cut_is_current(cut, mark->cut_id);
 
-    if (mark->checkpoint == 0 || shuffle_cut_find_finished(cut, mark->checkpoint) != NULL ||
+    if (mark->cut_id == 0 || shuffle_cut_find_finished(cut, mark->cut_id) != NULL ||
             (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING) || !is_possible(st, in, mark) ||
-            in->mark.checkpoint == mark->checkpoint) {
+            in->mark.cut_id == mark->cut_id) {
         return; /* late or repeated */
     }
     if (!is_current) {
-        (void)shuffle_barriers_early(st, mark->checkpoint, in->source.node);
+        (void)shuffle_barriers_early(st, mark->cut_id, in->source.node);
     }
-    if (in->park_at != UINT64_MAX && shuffle_cut_is_current(cut, in->mark.checkpoint)) {
+    if (in->park_at != UINT64_MAX && shuffle_cut_is_current(cut, in->mark.cut_id)) {
         shuffle_barriers_fail(st, in->source.node,
                 "node %" PRIu64 " has started another checkpoint", in->source.node);
     } else if (in->park_at != UINT64_MAX) {
-        discard(st, in->mark.checkpoint);
+        discard(st, in->mark.cut_id);
     }
     shuffle_cut_park(in, mark);
 }
@@ -179,13 +179,12 @@ void shuffle_barriers_stray_mark(
 
     if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->next == 0 ||
             is_done(st, peer, mark) ||
-            (shuffle_cut_is_current(cut, mark->checkpoint) &&
-                    cut->phase != SHUFFLE_PHASE_ALIGNING)) {
+            (shuffle_cut_is_current(cut, mark->cut_id) && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* no record before the cut is lost */
     }
     (void)snprintf(text, sizeof(text),
             "node %" PRIu64 " sent a barrier for a source that had already ended here", peer);
-    fail_checkpoint(st, mark->checkpoint, peer, text);
+    fail_checkpoint(st, mark->cut_id, peer, text);
 }
 
 /* ---- streams that begin and end ---- */
@@ -194,7 +193,7 @@ bool shuffle_barriers_stream_ends(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
 {
     return in->park_at == UINT64_MAX || next >= in->mark.next ||
-           reject_mark(st, in, in->mark.checkpoint, in->mark.next, next, "were sent in total");
+           reject_mark(st, in, in->mark.cut_id, in->mark.next, next, "were sent in total");
 }
 
 void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in)
@@ -216,7 +215,7 @@ void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_i
     const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, in->source.node);
     const struct shuffle_wire_mark mark = shuffle_cut_mark(cut, 0);
 
-    if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.checkpoint == 0 && peer != NULL &&
+    if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.cut_id == 0 && peer != NULL &&
             peer->has_barrier) {
         shuffle_cut_park(in, &mark);
     }
@@ -230,8 +229,8 @@ void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuff
             "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s", in->source.number,
             in->source.node, in->stage);
     shuffle_barriers_fail(st, in->source.node, "%s", text);
-    if (in->mark.checkpoint != 0) {
-        fail_checkpoint(st, in->mark.checkpoint, in->source.node, text);
+    if (in->mark.cut_id != 0) {
+        fail_checkpoint(st, in->mark.cut_id, in->source.node, text);
     }
 }
 

@@ -61,7 +61,7 @@ static uint64_t mark_hash(
 static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
-            .barrier = {.checkpoint = st->commit->cut.checkpoint},
+            .barrier = {.cut_id = st->commit->cut.cut_id},
             .stream_checksum = st->commit->stream_checksum,
             .is_written = is_written};
 
@@ -162,7 +162,7 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     struct shuffle_commit *commit = st->commit;
 
     commit->cut.phase = SHUFFLE_PHASE_WRITING;
-    commit->cut.checkpoint = order->cut_id;
+    commit->cut.cut_id = order->cut_id;
     commit->cut.epoch = order->epoch;
     commit->begun_ms = st->now_ms;
     commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
@@ -203,8 +203,8 @@ void shuffle_streams_begin_commit_cut(
 void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
-    if (shuffle_cut_find_finished(&st->commit->cut, mark->checkpoint) != NULL ||
-            mark->epoch <= in->sink->placement.epoch || in->mark.checkpoint == mark->checkpoint ||
+    if (shuffle_cut_find_finished(&st->commit->cut, mark->cut_id) != NULL ||
+            mark->epoch <= in->sink->placement.epoch || in->mark.cut_id == mark->cut_id ||
             mark->next < in->received_records) {
         return; /* late, repeated, or overtaken by later records, which fails the cut */
     }
@@ -221,7 +221,7 @@ bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuff
     }
     sink->commit.cut_records = sink->output.delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->mark.checkpoint == st->commit->cut.checkpoint) {
+        if (in->mark.cut_id == st->commit->cut.cut_id) {
             st->commit->stream_checksum -= mark_hash(&in->source, &id, in->mark.next);
         }
     }
@@ -244,7 +244,7 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
 static bool is_in_checksum(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     return shuffle_cut_is_undecided(&st->commit->cut) &&
-           in->mark.checkpoint == st->commit->cut.checkpoint &&
+           in->mark.cut_id == st->commit->cut.cut_id &&
            in->sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
            in->delivered_records >= in->mark.next;
 }
@@ -261,7 +261,7 @@ void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instr
 
 bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
 {
-    return in->mark.checkpoint == 0 && in->delivered_records == in->committed_records;
+    return in->mark.cut_id == 0 && in->delivered_records == in->committed_records;
 }
 
 /* True if the sink has received records from a lost source that can never be committed: they are
@@ -270,7 +270,7 @@ static bool must_roll_back(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
-    while (in != NULL && (in->state != SHUFFLE_IN_LOST || in->mark.checkpoint != 0 ||
+    while (in != NULL && (in->state != SHUFFLE_IN_LOST || in->mark.cut_id != 0 ||
                                  shuffle_commit_is_source_settled(in))) {
         in = in->next;
     }
@@ -378,8 +378,8 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
 static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->mark.checkpoint != 0 && in->mark.epoch <= sink->placement.epoch &&
-                !shuffle_cut_is_current(&st->commit->cut, in->mark.checkpoint)) {
+        if (in->mark.cut_id != 0 && in->mark.epoch <= sink->placement.epoch &&
+                !shuffle_cut_is_current(&st->commit->cut, in->mark.cut_id)) {
             shuffle_cut_remove_mark(in);
         }
     }
@@ -469,7 +469,7 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
         sink->commit.committed_records = sink->commit.cut_records;
     }
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (!is_committed || in->mark.checkpoint != outcome->checkpoint) {
+        if (!is_committed || in->mark.cut_id != outcome->cut_id) {
             continue;
         }
         in->committed_records = in->mark.next;
@@ -483,11 +483,11 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
 static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
     const struct shuffle_wire_outcome wire = {
-            outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text("")};
+            outcome->cut_id, outcome->epoch, (uint8_t)outcome->code, bytes_text("")};
     struct shuffle_cut *cut = &st->commit->cut;
     struct shuffle_source *next;
 
-    assert(outcome->checkpoint == cut->checkpoint);
+    assert(outcome->cut_id == cut->cut_id);
     for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
             s != NULL; s = next) {
         next = shuffle_source_from(s->next, &shuffle_exactly_once);
@@ -514,7 +514,7 @@ void shuffle_streams_commit_outcome(
     if (outcome->places_count > 0) {
         shuffle_waits_clear(&st->commit->skipped);
     }
-    if (outcome->checkpoint != 0) {
+    if (outcome->cut_id != 0) {
         end_cut(st, outcome);
         if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
             /* This epoch served all nodes, so the interval until the next one starts now. */

@@ -27,7 +27,7 @@ void shuffle_cut_close(struct shuffle_cut *cut)
 
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint)
 {
-    return cut->phase != SHUFFLE_PHASE_NONE && cut->checkpoint == checkpoint;
+    return cut->phase != SHUFFLE_PHASE_NONE && cut->cut_id == checkpoint;
 }
 
 bool shuffle_cut_is_running(const struct shuffle_cut *cut)
@@ -54,15 +54,14 @@ bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage
 
 struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next)
 {
-    return (struct shuffle_wire_mark){
-            .next = next, .checkpoint = cut->checkpoint, .epoch = cut->epoch};
+    return (struct shuffle_wire_mark){.next = next, .cut_id = cut->cut_id, .epoch = cut->epoch};
 }
 
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
         const struct shuffle_cut *cut, uint64_t checkpoint)
 {
     for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
-        if (cut->finished[i].checkpoint == checkpoint) {
+        if (cut->finished[i].cut_id == checkpoint) {
             return &cut->finished[i];
         }
     }
@@ -71,8 +70,7 @@ const struct shuffle_cut_finished *shuffle_cut_find_finished(
 
 void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_finished *finished)
 {
-    const struct shuffle_cut_finished *before =
-            shuffle_cut_find_finished(cut, finished->checkpoint);
+    const struct shuffle_cut_finished *before = shuffle_cut_find_finished(cut, finished->cut_id);
     size_t at = before != NULL ? (size_t)(before - cut->finished)
                                : cut->finished_count++ % SHUFFLE_CUT_FINISHED_MAX;
 
@@ -81,13 +79,13 @@ void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_
 
 void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool is_committed)
 {
-    const struct shuffle_cut_finished finished = {.checkpoint = cut->checkpoint,
+    const struct shuffle_cut_finished finished = {.cut_id = cut->cut_id,
             .announced = cut->announced,
             .epoch = cut->epoch,
             .is_committed = is_committed};
 
     assert(cut->phase != SHUFFLE_PHASE_NONE);
-    shuffle_cut_unmark(st, cut, cut->checkpoint);
+    shuffle_cut_unmark(st, cut, cut->cut_id);
     for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode); sink != NULL;
             sink = shuffle_sink_from(sink->next, cut->mode)) {
         sink->cut.state = SHUFFLE_SINK_CUT_NONE;
@@ -101,7 +99,7 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
     }
     shuffle_cut_add_finished(cut, &finished);
     cut->phase = SHUFFLE_PHASE_NONE;
-    cut->checkpoint = 0;
+    cut->cut_id = 0;
 }
 
 /* ---- at the sources ---- */
@@ -126,7 +124,7 @@ static void hold(struct shuffle_streams *st, struct shuffle_source *source, size
     if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves(cut, source->stage)) {
         shuffle_route_hold(source, offset);
         if (!source->mode->is_placed_by_epochs) {
-            shuffle_pending_outcomes_add(&source->cut.held_by, cut->checkpoint);
+            shuffle_pending_outcomes_add(&source->cut.held_by, cut->cut_id);
         }
         shuffle_route_resume(st, source);
     }
@@ -214,7 +212,7 @@ struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *s
 
 void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
 {
-    in->mark = (struct shuffle_mark){.checkpoint = mark->checkpoint,
+    in->mark = (struct shuffle_mark){.cut_id = mark->cut_id,
             .epoch = mark->epoch,
             .next = mark->next,
             .is_final = (mark->flags & SHUFFLE_FLAG_DRAIN) != 0};
@@ -233,7 +231,7 @@ void shuffle_cut_unmark(
     struct shuffle_instream *in = NULL;
 
     while ((in = shuffle_cut_next_stream(st, cut, in)) != NULL) {
-        if (in->mark.checkpoint == checkpoint) {
+        if (in->mark.cut_id == checkpoint) {
             shuffle_cut_remove_mark(in);
         }
     }
@@ -242,7 +240,7 @@ void shuffle_cut_unmark(
 
 bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in)
 {
-    return in->state != SHUFFLE_IN_OPEN || in->has_end || in->mark.checkpoint == cut->checkpoint;
+    return in->state != SHUFFLE_IN_OPEN || in->has_end || in->mark.cut_id == cut->cut_id;
 }
 
 /* Releases the records that the cut has parked, because the client has its MARK or will get
@@ -256,7 +254,7 @@ static void set_marked_and_unpark(struct shuffle_streams *st, struct shuffle_sin
         shuffle_laminar_unpark(st->laminar);
     }
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->mark.checkpoint == cut->checkpoint) {
+        if (in->mark.cut_id == cut->cut_id) {
             in->park_at = UINT64_MAX;
         }
     }
@@ -282,7 +280,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
 /* True if all of the stream's records before the cut have been delivered. */
 static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_instream *in)
 {
-    return in->mark.checkpoint == cut->checkpoint
+    return in->mark.cut_id == cut->cut_id
                    ? in->delivered_records == in->mark.next
                    : in->state != SHUFFLE_IN_OPEN && in->waiting.head == NULL;
 }
@@ -319,7 +317,7 @@ bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_cut_echoed(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_cut_is_current(sink->mode->cut(st), mark->checkpoint)) {
+    if (!shuffle_cut_is_current(sink->mode->cut(st), mark->cut_id)) {
         return false;
     }
     sink->cut.state = SHUFFLE_SINK_CUT_NONE;

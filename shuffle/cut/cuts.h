@@ -34,7 +34,7 @@ enum shuffle_cut_phase {
 };
 
 struct shuffle_cut_finished {
-    uint64_t checkpoint;
+    uint64_t cut_id;
     uint64_t announced;
     uint64_t epoch;
     bool is_committed;
@@ -43,7 +43,7 @@ struct shuffle_cut_finished {
 struct shuffle_cut {
     const struct shuffle_mode *mode; /* of the stages that it cuts */
     enum shuffle_cut_phase phase;
-    uint64_t checkpoint; /* identifies the cut in its marks; 0 if there is no cut */
+    uint64_t cut_id; /* identifies the cut in its marks; 0 if there is no cut */
     uint64_t announced; /* the number by which LaminarDB members know the cut */
     uint64_t epoch; /* this field and the next two remain set after the cut has ended */
     struct shuffle_waits moving; /* stages that get another placement */

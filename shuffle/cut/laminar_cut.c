@@ -48,7 +48,7 @@ static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link
 
 static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct shuffle_cut *cut)
 {
-    return link->has_barrier && link->checkpoint == cut->announced && link->epoch == cut->epoch;
+    return link->has_barrier && link->cut_id == cut->announced && link->epoch == cut->epoch;
 }
 
 /* If the link holds records after the announced cut's barrier, its entry stays until the node is
@@ -84,8 +84,8 @@ static bool is_finished(
     for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
         const struct shuffle_cut_finished *f = &cut->finished[i];
 
-        if (f->announced == barrier->checkpoint && f->epoch == barrier->epoch &&
-                (f->is_committed || f->checkpoint == f->announced)) {
+        if (f->announced == barrier->cut_id && f->epoch == barrier->epoch &&
+                (f->is_committed || f->cut_id == f->announced)) {
             return true;
         }
     }
@@ -96,7 +96,7 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t
         const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    bool is_current = cut->phase != SHUFFLE_PHASE_NONE && barrier->checkpoint == cut->announced &&
+    bool is_current = cut->phase != SHUFFLE_PHASE_NONE && barrier->cut_id == cut->announced &&
                       barrier->epoch == cut->epoch;
     struct shuffle_laminar_link *from;
 
@@ -108,7 +108,7 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t
         /* the peer has given up the earlier checkpoint */
         release_link(st, from);
     }
-    from->checkpoint = barrier->checkpoint;
+    from->cut_id = barrier->cut_id;
     from->epoch = barrier->epoch;
     from->since_ms = st->now_ms;
     set_held(st, from, true);

@@ -15,14 +15,14 @@ bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink
     const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,
             sink->output.delivered_records, st->now_ms};
     const struct shuffle_wire_mark mark = {.next = sink->output.delivered_records,
-            .checkpoint = hash_words(parts, 5),
+            .cut_id = hash_words(parts, 5),
             .epoch = st->commit->cut.epoch + 1};
 
     if (st->is_fenced || sink->own_mark != 0 || sink->cut.echoes.count > 0 ||
             sink->cut.outcomes.count > 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
         return false;
     }
-    sink->own_mark = mark.checkpoint;
+    sink->own_mark = mark.cut_id;
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         in->is_end_marked = in->state == SHUFFLE_IN_DRAINED;
     }
@@ -33,12 +33,12 @@ bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_own_mark_echoed(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    const struct shuffle_wire_outcome aborted = {.checkpoint = mark->checkpoint,
+    const struct shuffle_wire_outcome aborted = {.cut_id = mark->cut_id,
             .epoch = mark->epoch,
             .code = SHUFFLE_OUTCOME_ABORTED,
             .text = bytes_text("this checkpoint only flushed the sink's records to disk")};
 
-    if (sink->own_mark == 0 || mark->checkpoint != sink->own_mark) {
+    if (sink->own_mark == 0 || mark->cut_id != sink->own_mark) {
         return false;
     }
     sink->own_mark = 0;

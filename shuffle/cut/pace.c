@@ -63,7 +63,7 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
     case SHUFFLE_SINK_READY:
         return false;
     case SHUFFLE_SINK_FILLING:
-        return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit->cut.checkpoint) &&
+        return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit->cut.cut_id) &&
                (!shuffle_sink_is_clean(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
@@ -75,7 +75,7 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
 void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->pace.state == SHUFFLE_SINK_READY) {
-        sink->pace.pause_cut = st->commit->cut.checkpoint;
+        sink->pace.pause_cut = st->commit->cut.cut_id;
         enter(st, sink, SHUFFLE_SINK_FILLING);
     }
 }
@@ -87,7 +87,7 @@ void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
     uint64_t took_ms = st->now_ms - st->commit->begun_ms;
 
     if (sink->pace.state == SHUFFLE_SINK_FILLING &&
-            sink->pace.pause_cut == st->commit->cut.checkpoint && took_ms >= QUICK_MS) {
+            sink->pace.pause_cut == st->commit->cut.cut_id && took_ms >= QUICK_MS) {
         sink->pace.turn_ms = st->now_ms + TURN_SHARE * took_ms;
     }
 }

@@ -68,7 +68,7 @@ struct shuffle_laminar_link {
     uint64_t peer;
     bool has_data;
     bool has_barrier; /* a Barrier has arrived, so the link is not read */
-    uint64_t checkpoint; /* of that barrier */
+    uint64_t cut_id; /* of that barrier */
     uint64_t epoch;
     uint64_t since_ms;
     struct block_list after_cut; /* records after the barrier, from the same read */

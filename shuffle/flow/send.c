@@ -131,7 +131,7 @@ void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shu
         struct shuffle_pending_outcomes *pending)
 {
     shuffle_notify(st, client, SHUFFLE_TAG_MARK, &mark);
-    shuffle_pending_outcomes_add(pending, mark.checkpoint);
+    shuffle_pending_outcomes_add(pending, mark.cut_id);
 }
 
 bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
@@ -139,7 +139,7 @@ bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
         bool is_for_all)
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
-    bool has_mark = shuffle_pending_outcomes_match(pending, outcome->checkpoint, is_final);
+    bool has_mark = shuffle_pending_outcomes_match(pending, outcome->cut_id, is_final);
 
     if (has_mark || is_for_all) {
         shuffle_notify(st, client, SHUFFLE_TAG_OUTCOME, outcome);

@@ -267,7 +267,7 @@ static void report_barriers(
 {
     for (size_t i = 0; i < peer->barriers_count; i++) {
         shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, peer->id, code, why)
-                ->action.checkpoint = peer->barriers[i];
+                ->action.cut_id = peer->barriers[i];
     }
     peer->barriers_count = 0;
 }

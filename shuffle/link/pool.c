@@ -388,10 +388,10 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
 
     pool->now_ms = now_ms;
     shuffle_wire_encode(&w, SHUFFLE_TAG_BARRIER, barrier);
-    code = send_barrier(pool, peer, writer_bytes(&w), barrier->checkpoint, &err);
+    code = send_barrier(pool, peer, writer_bytes(&w), barrier->cut_id, &err);
     if (code <= 0) {
         shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, peer, code, err.text)
-                ->action.checkpoint = barrier->checkpoint;
+                ->action.cut_id = barrier->cut_id;
     }
 }
 

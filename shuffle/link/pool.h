@@ -119,7 +119,7 @@ struct shuffle_pool_action {
     enum shuffle_reason reason;
     int code; /* 0, ERR_NOT_FOUND, ERR_IO, ERR_FULL or ERR_INVALID; REFUSED: an enum shuffle_drop */
     uint64_t key; /* fingerprint of the key that was used; 0 = none */
-    uint64_t checkpoint;
+    uint64_t cut_id;
     uint64_t unsent_frames; /* DOWN: at least this many were not sent */
     /* DOWN: at most this many did not arrive; UINT64_MAX = unknown. */
     uint64_t unacked_frames;

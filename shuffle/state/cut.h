@@ -64,7 +64,7 @@ struct shuffle_cut_member {
 
 /* What Prepare asks of the streams. Everything is copied. */
 struct shuffle_cut_order {
-    uint64_t checkpoint; /* identifies this attempt in MARK and in Weft's Barrier frame */
+    uint64_t cut_id; /* identifies this attempt in MARK and in Weft's Barrier frame */
     uint64_t announced; /* the number in the Barrier frames of LaminarDB members */
     uint64_t epoch;
     const struct shuffle_cut_member *members; /* all others; ascending ids */
@@ -83,7 +83,7 @@ struct shuffle_cut_placement {
 };
 
 struct shuffle_cut_outcome {
-    uint64_t checkpoint;
+    uint64_t cut_id;
     uint64_t epoch;
     enum shuffle_outcome_code code;
     const char *text; /* for clients: why it was aborted; or empty. With its NUL

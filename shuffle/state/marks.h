@@ -19,7 +19,7 @@ enum {
 };
 
 struct shuffle_mark {
-    uint64_t checkpoint; /* 0: the stream has none */
+    uint64_t cut_id; /* 0: the stream has none */
     uint64_t epoch;
     uint64_t next; /* records before the cut */
     bool is_final; /* the stream has no records after this mark */

@@ -252,7 +252,7 @@ struct item {
 /* The fields of each payload in wire order, terminated by END. The payload of HELLO and PING is
  * a single uint64_t. */
 static const struct item layouts[][10] = {
-        [SHUFFLE_TAG_BARRIER] = {AT(U64, barrier, checkpoint), AT(U64, barrier, epoch),
+        [SHUFFLE_TAG_BARRIER] = {AT(U64, barrier, cut_id), AT(U64, barrier, epoch),
                 AT(U64, barrier, flags)},
         [SHUFFLE_TAG_HELLO] = {{U64, 0, 0, 0}},
         [SHUFFLE_TAG_GREET] = {AT(U16, greet, version), AT(U16, greet, highest_version),
@@ -273,7 +273,7 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken), AT(U64, grant, limit),
                 AT(OPTIONAL_U8, grant, is_paused), AT(OPTIONAL_U32, grant, record_max), REST},
         [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit), REST},
-        [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, next), AT(U64, mark, checkpoint),
+        [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, next), AT(U64, mark, cut_id),
                 AT(U64, mark, epoch), AT(U64, mark, flags), AT(BYTES, mark, header)},
         [SHUFFLE_TAG_DONE] = {AT(U32, done, stream), AT(U64, done, taken), REST},
         [SHUFFLE_TAG_FAIL] = {AT(U32, fail, stream), AT(U64, fail, taken),
@@ -287,7 +287,7 @@ static const struct item layouts[][10] = {
                 AT(BYTES, attach, name)},
         [SHUFFLE_TAG_STATE] = {CODE_AT(state, code, SHUFFLE_STATE_ATTACHED, SHUFFLE_STATE_REFUSED),
                 AT(TEXT, state, text)},
-        [SHUFFLE_TAG_OUTCOME] = {AT(U64, outcome, checkpoint), AT(U64, outcome, epoch),
+        [SHUFFLE_TAG_OUTCOME] = {AT(U64, outcome, cut_id), AT(U64, outcome, epoch),
                 CODE_AT(outcome, code, SHUFFLE_OUTCOME_COMMITTED, SHUFFLE_OUTCOME_UNKNOWN),
                 AT(TEXT, outcome, text)},
         [SHUFFLE_TAG_HEADER] = {AT(BYTES, header, text)},

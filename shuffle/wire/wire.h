@@ -114,7 +114,7 @@ enum {
 };
 
 struct shuffle_wire_barrier {
-    uint64_t checkpoint;
+    uint64_t cut_id;
     uint64_t epoch;
     uint64_t flags;
 };
@@ -245,7 +245,7 @@ struct shuffle_wire_need {
 struct shuffle_wire_mark {
     uint32_t stream;
     uint64_t next; /* number of records before the mark */
-    uint64_t checkpoint;
+    uint64_t cut_id;
     uint64_t epoch;
     uint64_t flags;
     struct bytes header; /* the CSV header of an exactly-once source, or empty */
@@ -370,7 +370,7 @@ enum {
 };
 
 struct shuffle_wire_outcome {
-    uint64_t checkpoint;
+    uint64_t cut_id;
     uint64_t epoch;
     uint8_t code; /* enum shuffle_outcome_code, checked by decode */
     struct bytes text; /* UTF-8 */

@@ -139,12 +139,12 @@ static void begin_cut(struct fixture *f, struct bytes bytes)
     struct shuffle_cut_order order = {.members = members, .rotate = &words};
     uint8_t how = reader_u8(&r);
 
-    order.checkpoint = reader_u8(&r);
-    order.announced = order.checkpoint;
-    order.epoch = order.checkpoint;
+    order.cut_id = reader_u8(&r);
+    order.announced = order.cut_id;
+    order.epoch = order.cut_id;
     order.members_count = how % 3;
     order.rotate_count = how / 3 % 2;
-    if (order.checkpoint != 0) {
+    if (order.cut_id != 0) {
         shuffle_streams_cut(&f->st, f->now_ms, &order);
     }
 }
@@ -159,8 +159,8 @@ static void end_cut(struct fixture *f, struct bytes bytes)
     struct shuffle_cut_outcome outcome = {.text = "", .places = &place};
     uint8_t how = reader_u8(&r);
 
-    outcome.checkpoint = reader_u8(&r);
-    outcome.epoch = outcome.checkpoint;
+    outcome.cut_id = reader_u8(&r);
+    outcome.epoch = outcome.cut_id;
     outcome.code = (enum shuffle_outcome_code)(1 + how % 3);
     for (size_t i = 0; i < 2; i++) {
         if ((how & (0x10U << i)) != 0) {
@@ -178,11 +178,11 @@ static void barrier(struct fixture *f, struct bytes bytes)
     struct shuffle_wire_barrier b = {0};
     uint8_t how = reader_u8(&r);
 
-    b.checkpoint = reader_u8(&r);
-    b.epoch = b.checkpoint;
+    b.cut_id = reader_u8(&r);
+    b.epoch = b.cut_id;
     if (how % 4 == 0) {
         shuffle_streams_barrier_sent(
-                &f->st, f->now_ms, how % 8 == 0 ? PEER : LAMINAR, b.checkpoint, -1, "no");
+                &f->st, f->now_ms, how % 8 == 0 ? PEER : LAMINAR, b.cut_id, -1, "no");
     } else if (how % 4 == 1) {
         shuffle_streams_barrier(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, false, &b);
     } else {

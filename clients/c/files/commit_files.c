@@ -38,7 +38,7 @@ void commit_files_name(const struct commit_file *file, char name[static COMMIT_N
 
     format_sink(&copy, sink);
     (void)snprintf(name, COMMIT_NAME_BYTES, ".%s-%012" PRIu64 "-%s.%" PRIu64, copy.stage,
-            copy.epoch, sink, copy.checkpoint);
+            copy.epoch, sink, copy.cut_id);
 }
 
 static void set_stage(struct commit_file *file, struct bytes stage)
@@ -85,7 +85,7 @@ bool commit_files_parse(struct commit_file *file, struct bytes stage, const char
     }
     worker = bytes_cut(&rest, '.');
     if ((worker.size > 0 && !bytes_to_u64(worker, &file->worker)) ||
-            !bytes_to_u64(rest, &file->checkpoint)) {
+            !bytes_to_u64(rest, &file->cut_id)) {
         return false;
     }
     commit_files_name(file, written);
@@ -214,7 +214,7 @@ static void begin_event(struct commit_files *f)
 void commit_files_init(struct commit_files *f, struct bytes stage, uint64_t node, uint64_t run)
 {
     *f = (struct commit_files){
-            .current = {.node = node, .checkpoint = run},
+            .current = {.node = node, .cut_id = run},
             .marked = {.node = node},
             .earliest = UINT64_MAX,
     };
@@ -258,7 +258,7 @@ int commit_files_mark(
                 ", whose outcome is unknown or which another recv has open",
                 COMMIT_WAITING_MAX, f->earliest);
     }
-    f->marked.checkpoint = checkpoint;
+    f->marked.cut_id = checkpoint;
     f->marked.epoch = epoch;
     f->is_marked = true;
     if (f->has_current) {
@@ -295,7 +295,7 @@ void commit_files_outcome(
         struct commit_files *f, uint64_t checkpoint, enum shuffle_outcome_code code)
 {
     begin_event(f);
-    if (!f->is_marked || checkpoint != f->marked.checkpoint || code == SHUFFLE_OUTCOME_UNKNOWN) {
+    if (!f->is_marked || checkpoint != f->marked.cut_id || code == SHUFFLE_OUTCOME_UNKNOWN) {
         return;
     }
     if (f->has_marked && code == SHUFFLE_OUTCOME_ABORTED) {
@@ -321,7 +321,7 @@ bool commit_files_precedes(const struct commit_file *a, const struct commit_file
     return a->node != b->node       ? a->node < b->node
            : a->worker != b->worker ? a->worker < b->worker
            : a->epoch != b->epoch   ? a->epoch < b->epoch
-                                    : a->checkpoint < b->checkpoint;
+                                    : a->cut_id < b->cut_id;
 }
 
 bool commit_files_is_earlier(const struct commit_file *a, const struct commit_file *b)

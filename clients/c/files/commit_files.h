@@ -75,7 +75,7 @@ struct commit_file {
     uint64_t node;
     /* The number of a shared sink, or 0 for the first or only sink of a node. */
     uint64_t worker;
-    uint64_t checkpoint; /* For a current file, this is the random number of the run. */
+    uint64_t cut_id; /* For a current file, this is the random number of the run. */
 };
 
 struct commit_step {

@@ -25,7 +25,7 @@ static int create_copy(struct sink_dir *dir, struct sink_file *copy, struct erro
 
     memcpy(unmarked.stage, dir->stage.data, dir->stage.size);
     for (int i = 0; i < ATTEMPTS_MAX && rc == SINK_GONE; i++) {
-        if (getrandom(&unmarked.checkpoint, sizeof(uint64_t), 0) < 0) {
+        if (getrandom(&unmarked.cut_id, sizeof(uint64_t), 0) < 0) {
             return sink_dir_fail(dir, "name a file in", "", err);
         }
         commit_files_name(&unmarked, copy->name);

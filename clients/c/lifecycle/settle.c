@@ -91,7 +91,7 @@ static void skip_later_files(struct settle *s)
         return;
     }
     s->file.epoch = UINT64_MAX;
-    s->file.checkpoint = UINT64_MAX;
+    s->file.cut_id = UINT64_MAX;
     list(s);
 }
 
@@ -212,7 +212,7 @@ int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t checkpoint,
     struct commit_files *own = s->own;
     bool is_committed = code == SHUFFLE_OUTCOME_COMMITTED;
 
-    if (is_committed && own->has_marked && checkpoint == own->marked.checkpoint &&
+    if (is_committed && own->has_marked && checkpoint == own->marked.cut_id &&
             check_unread(s, epoch, err) != 0) {
         return ERR_INVALID;
     }

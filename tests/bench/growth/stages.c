@@ -49,9 +49,9 @@ static double record_us(size_t stages)
 static double checkpoint_us(size_t stages)
 {
     struct growth_node *n = new_node(stages);
-    const struct shuffle_cut_order order = {.checkpoint = 1, .epoch = 1};
+    const struct shuffle_cut_order order = {.cut_id = 1, .epoch = 1};
     const struct shuffle_cut_outcome outcome = {
-            .checkpoint = 1, .epoch = 1, .code = SHUFFLE_OUTCOME_COMMITTED, .text = ""};
+            .cut_id = 1, .epoch = 1, .code = SHUFFLE_OUTCOME_COMMITTED, .text = ""};
     double start_us = growth_cpu_us();
     double us;
 

@@ -127,7 +127,7 @@ static uint64_t epoch_of(const struct world *w, const struct world_recv *r, cons
         return strtoull(name + strlen(r->stage) + 1, NULL, 10);
     }
     return commit_files_parse(&file, bytes_text(r->stage), name) &&
-                           is_committed(w, file.epoch, file.checkpoint)
+                           is_committed(w, file.epoch, file.cut_id)
                    ? file.epoch
                    : 0;
 }
@@ -270,13 +270,13 @@ static const struct world_mark *mark_of(const struct world_program *source, uint
 static void on_outcome(
         struct world *w, struct world_program *source, const struct shuffle_wire_outcome *outcome)
 {
-    const struct world_mark *mark = mark_of(source, outcome->checkpoint);
+    const struct world_mark *mark = mark_of(source, outcome->cut_id);
     struct place *places;
 
     if (mark == NULL) {
         return; /* of a checkpoint without committing stages */
     }
-    world_check_decision(w, source->node, outcome->epoch, outcome->checkpoint,
+    world_check_decision(w, source->node, outcome->epoch, outcome->cut_id,
             (enum shuffle_outcome_code)outcome->code);
     if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
         places = find_places(w, source, true);

@@ -172,7 +172,7 @@ static void on_mark(struct world *w, struct world_program *c, const struct shuff
     r->mark = *mark;
     c->next_us = w->now_us + r->mark_us + (r->has_records ? r->write_us : 0);
     r->has_records = false;
-    if (commit_files_mark(&r->files, mark->checkpoint, mark->epoch, &err) != 0) {
+    if (commit_files_mark(&r->files, mark->cut_id, mark->epoch, &err) != 0) {
         world_fail(w, r->node, "recv: %s", err.text);
     }
 }
@@ -184,8 +184,8 @@ static void on_outcome(
     enum shuffle_outcome_code code = (enum shuffle_outcome_code)outcome->code;
     struct error err;
 
-    world_check_decision(w, r->node, outcome->epoch, outcome->checkpoint, code);
-    if (settle_own_outcome(&r->life.settle, outcome->epoch, outcome->checkpoint, code, &err) != 0) {
+    world_check_decision(w, r->node, outcome->epoch, outcome->cut_id, code);
+    if (settle_own_outcome(&r->life.settle, outcome->epoch, outcome->cut_id, code, &err) != 0) {
         world_fail(w, r->node, "recv: %s", err.text);
     }
     schedule_at(w, r, r->life.settle.due_ms);
@@ -243,7 +243,7 @@ static void request(struct world *w, struct world_recv *r, const struct commit_f
 
     (void)snprintf(json, sizeof(json),
             "{\"cmd\":\"outcome\",\"epoch\":\"%" PRIu64 "\",\"checkpoint\":\"%" PRIu64 "\"}",
-            file->epoch, file->checkpoint);
+            file->epoch, file->cut_id);
     r->call = world_program(w, world_call(w, r->node, json));
     r->call->owner = r;
     r->call->on.ended = on_end;
@@ -288,7 +288,7 @@ static void finish_file(struct world *w, struct world_recv *r, enum shuffle_outc
 {
     struct settle *s = &r->life.settle;
 
-    world_check_decision(w, r->node, s->file.epoch, s->file.checkpoint, code);
+    world_check_decision(w, r->node, s->file.epoch, s->file.cut_id, code);
     commit_files_settle(&r->earlier, &s->file, code);
     settle_performed(s, now_ms(w));
 }

@@ -214,7 +214,7 @@ static void prepare_node(const struct tap_attempt *a, uint64_t node)
 {
     struct shuffle_cut_member members[TAP_NODES_MAX];
     const struct bytes stage = bytes_text(a->rotate != NULL ? a->rotate : "");
-    struct shuffle_cut_order order = {.checkpoint = a->checkpoint,
+    struct shuffle_cut_order order = {.cut_id = a->checkpoint,
             .announced = a->checkpoint,
             .epoch = a->epoch,
             .members = members,
@@ -268,7 +268,7 @@ void cluster_decide(const struct tap_attempt *a, uint64_t node, enum shuffle_out
 {
     struct shuffle_cut_placement place = {
             .sinks = {a->epoch, bytes_of(a->sinks, a->sinks_count * SHUFFLE_SINK_BYTES)}};
-    struct shuffle_cut_outcome outcome = {.checkpoint = a->checkpoint,
+    struct shuffle_cut_outcome outcome = {.cut_id = a->checkpoint,
             .epoch = a->epoch,
             .code = code,
             .text = code == SHUFFLE_OUTCOME_ABORTED ? "node 9 is dead" : "",

@@ -165,7 +165,7 @@ CLUSTER_TEST(a_loss_before_prepare_fails_the_announced_cut, 2)
     a = cluster_propose(NULL);
     cluster_prepare(a, 1);
     cluster_run(50);
-    assert_int_equal(stream_at(2)->mark.checkpoint, a->checkpoint);
+    assert_int_equal(stream_at(2)->mark.cut_id, a->checkpoint);
     script_leave(s.source);
     cluster_run(50);
     cluster_prepare(a, 2);
@@ -284,7 +284,7 @@ CLUSTER_TEST(the_longest_reason_is_sent_whole, 1)
     struct tap_attempt *a = cluster_cut(NULL);
     char reason[SHUFFLE_REASON_BYTES];
     struct shuffle_cut_outcome outcome = {
-            .checkpoint = a->checkpoint, .epoch = a->epoch, .code = aborted, .text = reason};
+            .cut_id = a->checkpoint, .epoch = a->epoch, .code = aborted, .text = reason};
 
     memset(reason, 'x', sizeof(reason));
     reason[sizeof(reason) - 1] = '\0';
@@ -298,8 +298,8 @@ CLUSTER_TEST(the_outcome_of_an_unknown_cut_goes_to_all_clients, 1)
 {
     struct spread s = cluster_spread(50);
 
-    tap_outcome(1, &(struct shuffle_cut_outcome){
-                           .checkpoint = 9, .epoch = 9, .code = committed, .text = ""});
+    tap_outcome(1,
+            &(struct shuffle_cut_outcome){.cut_id = 9, .epoch = 9, .code = committed, .text = ""});
     cluster_settle();
     assert_int_equal(s.source->outcomes[committed], 1);
     assert_int_equal(s.sinks[1]->outcomes[committed], 1);

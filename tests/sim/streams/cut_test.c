@@ -336,7 +336,7 @@ CLUSTER_TEST(a_long_list_of_blockers_ends_with_a_whole_item, 1)
 {
     struct shuffle_cut_member members[40];
     const struct shuffle_cut_order order = {
-            .checkpoint = 1, .announced = 1, .epoch = 1, .members = members, .members_count = 40};
+            .cut_id = 1, .announced = 1, .epoch = 1, .members = members, .members_count = 40};
     struct shuffle_cut_blockers blockers;
 
     for (size_t i = 0; i < order.members_count; i++) {
@@ -360,7 +360,7 @@ CLUSTER_TEST(the_latest_early_mark_is_kept_until_prepare, 2)
         a = cluster_propose(NULL);
         cluster_prepare(a, 1);
         cluster_run(50);
-        assert_int_equal(stream_at(2)->mark.checkpoint, a->checkpoint);
+        assert_int_equal(stream_at(2)->mark.cut_id, a->checkpoint);
     }
     assert_int_equal(cluster_streams(2)->barriers->discarded, 2);
     cluster_prepare(a, 2);
@@ -412,7 +412,7 @@ CLUSTER_TEST(a_peer_that_invents_cuts_displaces_only_its_own, 3)
     cluster_prepare(a, 1);
     cluster_run(50);
     for (uint64_t i = 0; i < 8; i++) {
-        const struct shuffle_wire_barrier barrier = {.checkpoint = 1000 + i};
+        const struct shuffle_wire_barrier barrier = {.cut_id = 1000 + i};
 
         shuffle_streams_barrier(cluster_streams(2), cluster_now_ms(2), 1000, 3, true, &barrier);
     }

@@ -113,9 +113,8 @@ static void step_sink(struct script *s)
         const struct world_mark *mark = &p->marks[s->echoed++];
 
         world_put(world, p, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){.next = mark->records,
-                        .checkpoint = mark->checkpoint,
-                        .epoch = mark->epoch});
+                &(struct shuffle_wire_mark){
+                        .next = mark->records, .cut_id = mark->checkpoint, .epoch = mark->epoch});
     }
     if (s->has_drained && !s->is_done && s->confirmed == s->received &&
             s->echoed == p->marks_count) {
@@ -217,10 +216,10 @@ static void on_mark(struct script *s, const struct shuffle_wire_mark *mark)
         return;
     }
     assert_int_equal(mark->flags, 0);
-    assert_int_equal(mark->epoch, tap_attempt(mark->checkpoint)->epoch);
+    assert_int_equal(mark->epoch, tap_attempt(mark->cut_id)->epoch);
     assert_false(s->is_sink && s->has_drained);
     p->marks = grow(p->marks, p->marks_count, sizeof(p->marks[0]));
-    p->marks[p->marks_count++] = (struct world_mark){mark->checkpoint, mark->epoch, mark->next};
+    p->marks[p->marks_count++] = (struct world_mark){mark->cut_id, mark->epoch, mark->next};
 }
 
 static void on_frame(struct script *s, const struct frame *frame)
@@ -252,7 +251,7 @@ static void on_frame(struct script *s, const struct frame *frame)
         break;
     case SHUFFLE_TAG_OUTCOME:
         s->outcomes[m.outcome.code]++;
-        s->outcome_checkpoint = m.outcome.checkpoint;
+        s->outcome_checkpoint = m.outcome.cut_id;
         COPY_TEXT(s->outcome_text, m.outcome.text);
         break;
     case SHUFFLE_TAG_DONE:

@@ -62,12 +62,12 @@ WRAP(size_t, shuffle_rotate_stale_stages, const struct shuffle_streams *st,
 
 static void note_prepare(uint64_t node, const struct shuffle_cut_order *order)
 {
-    struct tap_attempt *a = tap_attempt(order->checkpoint);
+    struct tap_attempt *a = tap_attempt(order->cut_id);
 
     if (a == NULL) {
         a = xmalloc(sizeof(*a));
         *a = (struct tap_attempt){.next = streams_tap.attempts,
-                .checkpoint = order->checkpoint,
+                .checkpoint = order->cut_id,
                 .epoch = order->epoch,
                 .rotate = streams_tap.rotate};
         streams_tap.attempts = a;
@@ -98,7 +98,7 @@ void tap_order(uint64_t node, const struct shuffle_cut_order *order)
 WRAP(void, shuffle_streams_outcome, struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_cut_outcome *outcome)
 {
-    struct tap_attempt *a = tap_attempt(outcome->checkpoint);
+    struct tap_attempt *a = tap_attempt(outcome->cut_id);
 
     if (a != NULL && outcome->code != SHUFFLE_OUTCOME_UNKNOWN) {
         a->code = outcome->code;
@@ -121,7 +121,7 @@ void tap_outcome(uint64_t node, const struct shuffle_cut_outcome *outcome)
 
 static void note_cut(uint64_t node, const struct shuffle_streams_action *action)
 {
-    struct tap_attempt *a = tap_attempt(action->barrier.checkpoint);
+    struct tap_attempt *a = tap_attempt(action->barrier.cut_id);
     struct tap_cut *cut;
 
     assert_non_null(a);

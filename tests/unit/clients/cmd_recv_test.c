@@ -225,8 +225,8 @@ static void confirm_history(struct story *s)
 
     s->decided = latest.epoch > s->decided ? latest.epoch : s->decided;
     answer_outcome(s, 0, 0, "unknown");
-    if (latest.checkpoint != 0) {
-        settle(s, latest.epoch, latest.checkpoint, "committed");
+    if (latest.cut_id != 0) {
+        settle(s, latest.epoch, latest.cut_id, "committed");
     }
 }
 
@@ -294,7 +294,7 @@ static void mark(struct story *s, uint64_t epoch)
 
     peer_send_mark(s->p, s->p->sent, 10 * epoch, epoch);
     peer_expect_after_grants(s->p, SHUFFLE_TAG_MARK, &echo);
-    assert_true(echo.checkpoint == 10 * epoch && echo.epoch == epoch);
+    assert_true(echo.cut_id == 10 * epoch && echo.epoch == epoch);
     assert_true(s->p->grant.taken == s->p->sent);
 }
 

@@ -232,12 +232,12 @@ TEST(files_of_earlier_runs_are_named_or_removed)
 TEST(files_are_visited_by_node_and_epoch)
 {
     static const struct commit_file files[] = {
-            {.node = 3, .epoch = 0, .checkpoint = 99},
-            {.node = 3, .epoch = 7, .checkpoint = 5},
-            {.node = 3, .epoch = 7, .checkpoint = 60},
-            {.node = 3, .epoch = 1000000000000, .checkpoint = 1},
-            {.node = 3, .worker = 2, .epoch = 5, .checkpoint = 1},
-            {.node = 20, .epoch = 6, .checkpoint = 1},
+            {.node = 3, .epoch = 0, .cut_id = 99},
+            {.node = 3, .epoch = 7, .cut_id = 5},
+            {.node = 3, .epoch = 7, .cut_id = 60},
+            {.node = 3, .epoch = 1000000000000, .cut_id = 1},
+            {.node = 3, .worker = 2, .epoch = 5, .cut_id = 1},
+            {.node = 20, .epoch = 6, .cut_id = 1},
     };
     const size_t count = COUNT_OF(files);
 
@@ -357,7 +357,7 @@ TEST(a_run_owns_its_unfinished_files)
     mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
     assert_false(commit_files_owns(&f, &current));
     assert_true(commit_files_owns(&f, &marked));
-    marked.checkpoint++;
+    marked.cut_id++;
     assert_false(commit_files_owns(&f, &marked));
 }
 
@@ -745,7 +745,7 @@ static void settle_all(struct run *r)
             return;
         }
         commit_files_settle(&r->files, &file,
-                file.epoch == 0 ? SHUFFLE_OUTCOME_ABORTED : r->attempts[file.checkpoint].outcome);
+                file.epoch == 0 ? SHUFFLE_OUTCOME_ABORTED : r->attempts[file.cut_id].outcome);
         perform_all(r);
     }
     commit_files_passed(&r->files, UINT64_MAX);

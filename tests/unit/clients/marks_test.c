@@ -4,7 +4,7 @@
 
 static void add(struct marks *marks, uint64_t checkpoint, uint64_t records)
 {
-    marks_add(marks, &(struct shuffle_wire_mark){.checkpoint = checkpoint, .next = records});
+    marks_add(marks, &(struct shuffle_wire_mark){.cut_id = checkpoint, .next = records});
 }
 
 TEST(a_mark_is_due_when_its_records_are_written)
@@ -15,9 +15,9 @@ TEST(a_mark_is_due_when_its_records_are_written)
     add(&marks, 1, 10);
     add(&marks, 2, 10);
     assert_null(marks_due(&marks, 9));
-    assert_int_equal(marks_due(&marks, 10)->wire.checkpoint, 1);
+    assert_int_equal(marks_due(&marks, 10)->wire.cut_id, 1);
     marks_due(&marks, 10)->is_echoed = true;
-    assert_int_equal(marks_due(&marks, 10)->wire.checkpoint, 2);
+    assert_int_equal(marks_due(&marks, 10)->wire.cut_id, 2);
     marks_due(&marks, 10)->is_echoed = true;
     assert_null(marks_due(&marks, 10));
 }

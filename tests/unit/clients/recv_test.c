@@ -483,7 +483,7 @@ static void expect_mark(struct sink *s, uint64_t checkpoint)
     struct shuffle_wire_mark mark;
 
     peer_expect_after_grants(&s->p, SHUFFLE_TAG_MARK, &mark);
-    assert_int_equal(mark.checkpoint, checkpoint);
+    assert_int_equal(mark.cut_id, checkpoint);
     assert_int_equal(mark.flags, 0);
 }
 

@@ -64,7 +64,7 @@ static inline size_t shuffle_tracker_position(
 {
     size_t i = 0;
 
-    while (i < tracker->entries_count && tracker->entries[i].barrier.checkpoint < checkpoint) {
+    while (i < tracker->entries_count && tracker->entries[i].barrier.cut_id < checkpoint) {
         i++;
     }
     return i;
@@ -75,7 +75,7 @@ static inline struct shuffle_tracker_entry *shuffle_tracker_find(
 {
     size_t at = shuffle_tracker_position(tracker, checkpoint);
 
-    return at < tracker->entries_count && tracker->entries[at].barrier.checkpoint == checkpoint
+    return at < tracker->entries_count && tracker->entries[at].barrier.cut_id == checkpoint
                    ? &tracker->entries[at]
                    : NULL;
 }
@@ -103,7 +103,7 @@ static inline void shuffle_tracker_cancel(struct shuffle_tracker *tracker, uint6
 static inline struct shuffle_tracker_entry *shuffle_tracker_add(
         struct shuffle_tracker *tracker, const struct shuffle_wire_barrier *barrier)
 {
-    size_t at = shuffle_tracker_position(tracker, barrier->checkpoint);
+    size_t at = shuffle_tracker_position(tracker, barrier->cut_id);
     struct shuffle_tracker_entry *entry;
 
     if (tracker->entries_count == SHUFFLE_TRACKER_MAX) {
@@ -126,10 +126,10 @@ static inline enum shuffle_tracker_result shuffle_tracker_observe(struct shuffle
         uint32_t input, const struct shuffle_wire_barrier *barrier,
         struct shuffle_wire_barrier *aligned)
 {
-    struct shuffle_tracker_entry *entry = shuffle_tracker_find(tracker, barrier->checkpoint);
+    struct shuffle_tracker_entry *entry = shuffle_tracker_find(tracker, barrier->cut_id);
 
     assert(input < tracker->inputs);
-    if (tracker->has_done && barrier->checkpoint <= tracker->done) {
+    if (tracker->has_done && barrier->cut_id <= tracker->done) {
         return SHUFFLE_TRACKER_OLD;
     }
     if (entry == NULL) {
@@ -146,26 +146,26 @@ static inline enum shuffle_tracker_result shuffle_tracker_observe(struct shuffle
         return SHUFFLE_TRACKER_WAITING;
     }
     *aligned = entry->barrier;
-    shuffle_tracker_cancel(tracker, barrier->checkpoint);
+    shuffle_tracker_cancel(tracker, barrier->cut_id);
     return SHUFFLE_TRACKER_ALIGNED;
 }
 
 static inline struct shuffle_wire_barrier shuffle_barrier(uint64_t checkpoint, uint64_t epoch)
 {
-    return (struct shuffle_wire_barrier){.checkpoint = checkpoint, .epoch = epoch};
+    return (struct shuffle_wire_barrier){.cut_id = checkpoint, .epoch = epoch};
 }
 
 static inline struct shuffle_wire_barrier shuffle_barrier_full_snapshot(
         uint64_t checkpoint, uint64_t epoch)
 {
     return (struct shuffle_wire_barrier){
-            .checkpoint = checkpoint, .epoch = epoch, .flags = SHUFFLE_FLAG_FULL_SNAPSHOT};
+            .cut_id = checkpoint, .epoch = epoch, .flags = SHUFFLE_FLAG_FULL_SNAPSHOT};
 }
 
 static inline struct shuffle_wire_barrier shuffle_barrier_drain(uint64_t checkpoint, uint64_t epoch)
 {
     return (struct shuffle_wire_barrier){
-            .checkpoint = checkpoint, .epoch = epoch, .flags = SHUFFLE_FLAG_DRAIN};
+            .cut_id = checkpoint, .epoch = epoch, .flags = SHUFFLE_FLAG_DRAIN};
 }
 
 struct shuffle_vnodes {

@@ -90,7 +90,7 @@ TEST(a_barrier_is_24_bytes_and_has_exactly_its_flag)
     assert_int_equal(shuffle_barrier(1, 1).flags, 0);
     assert_int_equal(shuffle_barrier_full_snapshot(1, 1).flags, 1);
     assert_int_equal(shuffle_barrier_drain(1, 1).flags, 2);
-    assert_int_equal(shuffle_barrier_drain(17, 42).checkpoint, 17);
+    assert_int_equal(shuffle_barrier_drain(17, 42).cut_id, 17);
     assert_int_equal(shuffle_barrier_drain(17, 42).epoch, 42);
 }
 

@@ -755,7 +755,7 @@ enum {
 static void begin_cut(struct fixture *f)
 {
     const struct shuffle_cut_member member = {42, false};
-    const struct shuffle_cut_order order = {.checkpoint = CHECKPOINT,
+    const struct shuffle_cut_order order = {.cut_id = CHECKPOINT,
             .announced = ANNOUNCED,
             .epoch = EPOCH,
             .members = &member,
@@ -769,7 +769,7 @@ static void begin_cut(struct fixture *f)
 static void end_cut(struct fixture *f, enum shuffle_outcome_code code)
 {
     const struct shuffle_cut_outcome outcome = {
-            .checkpoint = CHECKPOINT, .epoch = EPOCH, .code = code, .text = ""};
+            .cut_id = CHECKPOINT, .epoch = EPOCH, .code = code, .text = ""};
 
     shuffle_streams_outcome(&f->st, f->now_ms, &outcome);
     while (shuffle_streams_next(&f->st, &(struct shuffle_streams_action){0})) {
@@ -923,7 +923,7 @@ FIXTURE_TEST(a_peer_without_data_does_not_delay_the_cut)
     begin_cut(f);
     assert_true((f->events & WRITTEN) != 0);
     assert_int_equal(f->barrier_peer, 42);
-    assert_int_equal(f->barrier.checkpoint, ANNOUNCED);
+    assert_int_equal(f->barrier.cut_id, ANNOUNCED);
     assert_int_equal(f->barrier.epoch, EPOCH);
 }
 
@@ -936,7 +936,7 @@ FIXTURE_TEST(a_source_gets_the_number_of_frames_before_the_cut)
     assert_true(give(f, 1, 42, 7, "two"));
     begin_cut(f);
     assert_int_equal(f->source_mark.next, 2);
-    assert_int_equal(f->source_mark.checkpoint, CHECKPOINT);
+    assert_int_equal(f->source_mark.cut_id, CHECKPOINT);
 }
 
 FIXTURE_TEST(undelivered_bytes_of_the_sink_are_blockers)

@@ -140,7 +140,7 @@ static const struct golden goldens[] = {
         {"MARK with a header",
                 "0000002c 34 01000000 0200000000000000 1100000000000000 "
                 "2a00000000000000 0800000000000000 69642c63697479",
-                FRAME(mark, .stream = 1, .next = 2, .checkpoint = 17, .epoch = 42,
+                FRAME(mark, .stream = 1, .next = 2, .cut_id = 17, .epoch = 42,
                         .flags = SHUFFLE_FLAG_COMMIT, .header = TEXT("id,city")),
                 36, TAIL_FREE},
         {"HEADER", "00000008 45 69642c63697479", FRAME(header, TEXT("id,city")), 0, TAIL_FREE},

@@ -251,7 +251,7 @@ static void decide(struct fixture *f, enum shuffle_outcome_code code)
 {
     shuffle_streams_commit_outcome(&f->st, f->now_ms,
             &(struct shuffle_cut_outcome){
-                    .checkpoint = f->cut, .epoch = f->cut, .code = code, .text = ""});
+                    .cut_id = f->cut, .epoch = f->cut, .code = code, .text = ""});
     turn(f);
 }
 
@@ -260,7 +260,7 @@ static void write_cut(struct fixture *f)
 {
     begin_cut(f);
     for (uint32_t client = 1; client <= WORKERS; client++) {
-        if (f->workers[client].mark.checkpoint == f->cut) {
+        if (f->workers[client].mark.cut_id == f->cut) {
             echo(f, client);
         }
     }
@@ -380,7 +380,7 @@ FIXTURE_TEST(cut_is_written_when_the_last_worker_returns_its_mark)
     send_records(f, 1000);
     begin_cut(f);
     for (uint32_t client = 1; client < WORKERS; client++) {
-        assert_int_equal(f->workers[client].mark.checkpoint, f->cut);
+        assert_int_equal(f->workers[client].mark.cut_id, f->cut);
         assert_false(f->is_written);
         echo(f, client);
     }
@@ -670,7 +670,7 @@ static void step_epoch(struct fixture *f, struct prng *chance)
         return;
     }
     for (uint32_t client = 1; client <= WORKERS; client++) {
-        if (!f->workers[client].is_closed && f->workers[client].mark.checkpoint == f->cut &&
+        if (!f->workers[client].is_closed && f->workers[client].mark.cut_id == f->cut &&
                 !put(f, client, SHUFFLE_TAG_MARK, &f->workers[client].mark)) {
             leave(f, client); /* it had returned the mark already */
         }

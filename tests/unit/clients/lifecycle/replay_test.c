@@ -97,12 +97,12 @@ static void read_given(struct replay *r)
         r->life.deadline_ms = START_MS + number_at(given, 1);
     } else if (starts_with(given, "marker ")) {
         r->marker.epoch = number_at(given, 1);
-        r->marker.checkpoint = number_at(given, 2);
+        r->marker.cut_id = number_at(given, 2);
     } else {
         struct commit_file file = {.stage = "s",
                 .epoch = number_at(given, 1),
                 .node = number_at(given, 2),
-                .checkpoint = number_at(given, 3)};
+                .cut_id = number_at(given, 3)};
 
         assert_true(r->files_count < FILES_MAX);
         commit_files_name(&file, r->files[r->files_count].name);
@@ -138,7 +138,7 @@ static enum outcome ask(struct replay *r, const struct commit_file *file)
     bool is_known;
     char json[2 * LINE_BYTES];
 
-    expect(r, "ask %" PRIu64 " %" PRIu64, file->epoch, file->checkpoint);
+    expect(r, "ask %" PRIu64 " %" PRIu64, file->epoch, file->cut_id);
     is_known = !event_is(r, "pending") && !event_is(r, "forgotten");
     (void)snprintf(json, sizeof(json), "{\"outcome\":\"%s\",\"decided\":\"%" PRIu64 "\"}",
             is_known ? r->event : "unknown", file->epoch - (event_is(r, "pending") ? 1 : 0));

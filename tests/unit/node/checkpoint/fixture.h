@@ -52,8 +52,8 @@ static inline void f_check_outcome(struct fixture *f, const struct shuffle_cut_o
         return;
     }
     for (size_t i = 0; i < f->outcomes_count; i++) {
-        assert_true(f->outcomes[i].checkpoint != outcome->checkpoint ||
-                    f->outcomes[i].code == outcome->code);
+        assert_true(
+                f->outcomes[i].cut_id != outcome->cut_id || f->outcomes[i].code == outcome->code);
     }
     assert_true(f->outcomes_count < F_OUTCOMES_MAX);
     f->outcomes[f->outcomes_count++] = *outcome;
@@ -137,7 +137,7 @@ static inline uint64_t f_next_us(const struct fixture *f)
 
 static inline void f_end_cut(struct fixture *f)
 {
-    const uint64_t cut = f->seen.order.checkpoint;
+    const uint64_t cut = f->seen.order.cut_id;
     const enum shuffle_cut_event events[] = {SHUFFLE_CUT_MARKED, SHUFFLE_CUT_ALIGNED,
             f->cut_error == NULL ? SHUFFLE_CUT_WRITTEN : SHUFFLE_CUT_FAILED};
 

@@ -118,7 +118,7 @@ F_TEST(a_laminar_leader_may_reuse_an_epoch)
     f_start_beside(f, 5, f_laminar(1));
     f_member_changed(f, f_member(7));
     receive(f, 10, CONTROL_PREPARE);
-    cut = f->seen.order.checkpoint;
+    cut = f->seen.order.cut_id;
     assert_int_equal(f->seen.order.announced, 42);
     assert_int_equal(f->seen.order.members_count, 2);
     assert_int_equal(f->seen.order_weft, 1);
@@ -130,7 +130,7 @@ F_TEST(a_laminar_leader_may_reuse_an_epoch)
     assert_int_equal(f->seen.aborts, 1);
     receive(f, 12, CONTROL_PREPARE);
     assert_int_equal(f->seen.cuts, 2);
-    assert_int_not_equal(f->seen.order.checkpoint, cut);
+    assert_int_not_equal(f->seen.order.cut_id, cut);
     receive_from(f, 1, 5, 13, CONTROL_COMMIT);
     assert_int_equal(f->seen.commits, 1);
     assert_int_equal(f->cp.contradictions, 0);

@@ -16,7 +16,7 @@ F_TEST(an_announcement_begins_the_cut_that_it_names)
     f_announce(f, 9, 0, prepare.a);
     assert_int_equal(f->seen.cuts, 1);
     assert_int_equal(f->seen.order.epoch, 5);
-    assert_int_equal(f->seen.order.checkpoint, 42);
+    assert_int_equal(f->seen.order.cut_id, 42);
     assert_int_equal(f->seen.order.announced, 42);
     assert_int_equal(f->seen.order.members_count, 1);
     assert_int_equal(f->seen.order_weft, 1);

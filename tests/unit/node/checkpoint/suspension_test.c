@@ -111,7 +111,7 @@ static void attempt_with_unlisted_peer(struct fixture *f)
 {
     f_begin(f);
     assert_true(f->seen.order.is_exact);
-    checkpoint_cut(&f->cp, f->now_us, f->seen.order.checkpoint, SHUFFLE_CUT_FAILED, 77,
+    checkpoint_cut(&f->cp, f->now_us, f->seen.order.cut_id, SHUFFLE_CUT_FAILED, 77,
             "node 77 is not listed yet", 0);
     f_drain(f);
     assert_int_equal(f_latest(f)->outcome, SHUFFLE_OUTCOME_ABORTED);
