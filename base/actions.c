@@ -15,7 +15,7 @@ enum {
 struct actions_block {
     struct actions_block *older;
     size_t used;
-    size_t capacity; /* a multiple of ALIGN_BYTES */
+    size_t capacity; /* Always a multiple of ALIGN_BYTES. */
 };
 
 void actions_init(struct actions *q, size_t item_bytes)

@@ -13,8 +13,8 @@ struct budget {
 /* Charges `bytes` to the budget. If they do not fit, charges nothing and returns false. */
 bool budget_take(struct budget *b, size_t bytes);
 
-/* True if `bytes` fit and leave a reserve of min(max_bytes / 32, 2 MiB). Check this
- * before long-lived allocations, so that short-lived ones still find memory. */
+/* True if `bytes` fit and still leave a reserve of min(max_bytes / 32, 2 MiB). Check this before a
+ * long-lived allocation, so that memory remains for short-lived allocations. */
 bool budget_can_spare(const struct budget *b, size_t bytes);
 
 /* Releases `bytes` that budget_take has charged. */

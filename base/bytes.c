@@ -35,8 +35,9 @@ bool bytes_starts_with(struct bytes whole, struct bytes prefix)
     return whole.size >= prefix.size && bytes_equal(bytes_of(whole.data, prefix.size), prefix);
 }
 
-/* The number of continuation bytes after the non-ASCII byte `lead`, and the
- * smallest code point that needs them; -1 if no sequence starts with `lead`. */
+/* Returns the number of continuation bytes that follow the non-ASCII byte `lead`, or -1 if no
+ * sequence starts with that byte. Sets `*point` to the bits that `lead` contributes, and `*least`
+ * to the smallest code point that needs a sequence of this length. */
 static int continuation_bytes(uint8_t lead, uint32_t *point, uint32_t *least)
 {
     if ((lead & 0xe0) == 0xc0) {

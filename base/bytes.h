@@ -76,6 +76,6 @@ struct bytes bytes_trim_partial_utf8(struct bytes text);
  * such byte, returns an empty result and leaves `*text` unchanged. */
 struct bytes bytes_cut(struct bytes *text, uint8_t end);
 
-/* Parses canonical decimal digits, 0 to 2^64-1: no sign, no leading zero, no
+/* Parses a decimal number from 0 to 2^64-1. Returns false if it has a sign, a leading zero or
  * spaces. */
 bool bytes_to_u64(struct bytes digits, uint64_t *value);

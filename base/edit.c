@@ -6,7 +6,7 @@
 #include "base/macros.h"
 
 enum {
-    EDITS_MAX = 2, /* the largest distance of a suggestion */
+    EDITS_MAX = 2, /* A suggestion may differ by at most this many edits. */
 };
 
 static char fold(char c)

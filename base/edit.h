@@ -15,6 +15,7 @@ enum {
     EDIT_HINT_BYTES = 4 * EDIT_WORD_BYTES,
 };
 
+/* True if the names are equal, ignoring case and the difference between `-` and `_`. */
 bool edit_is_same(struct bytes a, struct bytes b);
 
 size_t edit_distance(const char *a, const char *b);

@@ -8,11 +8,11 @@
 #include <stdarg.h>
 
 enum {
-    ERR_INVALID = -1, /* wrong input; a retry will not help */
-    ERR_FULL = -2, /* a documented bound was reached */
-    ERR_IO = -3, /* the system refused; a retry may help */
-    ERR_DENIED = -4, /* no permission */
-    ERR_NOT_FOUND = -5, /* no such node, name or key */
+    ERR_INVALID = -1, /* The input is invalid, so a retry will not help. */
+    ERR_FULL = -2, /* A documented limit was reached. */
+    ERR_IO = -3, /* A system call failed. A retry may help. */
+    ERR_DENIED = -4, /* The caller lacks permission. */
+    ERR_NOT_FOUND = -5, /* The node, name or key does not exist. */
 };
 
 struct error {

@@ -13,16 +13,16 @@
 #include "base/error.h"
 
 enum {
-    KEYRING_MAX = 8, /* keys in a ring */
+    KEYRING_MAX = 8, /* The maximum number of keys in a ring. */
     KEYRING_KEY_BYTES = 32,
     KEYRING_FILE_MAX_BYTES = 16 * 1024,
-    KEYRING_ID_TEXT_BYTES = 17, /* a fingerprint with its NUL */
+    KEYRING_ID_TEXT_BYTES = 17, /* The size of a fingerprint as text, including its NUL. */
     KEYRING_KEY_TEXT_BYTES = 2 * KEYRING_KEY_BYTES + 1,
     KEYRING_CLUSTER_TAG_BYTES = 4,
 };
 
 struct keyring_key {
-    uint64_t id; /* the fingerprint; never 0 */
+    uint64_t id; /* The key's fingerprint, which is never 0. */
     uint8_t secret[KEYRING_KEY_BYTES];
     uint8_t gossip[KEYRING_KEY_BYTES];
     uint8_t shuffle[KEYRING_KEY_BYTES];
@@ -41,7 +41,7 @@ struct keyring {
 /* Initializes an empty ring. Returns ERR_FULL if its memory cannot be allocated. */
 int keyring_init(struct keyring *ring, struct bytes cluster, struct error *err);
 
-/* May be called twice, and after a failed init. */
+/* Wipes and frees the keys. It is safe to call this twice, or after keyring_init has failed. */
 void keyring_close(struct keyring *ring);
 
 /* Adds the keys in the text of a key file, which has one key per line and comments that start with

@@ -12,7 +12,8 @@ enum {
     SHUFFLE_KEY = 2,
     FINGERPRINT = 3,
     ID_BYTES = 8,
-    STACK_BYTES = 8 * 1024, /* more than a function of libsodium uses */
+    /* How much of the stack to wipe. This is more than any libsodium function uses. */
+    STACK_BYTES = 8 * 1024,
 };
 
 static const char context[] = "weft-key"; /* The context for crypto_kdf, which must have 8 bytes. */
@@ -131,8 +132,8 @@ void keyring_use(struct keyring *ring, uint64_t id)
 
 /* --- text --- */
 
-/* Adds the key in the line, if there is one before the comment. The message does not
- * quote the line, which may be a key with one mistake. */
+/* Adds the key on this line, if it has one. The error message does not quote the line, because the
+ * line may be a real key with a single typo. */
 static int add_line(struct keyring *ring, struct bytes line, unsigned number, struct error *err)
 {
     const uint8_t *comment = memchr(line.data, '#', line.size);
@@ -204,7 +205,7 @@ uint64_t keyring_generate(char text[static KEYRING_KEY_TEXT_BYTES])
     uint64_t id;
 
     if (sodium_init() < 0) {
-        assert(false); /* the system has no random numbers */
+        assert(false); /* The system cannot provide random numbers. */
     }
     crypto_kdf_keygen(secret);
     keyring_key_text(secret, text);

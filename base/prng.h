@@ -1,6 +1,5 @@
-/* Reproducible random numbers: xoshiro256** (Blackman and Vigna, 2018), seeded by
- * splitmix64. The same seed gives the same numbers on every machine. Not for
- * secrets. */
+/* Reproducible random numbers from xoshiro256** (Blackman and Vigna, 2018), seeded by splitmix64.
+ * The same seed yields the same numbers on every machine. Do not use this generator for secrets. */
 #pragma once
 
 #include <stddef.h>

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 
 struct reader {
-    struct bytes rest; /* not read yet */
+    struct bytes rest; /* The input that has not been read yet. */
     bool failed;
 };
 

@@ -10,7 +10,7 @@
 
 struct writer {
     uint8_t *data;
-    size_t size; /* written so far */
+    size_t size; /* The number of bytes written so far. */
     size_t capacity;
     bool failed;
 };
@@ -92,7 +92,7 @@ static inline void writer_string8(struct writer *w, struct bytes b)
     writer_put(w, b);
 }
 
-/* The bytes written so far, valid until the next write. */
+/* Returns the bytes written so far. They are valid until the next write. */
 static inline struct bytes writer_bytes(const struct writer *w)
 {
     return bytes_of(w->data, w->size);

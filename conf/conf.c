@@ -95,7 +95,7 @@ void conf_init(struct conf *conf)
         if (setting->initial[0] != '\0') {
             int rc = conf_value_parse(conf, setting, bytes_text(setting->initial), 0, NULL);
 
-            assert(rc == 0); /* the default is within its bounds */
+            assert(rc == 0); /* Every default must be valid. */
         }
     }
 }
@@ -110,7 +110,8 @@ static void assign_list(struct conf *conf, const struct conf_setting *setting, s
     struct error err;
     bool has_item;
 
-    /* If the whole list is not in quotes, each item may be. */
+    /* Remove quotes around the whole list. A failure is ignored, because the items may be quoted
+     * individually instead. */
     (void)conf_text_unquote(&text, NULL);
     has_item = conf_text_item(&text, &item);
     if (!has_item || !is_added) {
@@ -183,7 +184,8 @@ static uint64_t number_of(const struct conf *conf, const struct conf_setting *se
     return *(const uint64_t *)(const void *)((const char *)conf + setting->at);
 }
 
-/* Reports the setting that was set last, because the other may be a default. */
+/* Checks one constraint. A violation is attributed to the setting that was set last, because the
+ * other setting may still have its default. */
 static void check_order(const struct conf *conf, const struct order *o, struct conf_report *report)
 {
     const struct conf_setting *settings[] = {
@@ -235,8 +237,8 @@ static const char *any_host(const struct addr *other)
     return other->family == ADDR_IPV4 ? "0.0.0.0" : "[::]";
 }
 
-/* A node on a loopback address cannot reach seeds on other hosts. Seeds with a host
- * name are not checked, because the name may be any host's. */
+/* A node on a loopback address cannot reach seeds on other hosts. A seed that is given by host name
+ * is not checked, because the name could resolve to any host. */
 static void check_seeds(const struct conf *conf, struct conf_report *report)
 {
     const struct addr *bind = &conf->gossip.bind;

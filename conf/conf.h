@@ -47,7 +47,7 @@ enum conf_source {
     CONF_DEFAULT,
     CONF_FILE,
     CONF_ENV,
-    CONF_ENV_FILE, /* a file named by WEFT_…_FILE */
+    CONF_ENV_FILE, /* The value came from a file named by WEFT_…_FILE. */
     CONF_FLAG,
 };
 
@@ -60,7 +60,7 @@ struct conf_origin {
  * join the cluster; its host is a name or an IP address, stored without brackets. A peer is the
  * fixed address of another node, written `id@address`. */
 struct conf_item {
-    unsigned line; /* as in struct conf_origin */
+    unsigned line; /* The line in the settings file, or 0 for any other source. */
     char host[CONF_HOST_BYTES]; /* `host` and `port` are used by a seed. */
     uint16_t port;
     uint64_t id; /* `id` and `addr` are used by a peer. */
@@ -80,7 +80,7 @@ enum conf_yesno {
 enum conf_protocol {
     CONF_PROTOCOL_V0,
     CONF_PROTOCOL_V1,
-    CONF_PROTOCOL_AUTO, /* V1 for peers that are known to read it */
+    CONF_PROTOCOL_AUTO, /* Use V1 for peers that are known to support it, and V0 for the others. */
 };
 
 enum log_level {
@@ -91,18 +91,19 @@ enum log_level {
 };
 
 enum conf_log_format {
-    CONF_LOG_AUTO, /* text on a terminal, otherwise json */
+    CONF_LOG_AUTO, /* Use text on a terminal, and JSON otherwise. */
     CONF_LOG_TEXT,
     CONF_LOG_JSON,
 };
 
 struct conf {
     struct {
-        uint64_t id; /* 0 = from data_dir, random, or derived from the name */
-        char name[CONF_NAME_BYTES]; /* "" = the host name */
-        char data_dir[CONF_DIR_BYTES]; /* "" = in memory only */
-        char socket[CONF_SOCKET_BYTES]; /* "" = the default path of the user */
-        char socket_group[CONF_NAME_BYTES]; /* name or number; "" = none */
+        /* If 0, the id is read from data_dir, generated at random, or derived from the name. */
+        uint64_t id;
+        char name[CONF_NAME_BYTES]; /* If empty, the host name is used. */
+        char data_dir[CONF_DIR_BYTES]; /* If empty, the node keeps its state only in memory. */
+        char socket[CONF_SOCKET_BYTES]; /* If empty, the user's default path is used. */
+        char socket_group[CONF_NAME_BYTES]; /* A group's name or number, or empty for none. */
     } node;
     struct {
         char name[CONF_NAME_BYTES];
@@ -110,12 +111,13 @@ struct conf {
     } cluster;
     struct {
         struct addr bind;
-        struct addr advertise; /* port 0 = the bound one; ADDR_NONE = auto */
+        /* If the port is 0, the bound port is used. ADDR_NONE lets the node choose the address. */
+        struct addr advertise;
         enum conf_protocol protocol; /* The protocol version of the Syns that this node sends. */
         uint64_t interval_ms;
         uint64_t fanout;
         double phi;
-        uint64_t min_mean_ms; /* 0 = interval_ms; set by conf_check */
+        uint64_t min_mean_ms; /* If 0, conf_check sets it to `interval_ms`. */
         uint64_t dead_grace_ms;
         uint64_t tombstone_grace_ms;
         uint64_t members_max;
@@ -126,12 +128,13 @@ struct conf {
         uint64_t max_remote_bytes;
     } kv;
     struct {
-        char key_file[CONF_DIR_BYTES]; /* "" = nothing is encrypted */
+        char key_file[CONF_DIR_BYTES]; /* If empty, traffic is not encrypted. */
         enum conf_yesno insecure;
     } security;
     struct {
         struct addr bind;
-        struct addr advertise; /* port 0 = the bound one; ADDR_NONE = auto */
+        /* If the port is 0, the bound port is used. ADDR_NONE lets the node choose the address. */
+        struct addr advertise;
         struct conf_list peer;
         uint64_t vnodes;
         uint64_t max_frame_bytes;
@@ -143,15 +146,15 @@ struct conf {
         uint64_t reconnect_max_ms;
     } shuffle;
     struct {
-        uint64_t interval_ms; /* 0 = only on request */
+        uint64_t interval_ms; /* If 0, checkpoints are taken only on request. */
         uint64_t align_timeout_ms;
         uint64_t patience;
         uint64_t expect;
         uint64_t voters_max;
     } checkpoint;
     struct {
-        struct addr bind; /* ADDR_NONE = no server */
-        char token_file[CONF_DIR_BYTES]; /* "" = no token is accepted */
+        struct addr bind; /* ADDR_NONE disables the HTTP server. */
+        char token_file[CONF_DIR_BYTES]; /* If empty, no token is accepted. */
     } admin;
     struct {
         enum log_level level;
@@ -159,14 +162,14 @@ struct conf {
     } log;
 
     struct conf_origin origins[CONF_SETTINGS]; /* Indexed like conf_table. */
-    char file[CONF_FILE_BYTES]; /* path of the file that was read, or "" */
+    char file[CONF_FILE_BYTES]; /* The path of the file that was read, or empty. */
 };
 
 /* The configuration errors found so far, in order. Each is one line that gives the origin, the
  * setting, the rejected value and what is allowed. */
 struct conf_report { /* A zeroed struct is an empty report. */
-    char *text; /* lines, each ended by '\n'; NULL = none yet */
-    size_t size; /* bytes of text, without its NUL */
+    char *text; /* The messages, each terminated by '\n', or NULL if there are none. */
+    size_t size; /* The length of `text`, excluding its NUL. */
     size_t mistakes; /* Includes errors whose text could not be stored for lack of memory. */
 };
 
@@ -194,7 +197,8 @@ void conf_read_text(struct conf *conf, struct bytes text, struct conf_report *re
  * only if its name resembles a setting. */
 void conf_read_env(struct conf *conf, char *const variables[], struct conf_report *report);
 
-/* True if `NAME=value` selects the settings file, or conf_read_env uses or rejects it. */
+/* True if `variable`, given as `NAME=value`, selects the settings file, or if conf_read_env would
+ * use it or report it as an error. */
 bool conf_env_has_effect(const char *variable);
 
 /* Prints a warning for each unknown WEFT_ variable that conf_read_env ignores. */

@@ -1,7 +1,8 @@
 /* Settings in environment variables.
  *
- * Kubernetes adds variables for each Service to every container. Those of a Service
- * named `weft` or `weft-…` begin with WEFT_ too, and are recognized by their form. */
+ * Kubernetes defines variables for each Service in every container. If a Service is named `weft` or
+ * `weft-…`, its variables also begin with WEFT_, so they are recognized by their form and
+ * ignored. */
 #include <string.h>
 
 #include "conf/ini.h"

@@ -147,7 +147,7 @@ struct reading {
     struct bytes rest;
     unsigned line;
     char section[CONF_SECTION_MAX + 1]; /* Empty before the first section header. */
-    bool is_wanted; /* the reader accepted the section */
+    bool is_wanted; /* The reader has accepted the current section. */
 };
 
 /* Consumes one line and returns it without its terminator, which is `\n`, `\r\n` or `\r`. */

@@ -95,7 +95,7 @@ static int refuse_access(int dir_fd, const char *name, struct error *err)
             user == NULL ? names[0] : user->pw_name, group == NULL ? names[1] : group->gr_name);
 }
 
-/* The caller wipes `data`. */
+/* Reads a file that holds a secret into `data`, which the caller must wipe afterwards. */
 static int read_secret(int dir_fd, const char *name, uint8_t data[static KEYRING_FILE_MAX_BYTES],
         size_t *size, struct error *err)
 {

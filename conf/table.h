@@ -9,18 +9,19 @@
 
 #include "conf/conf.h"
 
+/* The type of a setting. Each comment gives the C type of the setting's field. */
 enum conf_type {
-    CONF_ID, /* uint64_t; empty is 0 */
+    CONF_ID, /* uint64_t. An empty value is stored as 0. */
     CONF_TEXT, /* char[max + 1] */
     CONF_PATH, /* char[max + 1] */
-    CONF_BIND, /* struct addr; may be a wildcard, and have port 0 */
-    CONF_LISTEN, /* as CONF_BIND; empty = ADDR_NONE */
-    CONF_ADVERTISE, /* struct addr; ADDR_NONE = auto */
+    CONF_BIND, /* struct addr. The address may be a wildcard, and the port may be 0. */
+    CONF_LISTEN, /* struct addr, like CONF_BIND. An empty value is stored as ADDR_NONE. */
+    CONF_ADVERTISE, /* struct addr. ADDR_NONE lets the node choose the address. */
     CONF_SEEDS, /* struct conf_list */
     CONF_PEERS, /* struct conf_list */
-    CONF_DURATION, /* uint64_t, ms */
-    CONF_INTERVAL, /* uint64_t, ms; 0 is allowed even if it is below `min` */
-    CONF_SIZE, /* uint64_t, bytes */
+    CONF_DURATION, /* uint64_t, in milliseconds. */
+    CONF_INTERVAL, /* uint64_t, in milliseconds. 0 is allowed even if it is below `min`. */
+    CONF_SIZE, /* uint64_t, in bytes. */
     CONF_COUNT, /* uint64_t */
     CONF_RATIO, /* double */
     CONF_YESNO, /* enum conf_yesno */
@@ -34,20 +35,21 @@ struct conf_setting {
     const char *section;
     const char *key;
     enum conf_type type;
-    size_t at; /* offset of the field in struct conf */
+    size_t at; /* The offset of the setting's field in struct conf. */
     uint64_t min; /* `min` and `max` limit a number's value, or a text's length in bytes. */
     uint64_t max;
-    const char *initial; /* default as text, or "" */
-    const char *example; /* for the sample file, if the default is "" */
+    const char *initial; /* The default value as text, which may be empty. */
+    const char *example; /* The value that the sample file shows if the default is empty. */
     const char *help; /* The description for the manual, in complete sentences. */
 };
 
 extern const struct conf_setting conf_table[CONF_SETTINGS];
 
 bool conf_is_list(const struct conf_setting *setting);
-bool conf_is_text(const struct conf_setting *setting); /* a text or a path */
+bool conf_is_text(const struct conf_setting *setting); /* True for CONF_TEXT and CONF_PATH. */
 bool conf_may_be_empty(const struct conf_setting *setting);
 
+/* True if `name` is a spelling of the name `known`, under the rules above. */
 bool conf_is_named(const char *name, const char *known);
 
 /* Returns the setting, or NULL if there is none. If `key` is NULL, returns the section's first
@@ -55,7 +57,7 @@ bool conf_is_named(const char *name, const char *known);
 const struct conf_setting *conf_find(const char *section, const char *key);
 
 enum {
-    CONF_VARIABLE_BYTES = 64, /* the longest WEFT_<SECTION>_<KEY>_FILE */
+    CONF_VARIABLE_BYTES = 64, /* Room for the longest WEFT_<SECTION>_<KEY>_FILE. */
     CONF_HINT_BYTES = 160,
 };
 

@@ -249,7 +249,7 @@ static size_t count_digits(struct bytes text)
     return digits;
 }
 
-/* A number before its unit is known. */
+/* A number that has been parsed but not yet multiplied by its unit. */
 struct number {
     uint64_t whole;
     double fraction;
@@ -281,7 +281,7 @@ static bool take_number(struct bytes *text, struct number *number)
     return digits > 0 && digits <= DECIMALS_MAX;
 }
 
-/* Takes the word before the next space or number. */
+/* Consumes and returns the next word, which ends at whitespace or at the start of a number. */
 static struct bytes take_word(struct bytes *text)
 {
     struct bytes rest = conf_text_skip(*text);

@@ -21,7 +21,7 @@
 #include "base/error.h"
 
 enum {
-    CONF_TEXT_BYTES = 32, /* the longest number with its unit, and its NUL */
+    CONF_TEXT_BYTES = 32, /* Room for the longest number with its unit and a NUL. */
 };
 
 /* Writes an error message that starts with the rejected text in quotes. Returns ERR_INVALID. */
@@ -38,7 +38,7 @@ size_t conf_text_line_size(struct bytes text);
 /* Returns the offset of the first comment, or the size of `text` if there is none. */
 size_t conf_text_before_comment(struct bytes text);
 
-/* Removes space at both ends, and a comment in the last line. */
+/* Strips whitespace from both ends, and any comment from the last line. */
 struct bytes conf_text_uncomment(struct bytes text);
 
 /* Strips whitespace and quotes around `text`, and a comment after the closing quote. Returns

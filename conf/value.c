@@ -164,7 +164,7 @@ static void format_advertise(const void *in, char *text)
     (void)snprintf(text, CONF_VALUE_BYTES, "%s", full + (addr->port == 0 ? is_ipv6 : 0));
 }
 
-/* Splits at the last `byte`; false if there is none. */
+/* Splits the text at the last occurrence of `byte`. Returns false if there is none. */
 static bool split_last(struct bytes text, char byte, struct bytes *front, struct bytes *back)
 {
     for (size_t i = text.size; i > 0; i--) {

@@ -8,9 +8,10 @@
 
 /* The classes of candidates, in the order in which they are sent. */
 enum {
-    CLASS_SMALL, /* known, in an Ack: the fewest new entries first */
-    CLASS_UNKNOWN, /* the smallest max_version first */
-    CLASS_KNOWN, /* in a SynAck: the most new entries first */
+    CLASS_SMALL, /* In an Ack, members that the peer knows, starting with the fewest new entries. */
+    /* Members that the peer does not know, starting with the smallest max_version. */
+    CLASS_UNKNOWN,
+    CLASS_KNOWN, /* In a SynAck, members that the peer knows, starting with the most new entries. */
     CLASS_LAST,
 };
 
@@ -89,8 +90,8 @@ static bool needs_reset(const struct gossip_digest_entry *entry, const struct kv
     return entry->last_gc < state->last_gc_version && entry->max_version < state->last_gc_version;
 }
 
-/* After a reset, the peer lacks deleted keys until its max_version reaches its
- * last_gc. A copy of ours below that version may still hold these keys. */
+/* True if the peer is catching up after a reset, and this node's copy is too old to help. A copy
+ * that has not reached the peer's last_gc may still hold entries that have since been deleted. */
 static bool may_hold_deleted(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     return entry->last_gc > state->last_gc_version && entry->last_gc > state->max_version;
@@ -147,7 +148,8 @@ static bool is_new_to_peer(
            member->state.last_gc_version != entry->last_gc;
 }
 
-/* The digest of a SynAck with a trailer lists only members that differ. */
+/* Compares only the members that the digest lists. This is enough for a SynAck with a trailer,
+ * which lists only the members that differ. */
 static void compare_listed(struct gossip_ranking *r, const struct gossip_members *members,
         const struct gossip_message *m, struct prng *chance)
 {
@@ -163,7 +165,8 @@ static void compare_listed(struct gossip_ranking *r, const struct gossip_members
     }
 }
 
-/* Members and digest have the same order, so one pass compares them. */
+/* Compares every member in the range. One pass is enough, because the table and the digest have the
+ * same order. */
 static void compare_all(struct gossip_ranking *r, const struct gossip_members *members,
         const struct gossip_message *m, struct prng *chance)
 {
@@ -233,8 +236,8 @@ struct bytes gossip_delta_original_key(struct bytes key)
 }
 
 enum outcome {
-    OUTCOME_SENT, /* all entries, or all that the peer can read */
-    OUTCOME_FULL, /* the next entry does not fit */
+    OUTCOME_SENT, /* All entries that the peer can read were written. */
+    OUTCOME_FULL, /* The next entry does not fit into the remaining space. */
     OUTCOME_TOO_LARGE, /* The next entry would not fit even into an empty delta. */
 };
 
@@ -244,8 +247,8 @@ static enum outcome outcome_of_refusal(const struct gossip_encoder *e, const str
     return gossip_encode_is_too_large(e, id, entry) ? OUTCOME_TOO_LARGE : OUTCOME_FULL;
 }
 
-/* Writes at most `count_max` entries, and raises the floor to the last one
- * written. */
+/* Writes up to `count_max` of a candidate's entries, and raises its floor to the version of the
+ * last entry written. */
 static enum outcome write_candidate(const struct gossip_ranking *r, struct gossip_encoder *e,
         struct gossip_candidate *candidate, size_t count_max)
 {
@@ -280,8 +283,8 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
     return OUTCOME_SENT;
 }
 
-/* An entry that is too large for any datagram ends its member's entries, and the delta continues
- * with the next member. */
+/* If an entry is too large for any datagram, the rest of that member's entries are skipped, and the
+ * delta continues with the next member. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
 {
     enum outcome outcome = OUTCOME_SENT;
@@ -294,7 +297,7 @@ bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
         outcome = write_candidate(r, e, candidate, SIZE_MAX);
         any |= outcome == OUTCOME_SENT || candidate->floor > floor;
         if (outcome != OUTCOME_SENT && r->keeps_unsent) {
-            return any; /* the next datagram begins with the candidate */
+            return any; /* The next datagram resumes with this candidate. */
         }
         r->count--;
     }

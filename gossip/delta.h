@@ -6,15 +6,15 @@
  * tombstones that this node has already collected, they are sent from version 0, which resets the
  * peer's copy.
  *
- * - A SynAck sends members that the peer does not know first, the smallest
- *   max_version first; then those with the most new entries, as chitchat does.
- * - An Ack sends those with the fewest new entries first, then the unknown
- *   ones. A peer without memory for some keys, or without room for all members
- *   in its digest, seems to lack the same entries in every exchange. With one
- *   order, these would fill every datagram and block all others.
- * - Members that are dead here and unknown to the peer come last, because the
- *   peer is probably about to remove them. Equal candidates are in random
- *   order.
+ * - A SynAck uses chitchat's order. Members that the peer does not know come first, starting with
+ *   the smallest max_version. The other members follow, starting with the most new entries.
+ * - An Ack starts with the members that have the fewest new entries, and sends unknown members
+ *   after them. The two orders differ to prevent starvation: a peer that has no memory for some
+ *   entries, or no room for all members in its digest, seems to lack the same entries in every
+ *   exchange. With a single order, those entries would fill every datagram.
+ * - Members that this node considers dead and that the peer does not know come last, because they
+ *   will probably be removed soon.
+ * - Candidates of equal rank are sent in random order.
  *
  * A member's entries are sent in version order, and all of them are sent before the next member's.
  * A datagram that fills up therefore leaves the peer with an older but consistent state, from which
@@ -39,12 +39,13 @@
 #include "gossip/members/members.h"
 #include "gossip/wire/encode.h"
 
+/* A member for which this node has entries that the peer lacks. */
 struct gossip_candidate {
     const struct gossip_member *member;
-    uint64_t floor; /* the peer has all entries up to this version */
+    uint64_t floor; /* The peer already has all entries up to this version. */
     uint64_t last_gc; /* The last_gc_version to state in the delta. */
-    uint64_t class; /* smaller is sent first */
-    uint64_t rank; /* within the class; smaller is sent first */
+    uint64_t class; /* The primary sort key. A smaller class is sent first. */
+    uint64_t rank; /* The secondary sort key. A smaller rank is sent first. */
     uint64_t tie; /* A random number that breaks ties. */
 };
 
@@ -55,6 +56,7 @@ enum gossip_reader {
     GOSSIP_READER_UNKNOWN, /* Receives each member's entries only up to the first non-ASCII key. */
 };
 
+/* The candidates for one reply, in order of priority. */
 struct gossip_ranking {
     /* Sorted in reverse order, so that the next candidate to send is at the end. */
     struct gossip_candidate *list;
@@ -63,12 +65,13 @@ struct gossip_ranking {
     size_t capacity;
     enum gossip_reader reader; /* The caller sets this before writing the delta. */
     bool keeps_unsent; /* Keep the candidates that do not fit for the next datagram. */
-    size_t first; /* index of the first member that was compared */
+    size_t first; /* The index of the first member that was compared. */
     size_t end; /* The index after the last member that was compared. */
+    /* Rank the members with the fewest new entries first, as an Ack does. */
     bool is_small_first;
 };
 
-/* Returns 0, or ERR_FULL without memory. */
+/* Returns 0, or ERR_FULL if memory runs out. */
 int gossip_ranking_init(struct gossip_ranking *r, size_t capacity);
 void gossip_ranking_close(struct gossip_ranking *r);
 

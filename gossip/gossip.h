@@ -12,14 +12,13 @@
  *
  * Life cycle:
  *
- *   gossip_init(&g, &options, now_ms, &err)     heartbeat 1, no keys
- *   gossip_kv_set(&g, key, value, &err)         this node's keys (gossip/kv.h)
- *   gossip_seeds(&g, addrs, count)
- *   gossip_tick(&g, now_ms)                     a round: Syns are due
- *   while (gossip_next(&g, &action)) ...        SEND; ADDED, LIVE, KEY, ...
- *   gossip_receive(&g, now_ms, &from, datagram) a reply is due
- *   gossip_tick at gossip_deadline_ms(&g)
- *   gossip_close(&g)                            sends nothing; peers detect it
+ *   gossip_init(&g, &options, now_ms, &err)      start with no entries
+ *   gossip_kv_set(&g, key, value, &err)          write an entry (gossip/kv.h)
+ *   gossip_seeds(&g, addrs, count)               set the addresses to join through
+ *   gossip_tick(&g, now_ms)                      call at gossip_deadline_ms(&g)
+ *   gossip_receive(&g, now_ms, &from, datagram)  call for each datagram
+ *   while (gossip_next(&g, &action)) ...         fetch datagrams to send, and events
+ *   gossip_close(&g)                             stop without notifying the peers
  *
  * Fetch all actions after each call. A reply that has not been fetched by the next datagram or
  * round is discarded and counted, which is safe because the protocol tolerates lost datagrams.
@@ -44,9 +43,9 @@
  * GOSSIP_REMOVED_TRY_MS, this node sends a Syn to the address of a recently removed member, so that
  * two sides of a partition that have removed each other can reunite without seeds.
  *
- * Passive mode. Until gossip_announce, outgoing Syns carry no entry about this
- * node; they request all members with its name. A joining node uses this to
- * find a duplicate id before other nodes know of it.
+ * Passive mode. Until gossip_announce is called, outgoing Syns do not mention this node. Instead
+ * they ask for all members that have its name. A joining node uses this mode to detect a duplicate
+ * id before other nodes learn that it exists.
  *
  * Identity. Only this node writes its own state, so deltas about it are ignored. If a peer knows
  * versions that this node never wrote, another node has exactly the same identity, and
@@ -56,18 +55,18 @@
  * Seeds. GOSSIP_FOREIGN reports, once, that a seed belongs to another cluster. Otherwise a mistyped
  * cluster name would look like a seed that is down.
  *
- * Protocol versions. Syns are sent in V0 or V1 (gossip/versions.h). UNANSWERED
- * reports an address that does not answer V1.
+ * Protocol versions. Syns are sent in V0 or V1 (gossip/versions.h). GOSSIP_UNANSWERED reports an
+ * address that does not reply to V1.
  *
  * Memory is bounded by the options:
  *
- * - `members_max`: further members are not added, and counted. In a full table,
- *   unconfirmed members are removed early.
- * - `node_state_max_bytes`: entries of this node, counted as in kv/state.h;
- *   then ERR_FULL. GOSSIP_PUBLISH_RESERVE_BYTES more are reserved for
+ * - `members_max` limits the member table. When the table is full, new members are rejected and
+ *   counted, and unconfirmed members are removed early.
+ * - `node_state_max_bytes` limits this node's own entries, measured as in kv/state.h. A write that
+ *   would exceed it returns ERR_FULL. Another GOSSIP_PUBLISH_RESERVE_BYTES are reserved for
  *   gossip_kv_publish.
- * - `remote_max_bytes`: names and keys of all other members. Of a delta that
- *   exceeds it the first entries are applied; the rest is counted.
+ * - `remote_max_bytes` limits the names and entries of all other members. If a delta would exceed
+ *   it, the entries that fit are applied, and the rejection of the rest is counted.
  *
  * In addition, each member takes about 4.5 KiB, mostly for its heartbeat intervals, and each
  * address takes 0.2 KiB. The decoder reserves 11 MiB but touches little of it. Handling a datagram
@@ -93,7 +92,8 @@
 #include "gossip/wire/encode.h"
 
 enum {
-    GOSSIP_PUBLISH_RESERVE_BYTES = 256 << 10, /* reserved for gossip_kv_publish */
+    /* Extra memory that only gossip_kv_publish may use. */
+    GOSSIP_PUBLISH_RESERVE_BYTES = 256 << 10,
     GOSSIP_SEEDS_MAX = 64, /* Additional seeds are ignored. */
     GOSSIP_REMOVED_MAX = 5000, /* How many removed members are remembered. */
     GOSSIP_REMOVED_TRIED = 64, /* How many of the most recently removed members are retried. */
@@ -108,13 +108,18 @@ enum {
 };
 
 struct gossip_options {
-    struct bytes cluster; /* 1 to GOSSIP_CLUSTER_MAX_BYTES; copied */
-    struct gossip_id self; /* copied */
+    /* The cluster's name, of 1 to GOSSIP_CLUSTER_MAX_BYTES. gossip_init copies it. */
+    struct bytes cluster;
+    struct gossip_id self; /* This node's identity. gossip_init copies it. */
+    /* The time between two rounds. */
     uint64_t interval_ms;
     enum gossip_protocol protocol;
-    size_t fanout; /* live members per round, 1 to GOSSIP_FANOUT_MAX */
+    /* How many live members to contact in each round, from 1 to GOSSIP_FANOUT_MAX. */
+    size_t fanout;
     struct gossip_phi_options phi;
+    /* How long a dead member is kept before it is removed. */
     uint64_t dead_grace_ms;
+    /* How long a tombstone is kept before it is garbage-collected. */
     uint64_t tombstone_grace_ms;
     /* A call this many intervals late indicates a pause. 0 disables the detection. */
     uint64_t late_intervals;
@@ -154,10 +159,10 @@ struct gossip {
     size_t seed_count;
 
     /* Events that have not been fetched yet. 0 or ADDR_NONE means that there is none. */
-    uint64_t pause_ms;
-    struct addr unanswered;
-    struct addr foreign;
-    struct addr too_large;
+    uint64_t pause_ms; /* For GOSSIP_PAUSED. */
+    struct addr unanswered; /* For GOSSIP_UNANSWERED. */
+    struct addr foreign; /* For GOSSIP_FOREIGN. */
+    struct addr too_large; /* For GOSSIP_TOO_LARGE. */
 
     uint64_t started_ms; /* When this node started to use its current identity. */
     uint64_t next_round_ms;
@@ -175,9 +180,10 @@ struct gossip_options gossip_options_default(uint64_t interval_ms);
 int gossip_init(
         struct gossip *g, const struct gossip_options *options, uint64_t now_ms, struct error *err);
 
-/* May be called twice, and after a failed init. */
+/* Frees all memory. It is safe to call this twice, or after gossip_init has failed. */
 void gossip_close(struct gossip *g);
 
+/* Handles a received datagram. The reply and any events are then available from gossip_next. */
 void gossip_receive(
         struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 
@@ -201,7 +207,7 @@ bool gossip_next(struct gossip *g, struct gossip_action *action);
  * member's process runs. */
 void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
-/* Ends passive mode; a round is due at once. */
+/* Ends passive mode, and makes a round due immediately. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
 /* Changes this node's generation or address, keeps its KV entries, and makes a round due

@@ -1,4 +1,4 @@
-/* The KV store on top of gossip: writing this node's entries, and reading those of any node.
+/* The KV store on top of gossip. A node writes its own entries and can read any node's entries.
  *
  * Reads use the generation that currently represents the node (gossip_members_newest). They never
  * fall back to an older generation, whose values are out of date. Members that are not named

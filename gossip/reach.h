@@ -60,6 +60,7 @@ void gossip_reach_record_peer(struct gossip_reach *r, uint64_t now_ms, const str
 /* Call this at the start of each round. */
 void gossip_reach_begin_round(struct gossip_reach *r);
 
+/* True if replies have kept arriving without any Syn for long enough to rule out packet loss. */
 bool gossip_reach_is_unreachable(const struct gossip_reach *r, uint64_t now_ms);
 
 /* True if more than a tenth of the recent Syns got no reply. */

@@ -52,8 +52,8 @@ static void note_progress(struct gossip *g, const struct addr *from)
 
 /* --- digests ------------------------------------------------------------ */
 
-/* Only this node writes its state and raises its heartbeat. A peer with higher
- * numbers has them from another node with our identity, or this node was
+/* Detects a cloned identity. Only this node writes its own state and raises its own heartbeat. If a
+ * peer reports higher numbers, either another node has the same identity, or this node has been
  * restored to an earlier state. */
 static void check_own_entry(struct gossip *g, const struct gossip_digest_entry *entry)
 {
@@ -62,8 +62,8 @@ static void check_own_entry(struct gossip *g, const struct gossip_digest_entry *
     }
 }
 
-/* Returns NULL if the member is not added. Checks for a full table first,
- * because a flood of invented members mostly ends there. */
+/* Adds the member that a digest entry describes, or returns NULL if it is rejected. The check for a
+ * full table comes first, because it rejects most of a flood of invented members. */
 static struct gossip_member *add_member(struct gossip *g, const struct gossip_digest_entry *entry)
 {
     struct gossip_removed_entry *removed = NULL;
@@ -226,12 +226,12 @@ static void apply_delta(struct gossip *g, const struct gossip_message *m, const 
 
 /* --- messages ----------------------------------------------------------- */
 
-/* Only a SynAck counts as a completed exchange, because only a SynAck reveals whether another
- * member has this node's name. An Ack ends a peer's exchange, which may cover other members
- * only.
+/* Counts a completed exchange. Only a SynAck qualifies, because only a SynAck reveals whether
+ * another member has this node's name. An Ack ends an exchange that a peer started, which may not
+ * have covered that name.
  *
- * The digest has added the sender. If no other member is known, the message is our own
- * reply: a seed address leads back to this node. */
+ * By now the digest has added the sender to the table. If the table still holds no other member, a
+ * seed address leads back to this node, and the reply is its own. */
 static void count_reply(struct gossip *g, const struct gossip_message *m)
 {
     if (m->type == GOSSIP_SYN_ACK && g->members.count > 1) {

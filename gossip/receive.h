@@ -7,8 +7,9 @@
  *
  * The only reply to a Syn of another cluster is a BadCluster.
  *
- * The digest comes first because it adds unknown members. Node deltas about unknown
- * members and about this node are skipped; for the others see kv_state_decide.
+ * The digest is applied first, because it adds the members that this node does not know yet. A node
+ * delta is skipped if it concerns this node or an unknown member. For every other node delta,
+ * kv_state_decide determines whether to apply it.
  *
  * Deferred messages. A reply may consist of many datagrams (gossip/send.h), each of which continues
  * the previous one. If the network reorders them, or loses the digest that introduces a member, a
@@ -33,13 +34,14 @@ struct gossip_deferred {
 
 struct gossip_receiving {
     struct gossip_reassembler reassembler;
-    struct gossip_deferred *deferred[GOSSIP_DEFERRED_MAX]; /* oldest first */
+    struct gossip_deferred *deferred[GOSSIP_DEFERRED_MAX]; /* The oldest message comes first. */
     size_t deferred_count;
     size_t deferred_bytes;
-    bool has_gap; /* the latest delta must be deferred */
+    /* The latest delta could not be applied because of a gap, and must be deferred. */
+    bool has_gap;
     /* A member or an entry was added since the deferred messages were last retried. */
     bool has_progress;
-    struct addr progress_from; /* the peer that caused the latest progress */
+    struct addr progress_from; /* The peer whose message last set `has_progress`. */
 };
 
 void gossip_receiving_close(struct gossip_receiving *r);

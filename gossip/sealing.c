@@ -49,7 +49,7 @@ void gossip_sealing_close(struct gossip_sealing *s)
     *s = (struct gossip_sealing){.ring = NULL};
 }
 
-/* --- what is known of others --- */
+/* --- tokens and replay windows --- */
 
 /* Returns the slot that holds `key`, or the free slot in which it belongs. */
 static struct gossip_sealing_slot *find_slot(const struct gossip_sealing_table *t, uint64_t key)

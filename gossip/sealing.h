@@ -35,8 +35,8 @@ enum {
 /* A slot of a hash table with open addressing. The table is cleared when it is three quarters
  * full. */
 struct gossip_sealing_slot {
-    uint64_t key; /* 0: a free slot */
-    uint64_t value; /* 0 in a free slot */
+    uint64_t key; /* 0 if the slot is free. */
+    uint64_t value; /* A counter or a token, depending on the table. 0 if the slot is free. */
     /* In a replay window, a bitmap of the counters seen. Bit 0 stands for the highest counter. */
     uint64_t seen;
 };
@@ -53,11 +53,13 @@ struct gossip_sealing {
     /* Maps each sender's token to the highest counter received from it. */
     struct gossip_sealing_table windows;
     struct gossip_sealing_table receivers; /* Maps each peer's address to that peer's token. */
-    uint64_t second_ms; /* when the current second of answers began */
+    uint64_t second_ms; /* The start of the one-second period in which `answers` is counted. */
     uint32_t answers; /* The number of token replies sent since `second_ms`. */
+    /* The number of dropped datagrams, by reason. */
     uint64_t drops[GOSSIP_ENVELOPE_DROPS];
-    uint64_t unknown_key; /* fingerprint of the latest unknown key; 0 = none */
-    uint8_t *datagram; /* This buffer and the next hold GOSSIP_DATAGRAM_BYTES each. */
+    uint64_t unknown_key; /* The fingerprint of the latest unknown key that a peer used, or 0. */
+    uint8_t *datagram; /* The buffer for an encrypted datagram, of GOSSIP_DATAGRAM_BYTES. */
+    /* The buffer for a decrypted message, of GOSSIP_DATAGRAM_BYTES. */
     uint8_t *plain;
 };
 
@@ -70,14 +72,17 @@ void gossip_sealing_close(struct gossip_sealing *s);
 struct bytes gossip_seal(struct gossip_sealing *s, const struct keyring_key *key,
         const struct addr *to, struct bytes message);
 
+/* The result of gossip_open. */
 struct gossip_opened {
     struct bytes message; /* Valid until the next call. Empty if the datagram was dropped. */
-    struct bytes answer; /* a datagram to send back, or empty */
+    /* A datagram that the caller must send back to the sender. May be empty. */
+    struct bytes answer;
     /* NULL if the key is unknown or the datagram was not encrypted. */
     const struct keyring_key *key;
     /* The key fingerprint in the datagram, even if the key is unknown. */
     uint64_t key_id;
-    enum gossip_envelope_drop why; /* GOSSIP_ENVELOPE_OPENED: not dropped */
+    /* Why the datagram was dropped, or GOSSIP_ENVELOPE_OPENED if it was not. */
+    enum gossip_envelope_drop why;
     /* The peer rejected this node's last message because of its token. Sending again will
      * succeed. */
     bool must_repeat;

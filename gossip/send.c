@@ -9,7 +9,7 @@
 enum {
     ENTRIES_MIN = 16, /* A datagram must have room for at least this many digest entries. */
     WANTED_MAX = 8, /* How many generations of a requested name a reply lists. */
-    LARGE_BYTES = 1400, /* a larger datagram may be fragmented */
+    LARGE_BYTES = 1400, /* IP may fragment a datagram that is larger than this. */
 };
 
 int gossip_sending_init(struct gossip_sending *s)
@@ -27,7 +27,7 @@ void gossip_sending_close(struct gossip_sending *s)
 
 /* --- messages ----------------------------------------------------------- */
 
-/* `limit_bytes` is the largest size of the message with its trailer. */
+/* Begins a message that may take up to `limit_bytes`, including its trailer. */
 static void begin_message(
         struct gossip *g, enum gossip_version version, enum gossip_type type, size_t limit_bytes)
 {
@@ -54,7 +54,8 @@ static struct bytes finish_message(struct gossip *g, struct gossip_trailer *trai
     return writer_bytes(&w);
 }
 
-/* Returns the message, or its first part if it is not small. */
+/* Returns the message if it fits into a small datagram. Otherwise splits it and returns the first
+ * part. */
 static struct bytes split_if_large(struct gossip *g, struct bytes message, const struct addr *to)
 {
     struct bytes datagram = message;
@@ -69,17 +70,17 @@ static struct bytes split_if_large(struct gossip *g, struct bytes message, const
 
 /* --- digests ------------------------------------------------------------ */
 
-/* A digest lists all advertised members. If they do not fit into the message,
- * it prefers this node, the receiver, other live members, then dead ones, and
- * starts each time where the last digest stopped. So every member is listed
- * within a few rounds. A member that is left out looks unknown to the
- * receiver, which then offers all its keys: inefficient, but correct.
+/* A digest normally lists all advertised members. If they do not all fit into the message, they are
+ * selected by priority: this node, the receiver, other live members, and finally dead members. Each
+ * digest starts where the previous digest stopped, so that every member is listed within a few
+ * rounds. The receiver assumes that this node does not know an omitted member, and offers all of
+ * that member's entries, which is inefficient but correct.
  *
- * A V1 digest is compressed, and may hold more. If it does not hold all members, it is
- * written again with as many as fit uncompressed. */
+ * A V1 digest is compressed, so it may hold more members. If it still cannot hold all of them, it
+ * is written again with only as many as would fit uncompressed. */
 
-/* An entry that takes more than a sixteenth of a datagram is never listed. A peer may
- * invent names of 60 KB; they must not displace other members. */
+/* True if the member may be listed in a digest. An entry that would take more than a sixteenth of a
+ * datagram is never listed, so that a peer cannot displace real members by inventing huge names. */
 static bool belongs_in_digest(const struct gossip *g, const struct gossip_member *m)
 {
     return gossip_member_is_advertised(&g->members, m) &&
@@ -155,7 +156,7 @@ static void select_members(struct gossip *g, const struct addr *to, size_t room_
     }
 }
 
-/* False if an entry does not fit. */
+/* Writes the digest entries of the selected members. Returns false if an entry does not fit. */
 static bool write_selected(struct gossip *g)
 {
     for (size_t i = 0; i < g->members.count; i++) {
@@ -189,7 +190,7 @@ static void write_digest(struct gossip *g, const struct addr *to)
 
 /* --- whole messages ----------------------------------------------------- */
 
-/* True if anything was written. */
+/* Writes the delta of a reply. Returns true if it is not empty. */
 static bool write_delta(struct gossip *g)
 {
     return gossip_encode_delta(&g->encoder) >= GOSSIP_DELTA_MIN_BUDGET_BYTES &&
@@ -276,7 +277,8 @@ static bool seek_digest_entry(const struct gossip *g, struct gossip_reply *r)
     return r->next < r->end;
 }
 
-/* Writes the members of the requested name, before all others. */
+/* Writes the digest entries of the members that the peer asked about by name, which precede all
+ * other entries. Returns true if it wrote any. */
 static bool write_wanted(struct gossip *g, struct gossip_reply *r)
 {
     bool any = false;

@@ -1,9 +1,8 @@
 /* Sending Syns and replies, either as whole messages or divided into small datagrams.
  *
- * chitchat and older Weft nodes get each message as one datagram of up to
- * 65,507 bytes. Networks that drop IP fragments lose every datagram above about
- * 1,472 bytes. Therefore Weft nodes send each other datagrams of at most
- * GOSSIP_SMALL_BYTES:
+ * chitchat and older Weft nodes receive each message as one datagram of up to 65,507 bytes.
+ * However, a network that drops IP fragments loses every datagram above about 1,472 bytes. Weft
+ * nodes therefore send each other datagrams of at most GOSSIP_SMALL_BYTES:
  *
  *   initiator                               responder
  *     Syn(members 1 to 40)     --->
@@ -32,7 +31,7 @@ enum {
     /* The limit on one reply. A socket's receive buffer holds several bursts. */
     GOSSIP_BURST_BYTES = 32 * 1024,
     GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* The limit on the Syns of one exchange. */
-    GOSSIP_PENDING_MAX = 64, /* Syns waiting to be sent */
+    GOSSIP_PENDING_MAX = 64, /* The limit on exchanges that are waiting to send a Syn. */
 };
 
 struct gossip;
@@ -47,24 +46,29 @@ struct gossip_pending_syn {
      * member. */
     struct bytes wanted;
     bool is_open; /* The first span has been sent, and more are to follow. */
-    bool is_misaddressed; /* no member advertises `to` */
+    bool is_misaddressed; /* No member advertises the address `to`. */
     enum gossip_version version;
+    /* How much of GOSSIP_EXCHANGE_BYTES this exchange may still send. */
     size_t left_bytes;
 };
 
 /* A reply that is being written. The candidates of its delta are in
  * `g->ranking`. */
 struct gossip_reply {
+    /* The reply has a datagram left to send. */
     bool is_due;
     bool is_small; /* The reply is divided into small datagrams. */
-    bool is_begun; /* its first datagram was sent */
+    bool is_begun; /* The first datagram of the reply has been sent. */
     enum gossip_type type;
     enum gossip_version version;
     struct addr to;
-    size_t next; /* index of the next member that may go into the digest */
-    size_t end; /* The end of the range that starts at `next`. */
-    size_t wanted; /* index of the first member of the requested name */
-    size_t wanted_end; /* The end of the range that starts at `wanted`. */
+    /* The members with indexes in [next, end) have yet to be considered for the digest. */
+    size_t next;
+    size_t end;
+    /* The members with indexes in [wanted, wanted_end) have the name that the peer asked about. */
+    size_t wanted;
+    size_t wanted_end;
+    /* How much of GOSSIP_BURST_BYTES this reply may still send. */
     size_t left_bytes;
     struct gossip_trailer trailer;
 };
@@ -84,16 +88,15 @@ struct gossip_sending {
     /* For each version, an estimate of the uncompressed digest bytes that fit into a small
      * datagram. */
     size_t span_bytes[GOSSIP_VERSIONS];
-    size_t rotation; /* index of the member with which the next exchange
-            starts */
-    uint8_t *datagram; /* GOSSIP_DATAGRAM_BYTES */
+    size_t rotation; /* The index of the member at which the next exchange starts. */
+    uint8_t *datagram; /* The buffer in which messages are encoded, of GOSSIP_DATAGRAM_BYTES. */
 };
 
-/* Returns 0, or ERR_FULL without memory. */
+/* Returns 0, or ERR_FULL if memory runs out. */
 int gossip_sending_init(struct gossip_sending *s);
 void gossip_sending_close(struct gossip_sending *s);
 
-/* Queues a Syn. Returns 0, or ERR_FULL beyond GOSSIP_PENDING_MAX. */
+/* Queues a Syn. Returns 0, or ERR_FULL if GOSSIP_PENDING_MAX exchanges are already waiting. */
 int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn);
 
 /* Prepares a reply of the given type to `m`. The message is not needed after the call. */

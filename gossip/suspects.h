@@ -11,8 +11,8 @@
  *     Syn ───────────────────────────────────────────────►
  *     Syn(wanted: node-3) ─────► Syn ────────────────────►
  *                      ◄─────── SynAck(heartbeat of 3)
- *   … every GOSSIP_SUSPECT_STEPS-th part of an interval
- *   no new heartbeat for an interval and a step: dead
+ *   ... repeated GOSSIP_SUSPECT_STEPS times per interval ...
+ *   declared dead after one interval and one step without a new heartbeat
  *
  * A running node raises its heartbeat and replies as soon as it receives a Syn, so each step is an
  * independent probe. A step counts only if this node ran it on time. If other members are live, one
@@ -32,8 +32,8 @@
  * detector if a newer generation of it appears, or if there is no verdict after
  * GOSSIP_SUSPECT_STEPS_MAX steps.
  *
- * At most GOSSIP_SUSPECTS_MAX members are suspects; others are left to the failure
- * detector. */
+ * At most GOSSIP_SUSPECTS_MAX members can be suspects at a time. Any further members are left to
+ * the failure detector. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -44,9 +44,11 @@ enum {
     GOSSIP_SUSPECT_STEPS = 5, /* The number of probe steps per gossip interval. */
     /* The shortest step, which leaves time for replies when the interval is short. */
     GOSSIP_SUSPECT_STEP_MIN_MS = 50,
+    /* How many steps to probe a member that another node asked about before reporting
+     * GOSSIP_SUSPECTED. */
     GOSSIP_SUSPECT_ASK_STEPS = 2,
     GOSSIP_SUSPECT_STEPS_MAX = 40,
-    GOSSIP_SUSPECT_WITNESSES = 2, /* members asked per step */
+    GOSSIP_SUSPECT_WITNESSES = 2, /* How many other members are asked in each step. */
 };
 
 /* The evidence against a suspect. Only REFUSED can lead to a verdict.
@@ -63,10 +65,10 @@ enum gossip_suspicion {
 
 struct gossip_suspect {
     struct gossip_member *member;
-    uint64_t heartbeat; /* the highest one that this node has received */
+    uint64_t heartbeat; /* The highest heartbeat of the suspect that this node has received. */
     enum gossip_suspicion suspicion;
-    bool has_risen; /* a new heartbeat arrived in this step */
-    bool has_answer; /* another member listed it in this step */
+    bool has_risen; /* A new heartbeat has arrived during the current step. */
+    bool has_answer; /* Another member's reply has listed the suspect during the current step. */
     unsigned steps;
     unsigned silent_steps; /* The number of consecutive steps without a new heartbeat. */
     /* The number of consecutive steps in which no other member replied. */

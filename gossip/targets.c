@@ -33,7 +33,8 @@ bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct a
     return false;
 }
 
-/* Moves random addresses to the front of the set, and copies them. */
+/* Chooses up to `count_max` random addresses, copies them to `targets`, and returns their number.
+ * The chosen addresses also move to the front of the set. */
 static size_t pick_some(
         struct gossip_addr_set *set, size_t count_max, struct prng *chance, struct addr *targets)
 {

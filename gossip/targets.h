@@ -1,13 +1,14 @@
-/* Peer selection: the targets of one gossip round.
+/* Peer selection: chooses the addresses to which a gossip round sends its Syns.
  *
- * - Up to `fanout` random live members; any known ones if none is live.
- * - One dead member, with a probability that rises with the share of dead ones.
- *   So the halves of a healed partition find each other.
- * - One seed: always if no member is live, later with a low probability. So
+ * - Up to `fanout` live members are chosen at random. If no member is live, any known member may be
+ *   chosen.
+ * - One dead member is added, with a probability that rises with the share of dead members. This
+ *   lets the two sides of a healed partition find each other.
+ * - One seed is added if no member is live, and otherwise with a low probability. This lets
  *   separate clusters that share a seed merge.
  *
- * The selection counts distinct addresses, not members: all generations of a
- * restarted node at one address are one target. */
+ * The selection works on addresses rather than members, so all generations of a node that restarted
+ * at the same address form one target. */
 #pragma once
 
 #include "base/addr.h"
@@ -23,11 +24,12 @@ struct gossip_addr_set {
     size_t count;
 };
 
-/* The candidates, without this node. */
+/* The addresses from which the targets are chosen. This node's own address is not included. */
 struct gossip_targets {
     struct gossip_addr_set live;
     struct gossip_addr_set dead;
-    struct gossip_addr_set known; /* live, dead, and not checked yet */
+    /* All addresses: live, dead, and not yet checked by the failure detector. */
+    struct gossip_addr_set known;
 };
 
 /* Allocates room for `members_max` addresses in each set. Returns 0, or ERR_FULL if memory runs

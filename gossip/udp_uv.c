@@ -21,8 +21,9 @@ void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop)
     self->turn_began_ns = 0;
 }
 
-/* Called before each datagram. Without a buffer, libuv reads nothing and returns to
- * the loop. The socket stays readable, so the next turn begins at once. */
+/* libuv calls this before it reads each datagram. Once the time limit is reached, no buffer is
+ * provided, so libuv stops reading and returns to the event loop. The socket stays readable, so
+ * reading resumes in the next iteration. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
 {
     struct gossip_udp_uv *self = handle->data;

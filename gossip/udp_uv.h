@@ -24,14 +24,14 @@ enum {
 
 struct gossip_udp_uv_counters {
     uint64_t receive_errors;
-    uint64_t receive_refused; /* truncated, or from an invalid address */
+    uint64_t receive_refused; /* Datagrams that were truncated or came from an invalid address. */
     uint64_t sent;
     uint64_t send_errors;
-    uint64_t send_dropped; /* the system's buffer was full */
+    uint64_t send_dropped; /* Datagrams that were dropped because the kernel's buffer was full. */
 };
 
 struct gossip_udp_uv {
-    void *owner; /* the first argument of the callbacks; set before init */
+    void *owner; /* The first argument of the callbacks. */
 
     /* Called for each datagram. `from` and `datagram` are valid only during the call. The callback
      * may send, and may close the socket. */
@@ -43,22 +43,23 @@ struct gossip_udp_uv {
     struct gossip_udp_uv_counters counters;
 
     uv_udp_t socket;
-    struct addr bound; /* ADDR_NONE until it is open */
-    uint64_t turn_began_ns; /* 0: nothing was read in this turn */
+    struct addr bound; /* The bound address, or ADDR_NONE until the socket is open. */
+    /* When the current run of reads began, or 0 if nothing has been read in it yet. */
+    uint64_t turn_began_ns;
     uint8_t datagram[64 * 1024];
 };
 
-/* Initializes the handle. The caller sets `owner` and the callbacks before. */
+/* Initializes the handle. The caller must first set `owner` and the callbacks. */
 void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop);
 
 /* Binds to `at` and starts receiving. Port 0 selects a free port. Call this only once. Returns 0,
  * or ERR_IO if, for example, the port is in use. */
 int gossip_udp_uv_open(struct gossip_udp_uv *self, const struct addr *at, struct error *err);
 
-/* The bound address with its actual port. Asserts that the socket is open. */
+/* Returns the bound address with its actual port. The socket must be open. */
 const struct addr *gossip_udp_uv_bound(const struct gossip_udp_uv *self);
 
-/* Sends at once, or drops the datagram. Asserts that the socket is open. */
+/* Sends the datagram immediately, or drops it if that is not possible. The socket must be open. */
 void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struct bytes datagram);
 
 /* Closes the socket. `on_closed` is called later, from the event loop. May be called twice. */

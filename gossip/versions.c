@@ -290,8 +290,8 @@ bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
     return record->large_misses++ == GOSSIP_MISSES_MAX;
 }
 
-/* True if our copy of the peer is empty although its digest entry shows
- * keys. */
+/* True if this node has none of the peer's entries yet, although the peer's digest shows that it
+ * has some. */
 static bool is_state_incomplete(
         const struct gossip_version_record *record, const struct gossip_message *m)
 {
@@ -303,8 +303,8 @@ static bool is_state_incomplete(
     return entry != NULL && entry->max_version > 0;
 }
 
-/* Only a Weft node in passive mode sends an empty digest; all others list
- * themselves. */
+/* An empty digest identifies a Weft node in passive mode, because every other node lists at least
+ * itself. */
 enum gossip_reader gossip_versions_reader(
         const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
 {

@@ -47,8 +47,8 @@ enum {
 /* The form of messages that an address supports; see gossip/send.h. */
 enum gossip_form {
     GOSSIP_FORM_UNKNOWN,
-    GOSSIP_FORM_WHOLE, /* one datagram per message */
-    GOSSIP_FORM_SPANS, /* small datagrams */
+    GOSSIP_FORM_WHOLE, /* Each message must be sent as a single datagram. */
+    GOSSIP_FORM_SPANS, /* Messages may be divided into small datagrams. */
 };
 
 enum gossip_protocol {
@@ -57,24 +57,26 @@ enum gossip_protocol {
     GOSSIP_PROTOCOL_AUTO,
 };
 
+/* What this node has learned about the program that runs at one address. */
 struct gossip_version_record {
     struct kv_tree_node node; /* In the tree `by_addr`. */
     struct addr addr;
     bool is_seed;
-    bool is_foreign; /* the seed has reported that it is in another cluster */
-    size_t member_count; /* known members at this address */
+    bool is_foreign; /* The seed has reported that it belongs to another cluster. */
+    size_t member_count; /* The number of known members that have this address. */
     /* The identity hash of the member that last ran at this address, or 0 if none has. */
     uint64_t member_hash;
     /* The member that `member_hash` identifies, or NULL once it has been removed. */
     const struct gossip_member *latest;
 
+    /* A V1 message has arrived from this address. */
     bool is_proven;
-    unsigned unanswered; /* V1 Syns since its latest V1 message */
+    unsigned unanswered; /* The number of V1 Syns sent since the last V1 message arrived. */
     /* Until this time, V0 is used instead of V1. 0 if there is no fallback. */
     uint64_t refused_until_ms;
     uint64_t reported_until_ms; /* Until this time, another fallback is not reported. */
     enum gossip_form form; /* The form of the latest message from this address. */
-    unsigned large_misses; /* large Syns since its latest SynAck */
+    unsigned large_misses; /* The number of large Syns sent since the last SynAck arrived. */
     struct gossip_version_record *next_free;
 };
 
@@ -89,11 +91,12 @@ struct gossip_versions {
     struct prng chance; /* Generates the treap's priorities. */
 };
 
-/* `capacity` is at least 1. Returns 0, or ERR_FULL without memory. */
+/* Allocates room for `capacity` records, which must be at least 1. Returns 0, or ERR_FULL if memory
+ * runs out. */
 int gossip_versions_init(
         struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity, uint64_t seed);
 
-/* May be called twice. */
+/* Frees all memory. It is safe to call this twice. */
 void gossip_versions_close(struct gossip_versions *v);
 
 /* Replaces the seeds. `addrs` must contain no duplicates. */
@@ -125,7 +128,7 @@ void gossip_versions_message_received(
 enum gossip_version gossip_versions_begin_syn(
         struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_refusal);
 
-/* The version that gossip_versions_begin_syn would return now. */
+/* Returns the version that gossip_versions_begin_syn would choose, without counting a Syn. */
 enum gossip_version gossip_versions_peek(
         const struct gossip_versions *v, const struct addr *to, uint64_t now_ms);
 
@@ -147,7 +150,7 @@ bool gossip_versions_foreign_seed(struct gossip_versions *v, const struct addr *
 
 bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr *addr);
 
-/* The member that runs at this address, or NULL if none is known. */
+/* Returns the member that runs at this address, or NULL if none is known. */
 const struct gossip_member *gossip_versions_member(
         const struct gossip_versions *v, const struct addr *addr);
 

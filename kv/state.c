@@ -237,7 +237,7 @@ static int store(
 
     budget_release(s->budget, old_bytes);
     if (memory == NULL || !budget_take(s->budget, KV_ENTRY_BYTES + text_bytes)) {
-        (void)budget_take(s->budget, old_bytes); /* the old entry stays */
+        (void)budget_take(s->budget, old_bytes); /* The old entry is kept, so charge it again. */
         free(memory);
         return ERR_FULL;
     }
@@ -295,7 +295,7 @@ const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key)
     return entry != NULL && kv_entry_is_visible(entry) ? entry : NULL;
 }
 
-/* The first visible entry with the prefix, starting at `node`. */
+/* Returns the first visible entry that has the prefix, starting the search at `node`. */
 static const struct kv_entry *visible_from(
         const struct kv_state *s, struct kv_tree_node *node, struct bytes prefix)
 {
@@ -351,8 +351,8 @@ const struct kv_entry *kv_state_next_change(struct kv_state *s)
 
 /* --- copies ------------------------------------------------------------ */
 
-/* After a reset, a copy lacks deleted keys until its max_version reaches its
- * last_gc_version. A sender below that version may still hold these keys. */
+/* True if the delta comes from a copy that is older than this copy's last_gc_version. Such a delta
+ * may still contain entries that have since been deleted. */
 static bool may_hold_deleted(const struct kv_state *s, const struct kv_delta *delta)
 {
     return delta->last_gc_version < s->last_gc_version && delta->max_version < s->last_gc_version;

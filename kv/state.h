@@ -30,20 +30,21 @@
 
 /* These values are part of gossip's wire format. */
 enum kv_status {
-    KV_SET = 0, /* visible */
-    KV_DELETE = 1, /* a tombstone: invisible, kept until it is collected */
-    KV_DELETE_AFTER_TTL = 2, /* visible until it is collected */
+    KV_SET = 0, /* An ordinary entry. */
+    /* A tombstone, which readers do not see. It is kept until it is garbage-collected. */
+    KV_DELETE = 1,
+    KV_DELETE_AFTER_TTL = 2, /* An entry that readers see until it is garbage-collected. */
 };
 
 struct kv_entry {
-    struct kv_tree_node node; /* holds the key */
+    struct kv_tree_node node; /* The node in the treap ordered by key. It holds the entry's key. */
     struct kv_entry *after; /* The entry with the next higher version, or NULL. */
     /* The children in the treap ordered by version, which shares `node.priority`. */
     struct kv_entry *lower;
     struct kv_entry *higher;
     struct bytes value; /* Empty in a tombstone that this node wrote. */
     uint64_t version;
-    uint64_t status_ms; /* when this copy learned of the deletion or TTL */
+    uint64_t status_ms; /* When this copy learned of the deletion or the TTL. */
     enum kv_status status;
     uint32_t count; /* The number of entries in this subtree of the treap ordered by version. */
 };
@@ -61,7 +62,7 @@ struct kv_state {
     /* The next entry to be garbage-collected: the lowest version whose status is not KV_SET. It
      * expires first, because a copy learns of entries in version order. */
     struct kv_entry *next_to_collect;
-    struct kv_entry *unreported; /* the next result of kv_state_next_change */
+    struct kv_entry *unreported; /* The entry that kv_state_next_change returns next. */
     uint64_t max_version;
     uint64_t last_gc_version;
     size_t entries; /* The number of entries, including tombstones. */
@@ -73,11 +74,12 @@ struct kv_state {
 /* The header of a node delta. */
 struct kv_delta {
     uint64_t last_gc_version;
-    uint64_t from_version; /* the copy must be complete up to this version */
+    /* The delta applies only to a copy that is complete up to this version. */
+    uint64_t from_version;
     uint64_t max_version;
 };
 
-/* One entry of a node delta, borrowed. */
+/* One entry of a node delta. The key and the value are borrowed from the message. */
 struct kv_update {
     struct bytes key;
     struct bytes value;
@@ -92,12 +94,12 @@ void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed);
 /* Frees the entries and returns their bytes to the budget. */
 void kv_state_close(struct kv_state *s);
 
-/* Writes by the owner. Each write takes the next version and returns 0. If the budget is exhausted,
- * it changes nothing and returns ERR_FULL.
+/* Only the owner calls these two functions. A successful write assigns the next version to the
+ * entry and returns 0. If the budget is exhausted, the write changes nothing and returns ERR_FULL.
  *
- * kv_state_set accepts KV_SET or KV_DELETE_AFTER_TTL. It does nothing, and does not renew a TTL, if
- * the entry already has this value and status. kv_state_delete does nothing if there is no such
- * entry. Deleting a tombstone gives it a new version. */
+ * kv_state_set accepts the status KV_SET or KV_DELETE_AFTER_TTL. If the entry already has this
+ * value and status, it does nothing, and does not renew a TTL. kv_state_delete does nothing if
+ * there is no such entry. Deleting a tombstone gives it a new version. */
 int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum kv_status status,
         uint64_t now_ms);
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms);
@@ -117,9 +119,9 @@ const struct kv_entry *kv_state_stale(const struct kv_state *s, uint64_t floor);
 /* Returns the number of entries whose version is above `floor`. */
 size_t kv_state_stale_count(const struct kv_state *s, uint64_t floor);
 
-/* Returns each written or received entry once, tombstones included, in version
- * order; NULL when all are reported. A key that changed twice between two calls
- * is returned once. Collected keys, and keys removed by a reset, are not
+/* Returns the next entry that was written or received and has not been reported yet, or NULL if
+ * there is none. Entries are reported in version order, including tombstones. An entry that changed
+ * twice between two calls is returned once. Removals by garbage collection or by a reset are not
  * reported. */
 const struct kv_entry *kv_state_next_change(struct kv_state *s);
 
@@ -129,16 +131,16 @@ bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry
 /* True unless the entry is a tombstone. */
 bool kv_entry_is_visible(const struct kv_entry *entry);
 
-/* How a copy treats a node delta (docs/wire.md, "Applying"):
+/* How a copy treats a node delta (docs/wire.md, "Applying"). The first matching rule applies:
  *
- *   from_version > max                  reject: entries between are missing
- *   gc and max below our gc             reject: may contain deleted keys
- *   gc <= our gc or our max:
- *       max > our max                   apply
- *       otherwise                       reject: nothing new
- *   gc above both:
- *       from_version = 0                reset, then apply
- *       otherwise                       reject: collected tombstones between */
+ * 1. If the delta starts above the copy's max_version, reject it, because the entries in between
+ *    are missing.
+ * 2. If the delta's last_gc_version and max_version are both below the copy's last_gc_version,
+ *    reject it, because it may contain entries that have been deleted.
+ * 3. If the delta's last_gc_version is at most the copy's last_gc_version or max_version, the copy
+ *    has missed no tombstone. Apply the delta if it raises max_version, and otherwise reject it.
+ * 4. Otherwise the copy has missed tombstones. If the delta starts at version 0, reset the copy and
+ *    then apply the delta. If it starts later, reject it. */
 enum kv_decision {
     KV_REJECT,
     KV_APPLY,
@@ -147,7 +149,7 @@ enum kv_decision {
 
 enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta *delta);
 
-/* Removes all entries; max_version becomes 0. */
+/* Removes all entries, sets max_version to 0, and adopts the given last_gc_version. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
 
 /* Stores one entry of a delta. `known` is the copy's max_version before the delta was applied. The
@@ -165,5 +167,5 @@ void kv_state_raise_max_version(struct kv_state *s, uint64_t max_version);
  * last_gc_version. Returns true if any were removed. */
 bool kv_state_collect(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms);
 
-/* Asserts that tree, lists and counts agree. */
+/* Asserts that the treaps, the list and the counts agree. */
 void kv_state_check(const struct kv_state *s);

@@ -54,7 +54,7 @@ static void split(struct kv_tree_node *tree, struct bytes key, struct kv_tree_no
     *above = NULL;
 }
 
-/* Joins two trees; all keys of `below` are smaller than those of `above`. */
+/* Joins two trees. Every key in `below` must be smaller than every key in `above`. */
 static void merge(
         struct kv_tree_node **root, struct kv_tree_node *below, struct kv_tree_node *above)
 {

@@ -16,6 +16,7 @@ struct kv_tree_node {
     struct bytes key;
 };
 
+/* Returns the node with exactly this key, or NULL. */
 struct kv_tree_node *kv_tree_find(struct kv_tree_node *root, struct bytes key);
 
 /* Returns the node with the smallest key >= `key`, or NULL. */

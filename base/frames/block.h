@@ -1,8 +1,8 @@
 /* Pooled memory blocks that hold whole frames between a stream and the network.
  *
- * Bytes are copied once, into a block; then the block itself moves, from a stream
- * to a connection's outbox, to the kernel, and back to its pool. The frame header
- * is written last, into the room in front of the body, when the size is known:
+ * Data is copied only once, into a block. From then on the block itself is passed along: from a
+ * stream to a connection's outbox, to the kernel, and back to its pool. The frame header is written
+ * last, once the size is known, into space that is reserved in front of the body:
  *
  *   | free head room | head | body ........ | free |
  *                    ^start                 ^start + size
@@ -14,11 +14,11 @@
  * Blocks of the smallest size class are wiped when they are freed, because they hold control
  * frames, and a control frame may contain a cluster key.
  *
- * A pool keeps freed blocks by size class (powers of two, 4 KiB to 1 MiB), at most
- * `kept_max_bytes` of them. Larger blocks are allocated and freed each time; their
- * pages cost memory only once they are written. The capacity of all blocks in use
- * counts against the pool's budget. When the budget is exhausted, `block_new`
- * returns NULL and the caller waits, rejects or drops. */
+ * A pool caches up to `kept_max_bytes` of freed blocks, by size class. The classes are the powers
+ * of two from 4 KiB to 1 MiB. Larger blocks are not cached, and their pages use memory only once
+ * they are written. The capacity of every block in use is charged to the pool's budget. When the
+ * budget is exhausted, block_new returns NULL, and the caller must wait, or reject or drop the
+ * data. */
 #pragma once
 
 #include <string.h>
@@ -28,7 +28,7 @@
 
 enum {
     BLOCK_HEAD_BYTES = 64, /* Space reserved for headers in front of the body. */
-    BLOCK_CLASSES = 9, /* 4 KiB … 1 MiB */
+    BLOCK_CLASSES = 9, /* The number of size classes, from 4 KiB to 1 MiB. */
     BLOCK_CLASS_MIN_BYTES = 4096,
     BLOCK_CLASS_MAX_BYTES = 1024 * 1024,
 };
@@ -52,7 +52,7 @@ struct block {
     /* In a retained block, `start` and `size` as they were before sending changed them. */
     size_t frame_start;
     size_t frame_size;
-    uint8_t memory[]; /* BLOCK_HEAD_BYTES + capacity */
+    uint8_t memory[]; /* Holds BLOCK_HEAD_BYTES + `capacity` bytes. */
 };
 
 struct block_pool {
@@ -60,6 +60,7 @@ struct block_pool {
     size_t kept_max_bytes;
     size_t kept_bytes;
     size_t out_count; /* The number of blocks that are in use. */
+    /* The cache of freed blocks, as one list for each size class. */
     struct block *kept[BLOCK_CLASSES];
 };
 
@@ -132,7 +133,8 @@ struct block_list {
 };
 
 void block_list_push(struct block_list *list, struct block *b);
-struct block *block_list_pop(struct block_list *list); /* NULL if empty */
+/* Removes and returns the first block, or returns NULL if the list is empty. */
+struct block *block_list_pop(struct block_list *list);
 
 /* Frees all blocks. */
 void block_list_free(struct block_list *list);

@@ -32,9 +32,9 @@ static inline void frame_put_header(
 }
 
 enum frame_status {
-    FRAME_WHOLE, /* `frame` is set and occupies `frame_bytes` of the input */
-    FRAME_PARTIAL, /* more bytes are needed */
-    FRAME_EMPTY, /* length 0, which is invalid */
+    FRAME_WHOLE, /* `frame` is set, and occupies `frame_bytes` of the input. */
+    FRAME_PARTIAL, /* More bytes are needed. */
+    FRAME_EMPTY, /* The length is 0, which is invalid. */
 };
 
 static inline size_t frame_length(const uint8_t header[static FRAME_LENGTH_BYTES])

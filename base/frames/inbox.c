@@ -89,13 +89,14 @@ static void append_to_partial(struct inbox *in, size_t bytes)
     in->rest = bytes_skip(in->rest, bytes);
 }
 
-/* The size of the partial frame with the rest of the read. */
+/* Returns the size of the partial frame plus the unconsumed bytes in the read buffer. */
 static size_t bytes_so_far(const struct inbox *in)
 {
     return (in->partial == NULL ? 0 : in->partial->size) + in->rest.size;
 }
 
-/* Copies the rest of the read into the partial frame, if there is room. */
+/* Copies the unconsumed bytes into the partial frame. If the caller could not make room for them,
+ * marks the inbox as out of memory and returns false. */
 static bool append_rest(struct inbox *in, bool has_room)
 {
     if (!has_room) {
@@ -106,7 +107,7 @@ static bool append_rest(struct inbox *in, bool has_room)
     return true;
 }
 
-/* Checks the announced size of a frame that is not complete. */
+/* Classifies an incomplete frame by the size in its header. `seen` bytes of it have arrived. */
 static enum inbox_status check_size(struct inbox *in, size_t frame_bytes, size_t seen, uint8_t tag)
 {
     if (frame_bytes > FRAME_HEADER_BYTES + in->max_payload) {

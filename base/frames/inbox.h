@@ -26,9 +26,9 @@ enum {
 };
 
 enum inbox_status {
-    INBOX_FRAME, /* `frame` is set, valid until the next call */
-    INBOX_MORE, /* no complete frame left: feed more */
-    INBOX_LONG, /* a long frame begins: check it, then call inbox_reserve */
+    INBOX_FRAME, /* `frame` is set, and is valid until the next call. */
+    INBOX_MORE, /* No complete frame is left. Feed more bytes. */
+    INBOX_LONG, /* A long frame begins. Validate its size and tag, and then call inbox_reserve. */
     INBOX_EMPTY, /* Fatal: a frame has length 0. */
     INBOX_TOO_LONG, /* Fatal: a payload is larger than `max_payload`. */
     INBOX_NO_MEMORY, /* Fatal: there is no memory even for a short frame. */
@@ -45,9 +45,10 @@ struct inbox {
     struct block *partial; /* The frame that is being reassembled, or NULL. */
     size_t long_bytes; /* The total size of the current long frame, or 0 if there is none. */
     uint8_t long_tag; /* The tag of the long frame. Valid only if `long_bytes` is not 0. */
-    bool reserved; /* the long frame has its memory */
-    bool lent; /* `partial` was handed out by the last call */
-    bool starved; /* INBOX_NO_MEMORY was reported */
+    bool reserved; /* Memory has been reserved for the long frame. */
+    /* The last call returned the frame in `partial`, which the caller may still be using. */
+    bool lent;
+    bool starved; /* INBOX_NO_MEMORY has been reported. */
 };
 
 /* Both pools must outlive the inbox; `shared` may be NULL. A frame that exceeds `max_payload` is
@@ -65,6 +66,7 @@ void inbox_feed(struct inbox *in, struct bytes bytes);
  * buffer. In both cases the caller then passes the bytes to inbox_feed. */
 uint8_t *inbox_room(struct inbox *in, size_t *size);
 
+/* Fetches the next frame, or returns the reason why there is none. */
 enum inbox_status inbox_next(struct inbox *in, struct frame *frame);
 
 /* The fast path of inbox_next: returns the next frame without consuming it, provided that the whole

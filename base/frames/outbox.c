@@ -56,8 +56,8 @@ static void count_frame(struct outbox *q, size_t bytes)
     q->queued_frames++;
 }
 
-/* Starts the lane's next chunk for a small frame that did not fit into the last
- * one. */
+/* Starts a new chunk in the frame's lane, for a small frame that did not fit into the current
+ * chunk. */
 static int begin_chunk(struct outbox *q, const struct outbox_frame *frame)
 {
     int lane = lane_of(frame->kind);
@@ -74,7 +74,7 @@ static int begin_chunk(struct outbox *q, const struct outbox_frame *frame)
     return 0;
 }
 
-/* Queues a block with the whole payload as one frame. */
+/* Queues a block that contains the whole payload of one frame. */
 static void push_large(struct outbox *q, const struct outbox_frame *frame, struct block *b)
 {
     int lane = lane_of(frame->kind);

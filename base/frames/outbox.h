@@ -50,6 +50,7 @@ struct outbox {
     struct block_list lanes[OUTBOX_LANES];
     /* For each lane, the chunk to which small frames are appended, or NULL. */
     struct block *open[OUTBOX_LANES];
+    /* The blocks that outbox_gather has returned and that are not completely written yet. */
     struct block_list flight;
 };
 
@@ -62,7 +63,7 @@ void outbox_close(struct outbox *q);
 
 bool outbox_is_empty(const struct outbox *q);
 
-/* One frame to send; head and body form one payload. */
+/* One frame to send. Its payload is `head` followed by `body`. */
 struct outbox_frame {
     enum outbox_kind kind;
     uint8_t tag;

@@ -6,7 +6,8 @@
 
 struct json_object;
 
-/* Add a field to an object, which takes ownership of `value`; NULL gives null. */
+/* These functions add a field to an object. json_add takes ownership of `value`, and adds a JSON
+ * null if it is NULL. */
 void json_add(struct json_object *object, const char *name, struct json_object *value);
 void json_add_text(struct json_object *object, const char *name, const char *text);
 void json_add_bytes(struct json_object *object, const char *name, struct bytes text);
@@ -21,7 +22,7 @@ void json_add_text_or_null(struct json_object *object, const char *name, const c
 void json_add_digits_or_null(struct json_object *object, const char *name, uint64_t number);
 void json_add_addr(struct json_object *object, const char *name, const struct addr *addr);
 
-/* Add an empty object or array, which is borrowed from its parent. */
+/* These functions add an empty object or array and return it. The parent owns the result. */
 struct json_object *json_add_object(struct json_object *object, const char *name);
 struct json_object *json_add_array(struct json_object *object, const char *name);
 struct json_object *json_append_object(struct json_object *array);

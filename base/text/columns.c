@@ -8,7 +8,7 @@
 #include "base/xmalloc.h"
 
 enum {
-    GAP = 2, /* spaces between two columns */
+    GAP = 2, /* The number of spaces between two columns. */
 };
 
 void columns_close(struct columns *c)
@@ -71,7 +71,7 @@ void columns_init(struct columns *c, const struct column *columns, size_t column
     }
 }
 
-/* The columns that are printed, and how wide. */
+/* Which columns are printed, and how wide each is. */
 struct layout {
     size_t widths[COLUMNS_MAX];
     bool is_dropped[COLUMNS_MAX];

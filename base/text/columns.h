@@ -15,7 +15,7 @@ enum {
 
 struct column {
     const char *head;
-    bool is_number; /* aligned to the right */
+    bool is_number; /* The column is aligned to the right. */
     /* If the table is too wide, the column of rank 1 is dropped first. Rank 0 is never dropped. */
     unsigned drop_rank;
 };
@@ -23,7 +23,7 @@ struct column {
 /* What the output device supports. */
 struct columns_style {
     bool is_coloured;
-    size_t width; /* in characters; 0 = no limit, for a file or a pipe */
+    size_t width; /* The width in characters, or 0 for no limit, as for a file or a pipe. */
 };
 
 enum columns_colour {
@@ -34,7 +34,7 @@ enum columns_colour {
 };
 
 struct columns_cell {
-    char *text; /* owned */
+    char *text; /* The cell owns this string. */
     size_t width;
     enum columns_colour colour;
 };
@@ -42,7 +42,7 @@ struct columns_cell {
 struct columns {
     const struct column *columns;
     size_t columns_count;
-    struct columns_cell *cells; /* row by row; the first row is the heads */
+    struct columns_cell *cells; /* The cells, row by row. The first row holds the headings. */
     size_t cells_count;
     size_t capacity;
     struct columns_style style;
@@ -57,8 +57,8 @@ void columns_close(struct columns *c);
 void columns_cell(struct columns *c, struct bytes text);
 void columns_coloured(struct columns *c, struct bytes text, enum columns_colour colour);
 
-/* Prints the heads and all rows. Columns with a drop rank are dropped in that order until
- * the table fits the width. */
+/* Prints the headings and all rows. If the table is too wide, columns are dropped in the order of
+ * their `drop_rank` until it fits. */
 void columns_print(const struct columns *c, FILE *out);
 
 /* Prints text with its control characters as escapes. */

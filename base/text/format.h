@@ -1,5 +1,4 @@
-/* Values as text: numbers for people, and strings made safe for a terminal and for a
- * shell. */
+/* Formatting of numbers for people to read, and escaping of strings for a terminal or a shell. */
 #pragma once
 
 #include "base/bytes.h"

@@ -141,7 +141,7 @@ static void skip_string(struct json_walk *s)
     }
 }
 
-/* The text from `from` to the current position. */
+/* Returns the text from `from` up to the current position. */
 static struct bytes passed(const struct json_walk *s, struct bytes from)
 {
     return bytes_of(from.data, from.size - s->rest.size);

@@ -12,10 +12,11 @@
 #include "base/writer.h"
 
 enum {
-    JSON_WALK_DEPTH_MAX = 128, /* nested arrays and objects */
+    JSON_WALK_DEPTH_MAX = 128, /* The limit on the nesting of arrays and objects. */
 };
 
-/* True if all of the text is one value in UTF-8, with optional space around it. */
+/* True if the whole text is one valid JSON value in UTF-8, optionally surrounded by whitespace.
+ * Sets `*value` to the value without that whitespace. */
 bool json_walk_document(struct bytes text, struct bytes *value);
 
 enum json_walk_fault {
@@ -27,16 +28,16 @@ enum json_walk_fault {
     JSON_WALK_BAD_NAME,
     JSON_WALK_NO_COLON,
     JSON_WALK_NO_COMMA,
-    JSON_WALK_CONTROL, /* a control character in a string */
+    JSON_WALK_CONTROL, /* A string contains a control character. */
     JSON_WALK_BAD_ESCAPE,
     JSON_WALK_TOO_DEEP,
-    JSON_WALK_TRAILING, /* text after the object */
+    JSON_WALK_TRAILING, /* More text follows the object. */
 };
 
 /* Iterates over an array or an object. */
 struct json_walk {
     struct bytes rest;
-    bool failed; /* the text is not JSON */
+    bool failed; /* The text is not valid JSON. */
     /* The first error, and the number of bytes from there to the end of the text. */
     enum json_walk_fault fault;
     size_t fault_distance;

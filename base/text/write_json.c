@@ -59,7 +59,8 @@ static void write_character(struct writer *w, struct bytes character)
     json_write(w, escape);
 }
 
-/* Writes the ASCII text before the first character that needs an escape, as much as fits. */
+/* Writes the leading ASCII characters that need no escape, as far as they fit, and returns their
+ * number. */
 static size_t write_plain(struct writer *w, struct bytes text)
 {
     size_t room = w->capacity - w->size;

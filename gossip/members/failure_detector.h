@@ -1,14 +1,14 @@
 /* Failure detector: declares members live or dead by their phi
  * (gossip/members/phi.h).
  *
- * Every round checks all members. Between rounds a live member is checked at
- * its own deadline, the moment its phi exceeds the threshold, so no death is
- * detected a round late. Each check of a dead member clears its intervals;
- * `dead_since_ms` is the time of the first one.
+ * Every round checks all members. Between rounds, each live member is also checked at its own
+ * deadline, which is the moment when its phi exceeds the threshold. A death is therefore detected
+ * without waiting for the next round. Each check that finds a member dead clears its heartbeat
+ * intervals, and the first such check sets `dead_since_ms`.
  *
- * A member is *beating* from the first rise of its heartbeat until it is
- * declared dead or silent for the threshold. This distinguishes a running
- * generation from one that is only listed in digests, before phi is defined.
+ * A member is *beating* from the first time that its heartbeat rises until it is declared dead or
+ * stays silent beyond the threshold. Even before phi is defined, this distinguishes a generation
+ * that is running from a generation that is merely listed in digests.
  *
  * After this node has been paused, the length of the pause is subtracted from every member's
  * silence, and checks are suspended until the node has had time to receive heartbeats. */

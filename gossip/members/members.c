@@ -19,7 +19,7 @@ bool gossip_member_is_live(const struct gossip_member *m)
     return m->is_self || m->is_live;
 }
 
-/* Strictly more than half: at exactly half it is not scheduled yet. */
+/* A member that has been dead for exactly half of the grace period is not scheduled yet. */
 bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && t->now_ms - m->dead_since_ms > t->dead_grace_ms / 2;
@@ -89,7 +89,7 @@ static void free_removed(struct gossip_members *t)
     }
 }
 
-/* Removed members with pending events are only in the queue. */
+/* Frees the removed members that still have pending events, which only the queue refers to. */
 static void destroy_queued(struct gossip_members *t)
 {
     while (t->first_event != NULL) {
@@ -145,7 +145,7 @@ struct gossip_member *gossip_members_find(
     return member_at(t, id, gossip_members_index(t, id));
 }
 
-/* Starts to load a member that is needed soon. */
+/* Prefetches a member that will be needed soon into the CPU cache. */
 static void prefetch(const struct gossip_members *t, size_t index)
 {
     const struct gossip_member *m;
@@ -154,7 +154,7 @@ static void prefetch(const struct gossip_members *t, size_t index)
         m = t->list[index];
         __builtin_prefetch(m);
         __builtin_prefetch(&m->phi);
-        __builtin_prefetch(m + 1); /* its name */
+        __builtin_prefetch(m + 1); /* The name is stored directly after the member. */
     }
 }
 
@@ -180,8 +180,7 @@ struct gossip_member *gossip_members_find_next(
     return member_at(t, id, *index);
 }
 
-/* Of several generations of a name, the one with the highest rank represents
- * it. */
+/* If a name has several generations, the generation with the highest rank represents the node. */
 enum rank {
     RANK_UNCONFIRMED,
     RANK_SCHEDULED,
@@ -220,8 +219,8 @@ static struct gossip_member *find_newest(const struct gossip_members *t, struct 
     return newest;
 }
 
-/* Cached, because a digest may list thousands of generations of one name, and
- * readers call this for each key. */
+/* The result is cached, because a digest may list thousands of generations of one name, and readers
+ * call this function for every KV entry. */
 const struct gossip_member *gossip_members_newest(const struct gossip_members *t, struct bytes name)
 {
     if (*t->newest == NULL || !bytes_equal((*t->newest)->id.node_id, name)) {

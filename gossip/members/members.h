@@ -8,22 +8,23 @@
  *            dead for the grace    └────────────────────────────────────┘
  *            period                          phi within it again
  *
- * After half of its grace period a dead member is *scheduled* for removal:
- * digests and deltas no longer include it, so that all nodes can drop it. Each
- * node decides on its own; nodes declare a member dead and remove it at
- * different times. This node itself is always live and is never checked.
+ * A member that is "known" has been added but not yet checked by the failure detector, so it is
+ * neither live nor dead. This node itself is never checked, and always counts as live.
  *
- * The table is sorted by identity, as digests are, so comparing it with a
- * digest takes one pass. Of several generations of one name the oldest comes
- * first.
+ * Once a member has been dead for half of the grace period, it is *scheduled* for removal. Digests
+ * and deltas then no longer include it, so that all nodes can forget it. Each node makes these
+ * decisions on its own, so nodes declare a member dead and remove it at different times.
  *
- * The table also queues events for the caller. Events are bits of a member, and
- * changed keys are read from its state, so the queue takes no memory and loses
- * nothing.
+ * The table is sorted by identity, like a digest, so the two can be compared in one pass. If a name
+ * has several generations, the oldest comes first.
  *
- * Memory: a member takes sizeof(struct gossip_member) and its ring of
- * intervals, allocated when it is added, for at most `members_max` others. Its
- * name and keys are taken from a budget. */
+ * The table also queues events for the caller. Pending events are stored as bits in each member,
+ * and changed entries are read from the member's state, so the queue needs no extra memory and
+ * never overflows.
+ *
+ * Memory. The table holds this node and at most `members_max` others. Each member is allocated
+ * together with its ring of heartbeat intervals when it is added. Its name and its KV entries are
+ * charged to a budget. */
 #pragma once
 
 #include "gossip/members/phi.h"
@@ -31,19 +32,22 @@
 #include "gossip/wire/id.h"
 #include "kv/state.h"
 
-/* The kinds of struct gossip_action. Those up to GOSSIP_REMOVED concern one member, and are
- * reported in this order. */
+/* The kinds of struct gossip_action. The events up to GOSSIP_REMOVED concern a single member, and
+ * are reported in the order listed here. */
 enum gossip_event {
-    GOSSIP_ADDED, /* `member` is known, but not live yet */
-    GOSSIP_BEATING, /* the heartbeat of `member` starts or stops rising:
-            gossip_members_newest of its name may have changed */
+    GOSSIP_ADDED, /* `member` has been added to the table, but is not live yet. */
+    /* The heartbeat of `member` has started or stopped rising, so gossip_members_newest may now
+     * return another generation for its name. */
+    GOSSIP_BEATING,
     GOSSIP_LIVE,
     GOSSIP_DEAD,
-    GOSSIP_KEY, /* `entry` of `member` has a new version; also for this node */
+    /* `entry` of `member` has a new version. This node's own writes are reported too. */
+    GOSSIP_KEY,
     GOSSIP_IDENTITY_CLONED, /* A peer knows versions of this node's state that it never wrote. */
-    GOSSIP_SUSPECTED, /* others ask about `member`, which does not answer: try to connect
-            to it, and call gossip_port_closed if that is refused */
-    GOSSIP_REMOVED, /* the last event of `member` */
+    /* Other nodes are asking about `member`, and it does not reply. The caller should try to
+     * connect to it, and call gossip_port_closed if the connection is refused. */
+    GOSSIP_SUSPECTED,
+    GOSSIP_REMOVED, /* `member` has been removed. No further events refer to it. */
 
     GOSSIP_PAUSED, /* This node, which is `member`, was paused for `pause_ms`. */
     GOSSIP_SEND, /* Send `datagram` to the address `to`. */
@@ -57,13 +61,13 @@ enum gossip_event {
 struct gossip_member;
 struct gossip_members;
 
-/* Pointers are valid until the next call on the core. */
+/* An event, or a datagram to send. The pointers are valid until the next call on the core. */
 struct gossip_action {
     enum gossip_event kind;
     struct addr to;
     struct bytes datagram;
     const struct gossip_member *member;
-    const struct kv_entry *entry; /* may be a tombstone */
+    const struct kv_entry *entry; /* For GOSSIP_KEY. The entry may be a tombstone. */
     uint64_t pause_ms;
 };
 
@@ -71,12 +75,20 @@ struct gossip_action {
  * for every member, and its speed is limited by cache misses. */
 struct gossip_member {
     struct gossip_id id; /* The name is stored in the same allocation as the member. */
-    uint64_t heartbeat; /* 0: none known */
+    uint64_t heartbeat; /* The member's latest heartbeat counter, or 0 if none is known. */
     bool is_self;
-    bool is_hidden; /* this node in passive mode, before gossip_announce */
-    bool is_beating; /* the heartbeat has risen within the threshold */
-    bool is_live; /* implies is_beating */
-    bool is_dead; /* checked, and not live */
+    bool is_hidden; /* Set for this node while it is in passive mode, until gossip_announce. */
+    bool is_beating; /* The heartbeat has risen recently (gossip/members/failure_detector.h). */
+    /* The failure detector's verdict. These two flags are not opposites; they encode three states:
+     *
+     *   is_live  is_dead
+     *   false    false    known: not checked yet. This node itself always stays in this state.
+     *   true     false    live: phi is within the threshold. A live member is also beating.
+     *   false    true     dead: the member has fallen silent, or has never been seen alive.
+     *
+     * Use gossip_member_is_live to treat this node as live too. */
+    bool is_live;
+    bool is_dead;
     bool was_declared_dead; /* This process has declared the member dead after it had been live. */
     bool is_selected; /* The member belongs in the digest that is being written. */
     bool is_queued; /* The member is in the event queue. */
@@ -85,8 +97,8 @@ struct gossip_member {
     uint64_t added_ms;
     uint64_t dead_since_ms; /* Valid only while the member is dead. */
 
-    unsigned events; /* a bit for each pending enum gossip_event */
-    struct gossip_member *next_event; /* the next member in the event queue */
+    unsigned events; /* One bit for each enum gossip_event that has not been fetched yet. */
+    struct gossip_member *next_event; /* The next member in the event queue. */
 };
 
 /* True if the failure detector considers the member live. Always true for this node. */
@@ -95,13 +107,13 @@ bool gossip_member_is_live(const struct gossip_member *m);
 /* True if the member is scheduled for removal: it has been dead for over half the grace period. */
 bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gossip_member *m);
 
-/* True if our digests and deltas include this member. Not included: members
- * scheduled for removal, hidden members, and members that we have never seen
- * alive and that have been dead for three times `max_interval_ms`. */
+/* True if this node's digests and deltas include the member. They omit a member that is hidden or
+ * scheduled for removal. They also omit a member that this node has never seen alive, once it has
+ * been dead for three times `max_interval_ms`. */
 bool gossip_member_is_advertised(const struct gossip_members *t, const struct gossip_member *m);
 
-/* True if only the identity is known: no keys, and the heartbeat has never
- * risen. Any datagram can name such a member. */
+/* True if nothing but the member's identity is known: it has no entries, and its heartbeat has
+ * never risen. Such a member may not exist at all, because any datagram can list an identity. */
 bool gossip_member_is_unconfirmed(const struct gossip_member *m);
 
 /* Stores the time since the member's heartbeat last rose. Returns false if it never has. */
@@ -125,6 +137,7 @@ struct gossip_members {
     /* When the failure detector must next run. No later than the earliest deadline of a live
      * member. */
     uint64_t next_check_ms;
+    /* After a pause of this node, the failure detector is suspended until this time. */
     uint64_t no_check_until_ms;
     struct gossip_member *first_event;
     struct gossip_member *last_event;
@@ -139,6 +152,7 @@ int gossip_members_init(struct gossip_members *t, size_t members_max,
         const struct gossip_phi_options *phi_options, uint64_t seed);
 void gossip_members_close(struct gossip_members *t);
 
+/* Returns the member with exactly this identity, or NULL. */
 struct gossip_member *gossip_members_find(
         const struct gossip_members *t, const struct gossip_id *id);
 
@@ -182,12 +196,13 @@ void gossip_members_remove(struct gossip_members *t, struct gossip_member *membe
 void gossip_members_rename(struct gossip_members *t, struct gossip_member *member,
         uint64_t generation, const struct addr *addr);
 
-/* Queues an event. LIVE and DEAD replace each other. */
+/* Queues an event. GOSSIP_LIVE replaces a pending GOSSIP_DEAD of the same member, and vice
+ * versa. */
 void gossip_members_add_event(
         struct gossip_members *t, struct gossip_member *member, enum gossip_event event);
 
 /* Fetches the next event. Returns false if the queue is empty. */
 bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *action);
 
-/* Asserts order and counts. */
+/* Asserts the invariants of the table, such as its order. */
 void gossip_members_check(const struct gossip_members *t);

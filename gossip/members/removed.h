@@ -1,16 +1,16 @@
 /* A record of recently removed members, with their last heartbeats and addresses.
  *
- * Peers remove a dead member at different times, so a digest may still list one
- * that was removed here. Its entry must not bring the member back. Therefore
- * the heartbeat at removal is kept; only a higher one, which the member itself
- * must have produced, adds the member again. Identities are stored as 64-bit
- * hashes. The table holds the last `capacity` removed members. All operations
- * are logarithmic, because a whole member table may expire in one round.
+ * Peers remove a dead member at different times, so a digest may still list a member that this node
+ * has removed. To keep such a digest from bringing the member back, this table remembers the
+ * heartbeat that the member had when it was removed. The member is added again only with a higher
+ * heartbeat, which only the member itself can have produced.
  *
- * Two halves of a cluster that were partitioned for longer than the grace
- * period have removed each other. So that they find each other again without
- * seeds, the addresses of the latest removed members are tried from time to
- * time. */
+ * The table holds the last `capacity` removed members, identified by 64-bit hashes. All operations
+ * take logarithmic time, because every member of a cluster may expire in the same round.
+ *
+ * The addresses help to heal long partitions. If two sides of a cluster are separated for longer
+ * than the grace period, each removes the other. Contacting recently removed addresses from time to
+ * time lets them reunite without seeds. */
 #pragma once
 
 #include "base/prng.h"
@@ -26,18 +26,20 @@ struct gossip_removed_entry {
 };
 
 struct gossip_removed {
-    struct gossip_removed_entry *entries; /* a ring */
+    struct gossip_removed_entry *entries; /* A ring buffer with room for `capacity` entries. */
     size_t capacity;
-    size_t next; /* index of the oldest entry, which is replaced next */
-    size_t count; /* entries in use */
+    size_t next; /* The index of the oldest entry, which is replaced next. */
+    size_t count; /* The number of entries in use. */
     struct kv_tree_node *by_hash;
     struct prng chance; /* Generates the treap's priorities. */
 };
 
-/* Returns 0, or ERR_FULL without memory. `capacity` is at least 1. */
+/* Allocates room for `capacity` entries, which must be at least 1. Returns 0, or ERR_FULL if memory
+ * runs out. */
 int gossip_removed_init(struct gossip_removed *r, size_t capacity, uint64_t seed);
 void gossip_removed_close(struct gossip_removed *r);
 
+/* Records that a member was removed when it had this heartbeat. */
 void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat);
 
 /* Returns the entry for this identity, or NULL. The member may be added again only with a heartbeat

@@ -40,7 +40,8 @@ void gossip_blocks_reader_close(struct gossip_blocks_reader *b)
     *b = (struct gossip_blocks_reader){.zstd = NULL};
 }
 
-/* Decompresses one block after the first `size` bytes; there is always room for it. */
+/* Decompresses one block into the buffer at offset `size`. The buffer always has room for one more
+ * block. */
 static enum gossip_drop inflate(
         struct gossip_blocks_reader *b, size_t size, struct bytes block, size_t *inflated)
 {
@@ -95,9 +96,9 @@ enum gossip_drop gossip_blocks_read(
     }
 }
 
-/* With its own allocator, zstd frees its memory after 128 small blocks in a row
- * and allocates it again for the next large one. Small digests and full deltas
- * alternate, so that would happen all the time. */
+/* The zstd context is placed in memory that this writer owns. If zstd managed the memory itself, it
+ * would free it after 128 consecutive small blocks and allocate it again for the next large block.
+ * That would happen constantly, because small digests alternate with full deltas. */
 int gossip_blocks_writer_init(struct gossip_blocks_writer *b)
 {
     size_t zstd_bytes = ZSTD_estimateCCtxSize_usingCParams(

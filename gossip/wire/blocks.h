@@ -1,12 +1,12 @@
 /* Block stream: chitchat's compressed container for digests and deltas.
  *
- * Items are written one after another into a plain stream. The stream is cut
- * into blocks regardless of where items end. A block is a zstd frame if that is
- * not larger than the plain bytes, else it is raw:
+ * Items are concatenated into an uncompressed stream, which is then divided into blocks regardless
+ * of where the items end. Each block is stored as a zstd frame, unless that would be larger than
+ * storing it raw:
  *
  *   [1][n u16 LE][n bytes: zstd]  or  [2][n u16 LE][n bytes: raw]  ...  [0]
  *
- * A delta is a stream of operations, a V1 digest a stream of entries. See
+ * The items of a delta are operations, and the items of a V1 digest are digest entries. See
  * docs/wire.md, "Gossip: blocks".
  *
  * When reading, a block may decompress to at most 65,535 bytes, and a stream to at most
@@ -42,12 +42,13 @@ struct ZSTD_DCtx_s;
 
 struct gossip_blocks_reader {
     struct ZSTD_DCtx_s *zstd;
-    uint8_t *plain; /* plain_max_bytes, and room for one more block */
+    /* The buffer for decompressed bytes, with room for `plain_max_bytes` plus one block. */
+    uint8_t *plain;
     size_t plain_max_bytes;
 };
 
-/* Memory: `plain_max_bytes`, one more block, and zstd's context of about 160
- * KiB. Returns 0, or ERR_FULL without memory. */
+/* Allocates the buffer and a zstd context of about 160 KiB. Returns 0, or ERR_FULL if memory runs
+ * out. */
 int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes);
 
 void gossip_blocks_reader_close(struct gossip_blocks_reader *b);
@@ -58,29 +59,31 @@ void gossip_blocks_reader_close(struct gossip_blocks_reader *b);
 enum gossip_drop gossip_blocks_read(
         struct gossip_blocks_reader *b, struct reader *r, struct bytes *plain, bool *is_truncated);
 
-/* Writing: init; then for each stream begin, { item, append }, finish. */
+/* Writing. Initialize the writer once. For each stream, call gossip_blocks_begin, add the items,
+ * and call gossip_blocks_finish. */
 
 struct gossip_blocks_writer {
-    void *zstd_memory; /* holds zstd's context */
+    void *zstd_memory; /* The memory that holds the zstd context. */
     struct ZSTD_CCtx_s *zstd;
-    uint8_t *pending; /* plain bytes that are not in a block yet */
+    uint8_t *pending; /* Uncompressed bytes that have not been written to a block yet. */
     size_t pending_size;
     size_t threshold_bytes;
     /* Use faster compression. This halves the time and makes a digest 6% larger, but triples the
      * size of a delta with many entries. Set it after gossip_blocks_begin. */
     bool is_fast;
-    struct writer out; /* finished blocks; its capacity is the budget */
+    struct writer out; /* Receives the finished blocks. Its capacity is the stream's budget. */
 };
 
-/* Memory: 80 KiB, and zstd's context for 16 KiB blocks, of about 280 KiB.
- * Returns 0, or ERR_FULL without memory. */
+/* Allocates an 80 KiB buffer and a zstd context of about 280 KiB. Returns 0, or ERR_FULL if memory
+ * runs out. */
 int gossip_blocks_writer_init(struct gossip_blocks_writer *b);
 
 void gossip_blocks_writer_close(struct gossip_blocks_writer *b);
 
-/* Writes to `memory`, borrowed until finish. `budget_bytes` is from 1, for the
- * end tag, to GOSSIP_BLOCKS_MAX_BYTES. Blocks are cut at `threshold_bytes`,
- * which is GOSSIP_BLOCK_BYTES except in tests. */
+/* Begins a stream in `memory`, which is borrowed until gossip_blocks_finish. `budget_bytes` limits
+ * the size of the stream. It must be at least 1, for the end tag, and at most
+ * GOSSIP_BLOCKS_MAX_BYTES. `threshold_bytes` is the uncompressed size of a block, which is
+ * GOSSIP_BLOCK_BYTES except in tests. */
 void gossip_blocks_begin(
         struct gossip_blocks_writer *b, void *memory, size_t budget_bytes, size_t threshold_bytes);
 

@@ -7,67 +7,66 @@
 #include <stdint.h>
 
 enum {
-    GOSSIP_VERSIONS = 2, /* protocol versions: V0 and V1 */
+    GOSSIP_VERSIONS = 2, /* The number of protocol versions: V0 and V1. */
 };
 
 /* Why a datagram is malformed. */
 enum gossip_drop {
     GOSSIP_DROP_NONE = 0, /* The datagram is well-formed. */
-    GOSSIP_DROP_HEADER, /* shorter than the four bytes of a header */
-    GOSSIP_DROP_MAGIC, /* not chitchat's magic number */
-    GOSSIP_DROP_VERSION, /* neither V0 nor V1 */
-    GOSSIP_DROP_TYPE, /* unknown message type */
-    GOSSIP_DROP_DIGEST, /* the digest is missing, or ends inside an entry */
-    GOSSIP_DROP_DIGEST_LARGE, /* a V1 digest decompresses beyond its bound */
-    GOSSIP_DROP_CLUSTER, /* the cluster id is missing or cut */
-    GOSSIP_DROP_TEXT, /* a string is not UTF-8 */
-    GOSSIP_DROP_FAMILY, /* an address is neither IPv4 nor IPv6 */
-    GOSSIP_DROP_BLOCK, /* a block stream ends before its end tag */
-    GOSSIP_DROP_BLOCK_TAG, /* unknown kind of block */
-    GOSSIP_DROP_BLOCK_ZSTD, /* a compressed block is not valid zstd */
-    GOSSIP_DROP_BLOCK_LARGE, /* a block decompresses beyond 65,535 bytes */
-    GOSSIP_DROP_OP, /* the delta ends inside an operation */
-    GOSSIP_DROP_OP_TAG, /* unknown operation */
-    GOSSIP_DROP_OP_ORPHAN, /* an entry before the first Node operation */
-    GOSSIP_DROP_OP_TWICE, /* two Node operations for one member */
-    GOSSIP_DROP_OP_VERSION, /* a version not above the ones before it */
-    GOSSIP_DROP_OP_STATUS, /* unknown status */
-    GOSSIP_DROP_OP_LOWERED, /* SetMaxVersion below a version of an entry */
-    GOSSIP_DROP_PART, /* a part that contradicts itself or other parts */
-    GOSSIP_DROP_COUNT, /* the number of reasons */
+    GOSSIP_DROP_HEADER, /* The datagram is shorter than the four-byte header. */
+    GOSSIP_DROP_MAGIC, /* The magic number is not chitchat's. */
+    GOSSIP_DROP_VERSION, /* The version is neither V0 nor V1. */
+    GOSSIP_DROP_TYPE, /* The message type is unknown. */
+    GOSSIP_DROP_DIGEST, /* The digest is missing, or ends in the middle of an entry. */
+    GOSSIP_DROP_DIGEST_LARGE, /* A V1 digest is too large when decompressed. */
+    GOSSIP_DROP_CLUSTER, /* The cluster's name is missing or truncated. */
+    GOSSIP_DROP_TEXT, /* A string is not valid UTF-8. */
+    GOSSIP_DROP_FAMILY, /* An address is neither IPv4 nor IPv6. */
+    GOSSIP_DROP_BLOCK, /* A block stream ends before its end tag. */
+    GOSSIP_DROP_BLOCK_TAG, /* A block has an unknown tag. */
+    GOSSIP_DROP_BLOCK_ZSTD, /* A compressed block is not valid zstd. */
+    GOSSIP_DROP_BLOCK_LARGE, /* A block decompresses to more than 65,535 bytes. */
+    GOSSIP_DROP_OP, /* The delta ends in the middle of an operation. */
+    GOSSIP_DROP_OP_TAG, /* An operation has an unknown tag. */
+    GOSSIP_DROP_OP_ORPHAN, /* An entry precedes the first Node operation. */
+    GOSSIP_DROP_OP_TWICE, /* One member has two Node operations. */
+    GOSSIP_DROP_OP_VERSION, /* An entry's version is not higher than the previous version. */
+    GOSSIP_DROP_OP_STATUS, /* An entry has an unknown status. */
+    GOSSIP_DROP_OP_LOWERED, /* SetMaxVersion is below the version of an entry. */
+    GOSSIP_DROP_PART, /* A fragment is inconsistent in itself or with other fragments. */
+    GOSSIP_DROP_COUNT, /* The number of reasons. */
 };
 
 /* Why a well-formed message, or a piece of it, was not applied or sent. */
 enum gossip_refusal {
-    GOSSIP_REFUSED_FOREIGN_CLUSTER, /* a Syn of another cluster */
-    GOSSIP_REFUSED_BAD_CLUSTER, /* a peer reports that it is in another
-            cluster */
-    GOSSIP_REFUSED_STRAY, /* a reply to the node that had our address before */
-    GOSSIP_REFUSED_MEMBERS_FULL, /* a member not added: the table is full */
-    GOSSIP_REFUSED_REMOTE_FULL, /* the rest of a node delta: no memory left */
-    GOSSIP_REFUSED_ABOUT_SELF, /* a node delta about this node */
-    GOSSIP_REFUSED_GHOST, /* a removed member, without a new heartbeat */
-    GOSSIP_REFUSED_UNSENT, /* a reply or Syn that was not fetched in time */
-    GOSSIP_REFUSED_COUNT, /* the number of reasons */
+    GOSSIP_REFUSED_FOREIGN_CLUSTER, /* A Syn came from another cluster. */
+    GOSSIP_REFUSED_BAD_CLUSTER, /* A peer replied that it belongs to another cluster. */
+    GOSSIP_REFUSED_STRAY, /* A reply was meant for the node that had this address before. */
+    GOSSIP_REFUSED_MEMBERS_FULL, /* A member was not added because the table is full. */
+    GOSSIP_REFUSED_REMOTE_FULL, /* The rest of a node delta did not fit into `remote_max_bytes`. */
+    GOSSIP_REFUSED_ABOUT_SELF, /* A node delta concerned this node's own state. */
+    GOSSIP_REFUSED_GHOST, /* A digest listed a removed member without a newer heartbeat. */
+    GOSSIP_REFUSED_UNSENT, /* The caller did not fetch a reply or a Syn in time. */
+    GOSSIP_REFUSED_COUNT, /* The number of reasons. */
 };
 
 struct gossip_counters {
     uint64_t rounds;
     uint64_t latest_round_ms; /* The longest time by which a round has been late. */
-    uint64_t exchanges; /* SynAcks received with this identity */
+    uint64_t exchanges; /* The SynAcks received since this node took its current identity. */
     uint64_t sent_packets;
     uint64_t sent_bytes;
     uint64_t received_packets;
     uint64_t received_bytes;
     uint64_t sent_syns[GOSSIP_VERSIONS];
-    uint64_t received_syns[GOSSIP_VERSIONS]; /* of any cluster */
+    uint64_t received_syns[GOSSIP_VERSIONS]; /* Includes Syns from other clusters. */
     uint64_t truncated; /* Received deltas that were truncated at GOSSIP_PLAIN_MAX_BYTES. */
-    uint64_t resets; /* copies that were cleared and filled again */
+    uint64_t resets; /* How often the copy of a member's state was cleared to be sent again. */
     uint64_t deaths; /* How often a live member was declared dead. */
-    uint64_t malformed[GOSSIP_DROP_COUNT]; /* datagrams */
+    uint64_t malformed[GOSSIP_DROP_COUNT]; /* The number of malformed datagrams, by reason. */
     uint64_t refused[GOSSIP_REFUSED_COUNT];
 };
 
-/* The names of the reasons in `weft info`, such as "members_full"; static. */
+/* These return the static name under which `weft info` reports a reason, such as "members_full". */
 const char *gossip_drop_name(enum gossip_drop why);
 const char *gossip_refusal_name(enum gossip_refusal why);

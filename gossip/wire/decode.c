@@ -13,8 +13,8 @@ static_assert((size_t)GOSSIP_BLOCKS_MAX_BYTES == GOSSIP_DATAGRAM_BYTES,
 static_assert((size_t)GOSSIP_DATAGRAM_BYTES / GOSSIP_DIGEST_ENTRY_MIN_BYTES <= GOSSIP_DIGEST_MAX,
         "every V0 digest fits into the array");
 
-/* One more item than the maximum, because an item is written before the decoder
- * sees that it is cut. */
+/* Each array has room for one more item than the maximum, because an item is stored before the
+ * decoder can detect that it is truncated. */
 int gossip_decoder_init(struct gossip_decoder *d)
 {
     *d = (struct gossip_decoder){
@@ -88,8 +88,8 @@ static int compare_entries(const void *a, const void *b)
     return (x->node_id.data > y->node_id.data) - (x->node_id.data < y->node_id.data);
 }
 
-/* Sorts the entries and keeps only the last one of each member. Usually they
- * are sorted already. */
+/* Sorts the entries, keeps only the last entry of each member, and returns the new count. The
+ * entries are usually sorted already. */
 static size_t make_ascending(struct gossip_digest_entry *digest, size_t count)
 {
     size_t kept = 0;
@@ -107,7 +107,7 @@ static size_t make_ascending(struct gossip_digest_entry *digest, size_t count)
     return kept + 1;
 }
 
-/* Returns the number of entries. */
+/* Decodes a V0 digest, and returns the number of its entries. */
 static size_t decode_digest_v0(struct gossip_decoder *d, struct reader *r)
 {
     size_t count = reader_u16le(r);
@@ -161,15 +161,15 @@ static void decode_cluster(struct gossip_decoder *d, struct reader *r, struct go
 
 /* ---- delta ---- */
 
-/* The node whose operations are read; NULL before the first one. */
+/* Returns the node delta that is being decoded, or NULL before the first Node operation. */
 static struct gossip_node_delta *current_node(
         struct gossip_decoder *d, const struct gossip_message *m)
 {
     return m->node_count == 0 ? NULL : &d->nodes[m->node_count - 1];
 }
 
-/* The functions below read one operation after its tag. A truncated one fails
- * the reader and adds nothing. */
+/* Each function below decodes one operation whose tag has already been read. If the operation is
+ * truncated, the reader fails and nothing is added to the message. */
 
 static void decode_node(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
@@ -184,7 +184,7 @@ static void decode_node(struct gossip_decoder *d, struct reader *r, struct gossi
     }
 }
 
-/* `node` is NULL before the first Node operation. */
+/* Validates an entry of the node delta `node`, which is NULL before the first Node operation. */
 static enum gossip_drop check_entry(
         const struct gossip_entry *entry, uint8_t status, const struct gossip_node_delta *node)
 {
@@ -243,8 +243,8 @@ static void decode_max_version(struct gossip_decoder *d, struct reader *r, struc
     }
 }
 
-/* Reads the whole plain stream. A truncated last operation is an error, unless
- * our own bound has cut it. */
+/* Decodes all operations in the decompressed stream. An incomplete last operation is an error,
+ * unless this decoder truncated the stream at its own size limit. */
 static void decode_ops(struct gossip_decoder *d, struct bytes plain, struct gossip_message *m)
 {
     static void (*const decode_op[])(

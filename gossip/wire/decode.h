@@ -1,21 +1,20 @@
 /* Decoder of gossip messages.
  *
- * A datagram is decoded completely before anything is applied, so a message
- * that is malformed anywhere has no effect. It is counted under the first
- * error. The decoder accepts what chitchat accepts, except for (docs/wire.md,
- * "Gossip: what is malformed"):
+ * A datagram is decoded completely before any of it is applied, so a message that is malformed
+ * anywhere has no effect. Only its first error is counted. The decoder accepts the same messages as
+ * chitchat, with three exceptions (docs/wire.md, "Gossip: what is malformed"):
  *
- * - SetMaxVersion below a version of the same node delta: malformed. chitchat
- *   accepts it, and its gossip ends.
- * - A V1 digest that decompresses beyond GOSSIP_PLAIN_MAX_BYTES: malformed.
- * - A delta that decompresses beyond GOSSIP_PLAIN_MAX_BYTES: cut after the last
- *   complete operation, as if the sender had stopped there, because correct
- *   peers budget compressed bytes and may send more. A Node operation without
- *   operations after it is cut too; as a reset it would clear a copy and fill
- *   nothing in. Errors before the cut still drop the message.
+ * - A SetMaxVersion below the version of an entry in the same node delta is malformed. chitchat
+ *   accepts it and then stops gossiping.
+ * - A V1 digest that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is malformed.
+ * - A delta that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is truncated after the last
+ *   complete operation, as if the sender had stopped there. It is not malformed, because correct
+ *   peers limit only the compressed size. If a Node operation is left at the end, it is removed
+ *   too, because as a reset it would clear a copy without refilling it. An error before the point
+ *   of truncation still drops the whole message.
  *
- * Memory: about 11 MiB, allocated at init. The system provides a page when a
- * datagram first needs it; in a usual cluster that is less than 1 MiB. */
+ * The decoder allocates about 11 MiB when it is initialized. The kernel provides each page only
+ * when it is first used, so a typical cluster needs less than 1 MiB. */
 #pragma once
 
 #include "gossip/wire/blocks.h"
@@ -36,17 +35,17 @@ enum {
 struct gossip_decoder {
     struct gossip_blocks_reader digest_blocks;
     struct gossip_blocks_reader delta_blocks;
-    struct gossip_digest_entry *digest; /* GOSSIP_DIGEST_MAX of them */
-    struct gossip_node_delta *nodes; /* GOSSIP_NODES_MAX of them */
-    uint64_t *node_hashes; /* GOSSIP_NODES_MAX, to find duplicates */
-    struct gossip_entry *entries; /* GOSSIP_ENTRIES_MAX of them */
-    enum gossip_drop why; /* the first error in the present datagram */
+    struct gossip_digest_entry *digest; /* Has room for GOSSIP_DIGEST_MAX entries. */
+    struct gossip_node_delta *nodes; /* Has room for GOSSIP_NODES_MAX node deltas. */
+    uint64_t *node_hashes; /* The identity hash of each node delta, used to detect duplicates. */
+    struct gossip_entry *entries; /* Has room for GOSSIP_ENTRIES_MAX entries. */
+    enum gossip_drop why; /* The first error in the current datagram. */
 };
 
-/* Returns 0, or ERR_FULL without memory. */
+/* Returns 0, or ERR_FULL if memory runs out. */
 int gossip_decoder_init(struct gossip_decoder *d);
 
-/* May be called twice. */
+/* Frees all memory. It is safe to call this twice. */
 void gossip_decoder_close(struct gossip_decoder *d);
 
 /* Decodes a datagram. Returns 0, or ERR_INVALID with the reason in `*why` and an empty message. On

@@ -25,7 +25,8 @@ static void begin_blocks(struct gossip_encoder *e)
     gossip_blocks_begin(&e->blocks, rest.data, rest.capacity, GOSSIP_BLOCK_BYTES);
 }
 
-/* The blocks are already in their place in the datagram; only the size is missing. */
+/* Finishes the block stream. The blocks were written directly into the datagram, so only the
+ * datagram's size needs to be updated. */
 static void close_blocks(struct gossip_encoder *e)
 {
     e->out.size += gossip_blocks_finish(&e->blocks).size;
@@ -33,7 +34,7 @@ static void close_blocks(struct gossip_encoder *e)
 
 /* --- digest --- */
 
-/* Leaves room for the cluster's name, or for an empty delta. */
+/* Begins the digest, and reserves room after it for the cluster's name or for an empty delta. */
 static void begin_digest(struct gossip_encoder *e)
 {
     e->state = GOSSIP_ENCODER_DIGEST;
@@ -41,7 +42,7 @@ static void begin_digest(struct gossip_encoder *e)
     e->plain_bytes = 0;
     e->out.capacity = e->limit_bytes - (e->type == GOSSIP_SYN ? 2 + e->cluster.size : (size_t)1);
     if (e->version == GOSSIP_V0) {
-        writer_u16le(&e->out, 0); /* the count, written by close_digest */
+        writer_u16le(&e->out, 0); /* close_digest fills in this entry count. */
     } else {
         begin_blocks(e);
         e->blocks.is_fast = true;
@@ -138,8 +139,8 @@ bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, ui
     return e->is_node_held ? !item.failed : gossip_blocks_append(&e->blocks, &item);
 }
 
-/* Begins an operation of the current node. If the Node operation was held back,
- * both are written, or neither. */
+/* Begins an operation of the current node delta. If the Node operation was held back, it is written
+ * together with this operation, so that the message gets either both or neither. */
 static struct writer begin_op(struct gossip_encoder *e, enum gossip_op op)
 {
     struct writer item = gossip_blocks_item(&e->blocks);

@@ -1,4 +1,4 @@
-/* Encoder of gossip messages that never exceed their size limit.
+/* Encoder of gossip messages. It guarantees that a message never exceeds its size limit.
  *
  *   gossip_encode_begin(&e, GOSSIP_V0, GOSSIP_SYN_ACK, no_cluster, datagram);
  *   for each member:
@@ -15,9 +15,9 @@
  * exceed its limit, which is at most GOSSIP_DATAGRAM_BYTES (docs/wire.md,
  * "Gossip: budgets").
  *
- * A Node operation that may be a reset (from 0, with a last_gc) is held back
- * until an entry or SetMaxVersion of the same node fits with it. Otherwise the
- * receiver would clear its copy and fill nothing in. */
+ * A Node operation that starts at version 0 and has a last_gc may reset the receiver's copy. It is
+ * therefore held back until an entry or a SetMaxVersion of the same node fits into the message with
+ * it. Otherwise the receiver would clear its copy and receive nothing to refill it with. */
 #pragma once
 
 #include "gossip/wire/blocks.h"
@@ -27,8 +27,11 @@ enum {
     GOSSIP_CLUSTER_MAX_BYTES = 255,
 };
 
-/* begin ─► DIGEST ─► DELTA ─► DONE      an Ack begins at DELTA, a BadCluster
- *            └─────────────────▲       at DONE; a Syn has no delta */
+/* The part of the message that is being written. An Ack begins in DELTA, and a BadCluster in DONE.
+ * A Syn has no delta, so it skips DELTA.
+ *
+ *   begin ─► DIGEST ─► DELTA ─► DONE
+ *              └─────────────────▲ */
 enum gossip_encoder_state {
     GOSSIP_ENCODER_DONE,
     GOSSIP_ENCODER_DIGEST,
@@ -39,12 +42,12 @@ struct gossip_encoder {
     /* The size limit for the following messages. Initially GOSSIP_DATAGRAM_BYTES; the caller may
      * lower it. */
     size_t limit_bytes;
-    struct gossip_blocks_writer blocks; /* a V1 digest, and then the delta */
+    struct gossip_blocks_writer blocks; /* Writes a V1 digest, and is then reused for the delta. */
     enum gossip_encoder_state state;
     enum gossip_version version;
     enum gossip_type type;
     struct bytes cluster;
-    struct writer out; /* the finished part of the datagram */
+    struct writer out; /* Holds the part of the datagram that is finished. */
     size_t entry_count; /* The number of entries in the digest. */
     size_t plain_bytes; /* The uncompressed size of the digest. */
     struct gossip_node_delta node; /* The node delta that is being written. */
@@ -65,7 +68,7 @@ void gossip_encode_begin(struct gossip_encoder *e, enum gossip_version version,
  * false and changes nothing if the entry would exceed the limit or GOSSIP_PLAIN_MAX_BYTES. */
 bool gossip_encode_digest_entry(struct gossip_encoder *e, const struct gossip_digest_entry *entry);
 
-/* The uncompressed size of this member's digest entry. */
+/* Returns the uncompressed size of this member's digest entry. */
 size_t gossip_digest_entry_bytes(const struct gossip_id *id);
 
 /* Returns how many bytes of digest entries fit without compression. The digest must still be
@@ -90,5 +93,5 @@ bool gossip_encode_max_version(struct gossip_encoder *e, uint64_t max_version);
 bool gossip_encode_is_too_large(const struct gossip_encoder *e, const struct gossip_id *id,
         const struct gossip_entry *entry);
 
-/* Returns the message, in the caller's memory. */
+/* Finishes the message and returns it. It points into the buffer passed to gossip_encode_begin. */
 struct bytes gossip_encode_finish(struct gossip_encoder *e);

@@ -24,23 +24,22 @@ struct gossip_envelope {
     uint64_t from_token;
     uint64_t counter;
     struct bytes message; /* may be empty */
-    uint64_t key; /* fingerprint of the key; set when a datagram is opened */
+    uint64_t key; /* The fingerprint of the key. gossip_envelope_open sets it. */
 };
 
-/* Why an encrypted datagram is dropped. The last four reasons are those of
- * gossip/sealing.h. */
+/* Why a datagram was dropped. The last four reasons are detected by gossip/sealing.h. */
 enum gossip_envelope_drop {
-    GOSSIP_ENVELOPE_PLAIN, /* it is not encrypted */
+    GOSSIP_ENVELOPE_PLAIN, /* The datagram is not encrypted. */
     GOSSIP_ENVELOPE_SHORT, /* The datagram is truncated. */
     GOSSIP_ENVELOPE_UNKNOWN_KEY,
     GOSSIP_ENVELOPE_OTHER_CLUSTER,
     GOSSIP_ENVELOPE_FORGED, /* Authentication failed: the datagram is forged or corrupt. */
-    GOSSIP_ENVELOPE_TOKEN, /* an old token, or none: a first contact */
+    GOSSIP_ENVELOPE_TOKEN, /* The receiver's token is outdated, or missing as on first contact. */
     GOSSIP_ENVELOPE_REPLAYED,
-    GOSSIP_ENVELOPE_REFLECTED, /* this node has sent it */
+    GOSSIP_ENVELOPE_REFLECTED, /* This node sent the datagram itself. */
     GOSSIP_ENVELOPE_TOO_LARGE, /* An outgoing message is too large to encrypt. */
-    GOSSIP_ENVELOPE_DROPS, /* the number of reasons */
-    GOSSIP_ENVELOPE_OPENED = GOSSIP_ENVELOPE_DROPS, /* it is not dropped */
+    GOSSIP_ENVELOPE_DROPS, /* The number of reasons. */
+    GOSSIP_ENVELOPE_OPENED = GOSSIP_ENVELOPE_DROPS, /* The datagram was accepted. */
 };
 
 /* Encrypts the envelope into `datagram`, a buffer of GOSSIP_DATAGRAM_BYTES. Returns an empty result
@@ -48,7 +47,7 @@ enum gossip_envelope_drop {
 struct bytes gossip_envelope_seal(const struct keyring *ring, const struct keyring_key *key,
         const struct gossip_envelope *envelope, uint8_t *datagram);
 
-/* The fingerprint of the key with which a datagram is encrypted; 0 if it is not. */
+/* Returns the fingerprint of the key that encrypted a datagram, or 0 if it is not encrypted. */
 uint64_t gossip_envelope_key(struct bytes datagram);
 
 /* Decrypts a datagram into `plain`, a buffer of GOSSIP_DATAGRAM_BYTES into which

@@ -7,7 +7,7 @@
 #include "gossip/wire/encode.h"
 
 enum {
-    MAGIC = 0x4657, /* "WF"; chitchat's is 0xB053 */
+    MAGIC = 0x4657, /* The bytes "WF", which differ from chitchat's magic number 0xB053. */
     VERSION = 1,
     ID_BYTES = 8,
     HEADER_BYTES = 3 + ID_BYTES + KEYRING_CLUSTER_TAG_BYTES,
@@ -63,7 +63,7 @@ struct bytes gossip_envelope_seal(const struct keyring *ring, const struct keyri
     return bytes_of(datagram, w.size + TAG_BYTES);
 }
 
-/* Reads the part in the clear. */
+/* Reads the unencrypted header of a datagram. */
 static enum gossip_envelope_drop read_header(const struct keyring *ring, struct reader *r,
         struct gossip_envelope *envelope, const struct keyring_key **key)
 {

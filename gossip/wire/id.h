@@ -4,13 +4,11 @@
  * and the address at which the member receives gossip. Two identities that
  * differ in any of these are two members.
  *
- * On the wire: node_id (u16 LE length, UTF-8), generation (u64 LE), address
- * (family 4 or 6, octets in network order, port u16 LE). See docs/wire.md,
- * "Gossip: members".
+ * The wire format is the name (u16 LE length, UTF-8), the generation (u64 LE) and the address
+ * (family 4 or 6, octets in network order, port u16 LE). See docs/wire.md, "Gossip: members".
  *
- * Weft names its nodes `node-<id>`, with the id in decimal, from 1 to 2^64-1,
- * without sign or leading zero. A member with any other name takes part in
- * gossip only. */
+ * Weft names its nodes `node-<id>`, where the id is a decimal number from 1 to 2^64-1 without a
+ * sign or leading zeros. A member with any other name takes part in gossip, but in nothing else. */
 #pragma once
 
 #include "base/addr.h"
@@ -20,14 +18,16 @@
 #include "gossip/wire/counters.h"
 
 enum {
-    GOSSIP_ID_MIN_BYTES = 17, /* encoded, with an empty name and IPv4 */
-    GOSSIP_NODE_NAME_BYTES = 26, /* the longest `node-<id>` and its NUL */
+    GOSSIP_ID_MIN_BYTES = 17, /* The encoded size with an empty name and an IPv4 address. */
+    GOSSIP_NODE_NAME_BYTES = 26, /* The size of the longest `node-<id>`, including its NUL. */
 };
 
 struct gossip_id {
-    struct bytes node_id; /* the name: UTF-8, at most 65,535 bytes; borrowed */
+    /* The member's name, which chitchat calls its node id. It is borrowed, and is at most 65,535
+     * bytes of UTF-8. */
+    struct bytes node_id;
     uint64_t generation;
-    struct addr addr; /* IPv4 or IPv6; no other can be encoded */
+    struct addr addr; /* Must be IPv4 or IPv6 for the identity to be encoded. */
 };
 
 /* Defines the order of the member table and of digests: by name, compared bytewise (so node-10
@@ -36,21 +36,22 @@ int gossip_id_compare(const struct gossip_id *a, const struct gossip_id *b);
 
 bool gossip_id_equal(const struct gossip_id *a, const struct gossip_id *b);
 
-/* A hash of all three parts. It does not resist deliberate collisions. */
+/* Hashes the name, the generation and the address. The hash does not resist deliberate
+ * collisions. */
 uint64_t gossip_id_hash(const struct gossip_id *id);
 
-/* The encoded size. */
+/* Returns the encoded size of the identity. */
 size_t gossip_id_bytes(const struct gossip_id *id);
 
-/* Fails the writer if the name is longer than 65,535 bytes. Asserts an address
- * family. */
+/* Encodes an identity, whose address must be IPv4 or IPv6. The writer fails if the name is longer
+ * than 65,535 bytes. */
 void gossip_id_encode(struct writer *w, const struct gossip_id *id);
 
 /* Decodes an identity, whose name points into the reader's input. Truncated input fails the reader.
  * Otherwise returns GOSSIP_DROP_TEXT, GOSSIP_DROP_FAMILY or, on success, GOSSIP_DROP_NONE. */
 enum gossip_drop gossip_id_decode(struct reader *r, struct gossip_id *id);
 
-/* Writes `node-<id>` and its NUL, and returns `name`. The id is at least 1. */
+/* Writes `node-<id>` as a NUL-terminated string, and returns `name`. The id must be at least 1. */
 const char *gossip_node_name(uint64_t node_id, char name[static GOSSIP_NODE_NAME_BYTES]);
 
 /* The inverse of gossip_node_name. Returns false for any other name. */

@@ -5,11 +5,11 @@
  *                                 <---    SynAck(digest, delta) or BadCluster
  *     Ack(delta)                  --->
  *
- * A digest has one entry per member: its heartbeat and how far its keys are
- * known. A delta has the keys that the peer lacks, in version order. This is
- * scuttlebutt reconciliation (van Renesse et al., 2008) in the UDP format of
- * chitchat 0.10 to 0.13. The two protocol versions differ only in how they pack
- * the digest. See docs/wire.md, "Gossip: messages".
+ * A digest lists each member with its heartbeat and the highest version of its state that the
+ * sender has. A delta contains the KV entries that the peer lacks, in version order. This is
+ * scuttlebutt reconciliation (van Renesse et al., 2008) in the UDP format of chitchat 0.10 to 0.13.
+ * The two protocol versions differ only in how they encode the digest. See docs/wire.md, "Gossip:
+ * messages".
  *
  * gossip/wire/decode.h and gossip/wire/encode.h convert between these values
  * and bytes.
@@ -25,18 +25,22 @@
 #include "kv/state.h"
 
 enum {
-    GOSSIP_DATAGRAM_BYTES = 65507, /* the largest UDP payload over IPv4 */
-    GOSSIP_HEADER_BYTES = 4, /* magic u16 LE, version, type */
+    GOSSIP_DATAGRAM_BYTES = 65507, /* The largest UDP payload over IPv4. */
+    /* The header holds the magic number (u16 LE), the version and the type. */
+    GOSSIP_HEADER_BYTES = 4,
     GOSSIP_MAGIC = 0xB053,
-    GOSSIP_PLAIN_MAX_BYTES = 1048576, /* of one digest or delta, uncompressed */
+    /* The limit on the uncompressed size of one digest or delta. */
+    GOSSIP_PLAIN_MAX_BYTES = 1048576,
     GOSSIP_DELTA_MIN_BUDGET_BYTES = 100, /* A delta with a smaller budget is left empty. */
 };
 
-/* A reply has the version of the message that it answers. */
+/* The protocol version. A reply uses the same version as the message that it answers. */
 enum gossip_version {
-    /* the digest is a count and entries; all chitchats read it */
+    /* The digest is a count followed by the entries. Every release of chitchat reads this
+     * version. */
     GOSSIP_V0 = 0,
-    GOSSIP_V1 = 1, /* the digest is a block stream; since chitchat 0.12 */
+    /* The digest is a compressed block stream. chitchat reads this version since 0.12. */
+    GOSSIP_V1 = 1,
 };
 
 enum gossip_type {
@@ -52,8 +56,8 @@ enum gossip_type {
  *   KeyValue       [1][key][value][version u64][status u8]
  *   SetMaxVersion  [2][max_version u64]
  *
- * A Node operation starts a node delta, to which the following ones belong.
- * Strings are u16 LE length and UTF-8. */
+ * A Node operation starts a node delta, which includes all operations up to the next Node
+ * operation. A string is a u16 LE length followed by UTF-8. */
 enum gossip_op {
     GOSSIP_OP_NODE = 0,
     GOSSIP_OP_KEY_VALUE = 1,
@@ -63,47 +67,48 @@ enum gossip_op {
 struct gossip_digest_entry {
     struct gossip_id id;
     uint64_t heartbeat;
-    uint64_t last_gc; /* the highest garbage-collected version */
-    uint64_t max_version; /* the sender's copy is complete up to it */
+    uint64_t last_gc; /* The highest version that the sender has garbage-collected. */
+    uint64_t max_version; /* The sender's copy is complete up to this version. */
 };
 
-/* One versioned key. The value of a tombstone is usually empty. */
+/* One KV entry in a delta. The value of a tombstone is usually empty. */
 struct gossip_entry {
-    struct bytes key; /* any UTF-8, also empty */
+    struct bytes key; /* Any UTF-8 text, which may be empty. */
     struct bytes value; /* UTF-8 */
     uint64_t version; /* at least 1 */
     enum kv_status status;
     struct bytes key_prefix; /* A prefix to write before the key. Empty in a decoded entry. */
 };
 
-/* All entries of a member above `from_excluded`, up to `max_version`. With
- * `from_excluded` 0 and a `last_gc` beyond the receiver's copy it is a reset:
- * the receiver clears its copy first. */
+/* A node delta: all entries of one member with versions above `from_excluded`, up to `max_version`.
+ * If `from_excluded` is 0 and `last_gc` is beyond the receiver's copy, the delta is a reset, and
+ * the receiver clears its copy before applying it. */
 struct gossip_node_delta {
     struct gossip_id id;
     uint64_t last_gc;
     uint64_t from_excluded;
-    uint64_t max_version; /* 0 without an entry or SetMaxVersion */
-    size_t first_entry; /* index in the message's entries */
+    uint64_t max_version; /* 0 if the delta has neither an entry nor a SetMaxVersion. */
+    size_t first_entry; /* An index into the `entries` of the message. */
     size_t entry_count; /* may be 0 */
 };
 
+/* The fields that Weft appends to a chitchat message. */
 struct gossip_trailer {
-    uint64_t cluster_hash; /* XXH3-64 of the cluster's name */
-    bool is_from_first; /* the span includes all members before the first
-            entry */
+    uint64_t cluster_hash; /* The XXH3-64 hash of the cluster's name. */
+    bool is_from_first; /* The span includes all members before the first entry. */
     bool is_to_last; /* The span includes all members after the last entry. */
     uint32_t place; /* The index of the span's first member in the sender's table. */
-    uint32_t back_place; /* in a reply: `place` of the message it answers */
-    bool back_is_to_last; /* in a reply: `is_to_last` of that message */
-    bool has_more; /* the reply ended before everything was sent */
-    bool is_misaddressed; /* a Syn, sent to an address that no member advertises */
-    struct bytes wanted; /* the reply must list all members of this name */
+    uint32_t back_place; /* In a reply, the `place` of the request. */
+    bool back_is_to_last; /* In a reply, the `is_to_last` of the request. */
+    bool has_more; /* The reply reached its size limit before everything was sent. */
+    bool is_misaddressed; /* This Syn was sent to an address that no member advertises. */
+    /* If this is not empty, the reply must list the members that have this name. */
+    struct bytes wanted;
 };
 
 enum {
     GOSSIP_TRAILER_MIN_BYTES = 4 + 1 + 8 + 4 + 4 + 1,
-    GOSSIP_WANTED_MAX_BYTES = 64, /* longer than any `node-<id>` */
+    GOSSIP_WANTED_MAX_BYTES = 64, /* Enough for any name of the form `node-<id>`. */
     GOSSIP_TRAILER_MAX_BYTES = GOSSIP_TRAILER_MIN_BYTES + GOSSIP_WANTED_MAX_BYTES,
 };
 
@@ -126,7 +131,7 @@ struct gossip_message {
     struct gossip_trailer trailer;
 };
 
-/* The digest entry of a member, or NULL. */
+/* Returns the message's digest entry for a member, or NULL. */
 const struct gossip_digest_entry *gossip_digest_find(
         const struct gossip_message *m, const struct gossip_id *id);
 

@@ -61,7 +61,7 @@ bool gossip_split_next(struct gossip_split *s, struct bytes *datagram)
     return true;
 }
 
-/* --- joining ------------------------------------------------------------ */
+/* --- reassembly --------------------------------------------------------- */
 
 void gossip_reassembler_close(struct gossip_reassembler *j)
 {

@@ -5,13 +5,13 @@
  * hash of the whole message, so when some are lost and the same message is sent
  * again, by any peer, its parts fill the gaps.
  *
- * A part: chitchat's header with type 4 (read by Weft only), hash u64 LE
- * (XXH3-64 of the message), index u8, count u8, and up to GOSSIP_PART_BYTES
- * bytes. All parts but the last are full. See docs/wire.md, "Gossip: spans".
+ * A part starts with chitchat's header, with the message type 4, which only Weft reads. It
+ * continues with the XXH3-64 hash of the message (u64 LE), the part's index (u8), the number of
+ * parts (u8), and up to GOSSIP_PART_BYTES of data. Every part except the last is full. See
+ * docs/wire.md, "Gossip: spans".
  *
- * Memory: up to GOSSIP_REASSEMBLIES_MAX buffers of 64 KiB, each allocated when it is first
- * needed. When all are in use, the one that has waited longest for a part
- * is reused. */
+ * Reassembly uses up to GOSSIP_REASSEMBLIES_MAX buffers of 64 KiB, each allocated when it is first
+ * needed. When all are in use, the buffer that has waited longest for a part is reused. */
 #pragma once
 
 #include "gossip/wire/message.h"
@@ -28,23 +28,23 @@ enum {
 
 /* A message that is being sent in parts. */
 struct gossip_split {
-    struct bytes message; /* borrowed; empty when all parts are sent */
+    struct bytes message; /* Borrowed from the caller. Empty once all parts have been sent. */
     uint64_t hash;
-    size_t next; /* index of the next part */
+    size_t next; /* The index of the next part to send. */
     uint8_t datagram[GOSSIP_SMALL_BYTES];
 };
 
-/* Borrows the message, of at most GOSSIP_DATAGRAM_BYTES, until all parts are
- * sent. */
+/* Begins to split a message of at most GOSSIP_DATAGRAM_BYTES. The message is borrowed until all
+ * parts have been sent. */
 void gossip_split_begin(struct gossip_split *s, struct bytes message);
 
-/* The next part, borrowed until the next call; false when there is none. */
+/* Fetches the next part, which is valid until the next call. Returns false if there is none. */
 bool gossip_split_next(struct gossip_split *s, struct bytes *datagram);
 
 /* A message that is being reassembled. */
 struct gossip_reassembly {
     uint64_t hash;
-    uint64_t received; /* a bit for each part */
+    uint64_t received; /* A bitmap of the parts that have arrived. */
     size_t count; /* The number of parts, or 0 if this slot is unused. */
     size_t size; /* The size of the message, which is known once its last part has arrived. */
     /* The value of `parts_added` when a part last arrived, for least-recently-used eviction. */
@@ -55,7 +55,7 @@ struct gossip_reassembly {
 
 struct gossip_reassembler {
     struct gossip_reassembly slots[GOSSIP_REASSEMBLIES_MAX];
-    uint64_t parts_added; /* serves as the clock for `last_used` */
+    uint64_t parts_added; /* Counts all parts, and serves as the clock for `last_used`. */
 };
 
 void gossip_reassembler_close(struct gossip_reassembler *j);
