@@ -40,14 +40,14 @@ uint64_t prng_u64(struct prng *p)
 
 uint64_t prng_below(struct prng *p, uint64_t bound)
 {
-    uint64_t unfair;
+    uint64_t rejection_threshold;
     uint64_t x;
 
     assert(bound > 0);
-    unfair = (UINT64_MAX - bound + 1) % bound; /* 2^64 mod bound */
+    rejection_threshold = (UINT64_MAX - bound + 1) % bound; /* 2^64 mod bound */
     do {
         x = prng_u64(p);
-    } while (x < unfair);
+    } while (x < rejection_threshold);
     return x % bound;
 }
 

@@ -112,11 +112,11 @@ static int check_section(struct bytes line, struct bytes *name, struct error *er
     *name = conf_text_trim(bytes_of(line.data + 1, end - 1));
     if (name->size == 0 || conf_text_before_comment(trailing) > 0 ||
             conf_text_before_comment(*name) < name->size) {
-        return conf_text_refuse(
+        return conf_text_reject(
                 line, err, "is not a valid section header; write [name] on a line of its own");
     }
     if (name->size > CONF_SECTION_MAX) {
-        return conf_text_refuse(
+        return conf_text_reject(
                 line, err, "has a section name that is longer than %d bytes", CONF_SECTION_MAX);
     }
     return 0;
@@ -129,10 +129,10 @@ static int check_pair(struct bytes line, struct bytes *value, struct error *err)
     size_t equals = index_of(line, '=');
 
     if (equals == line.size || index_of(line, ':') < equals) {
-        return conf_text_refuse(line, err, "must have the form key = value");
+        return conf_text_reject(line, err, "must have the form key = value");
     }
     if (equals == 0) {
-        return conf_text_refuse(line, err, "has no key before the =");
+        return conf_text_reject(line, err, "has no key before the =");
     }
     *value = conf_text_trim(bytes_skip(line, equals + 1));
     return 0;

@@ -70,7 +70,7 @@ static int parse(uint8_t *data, size_t size, struct keyring *ring, struct error 
 
 /* Explains why the file cannot be opened. Typically root has created it, and the node runs as
  * another user. */
-static int refuse_access(int dir_fd, const char *name, struct error *err)
+static int explain_access_error(int dir_fd, const char *name, struct error *err)
 {
     const struct passwd *user = getpwuid(geteuid());
     const struct group *group = getgrgid(getegid());
@@ -103,7 +103,7 @@ static int read_secret(int dir_fd, const char *name, uint8_t data[static KEYRING
     int code;
 
     if (fd < 0) {
-        return errno == EACCES ? refuse_access(dir_fd, name, err)
+        return errno == EACCES ? explain_access_error(dir_fd, name, err)
                                : error_set(err, errno == ENOENT ? ERR_NOT_FOUND : ERR_IO,
                                          "cannot be opened: %s", strerror(errno));
     }

@@ -17,7 +17,7 @@ static int shown_size(struct bytes text)
     return (int)(text.size < SHOWN_BYTES ? text.size : SHOWN_BYTES);
 }
 
-int conf_text_refuse(struct bytes text, struct error *err, const char *format, ...)
+int conf_text_reject(struct bytes text, struct error *err, const char *format, ...)
 {
     struct error sentence;
     va_list args;

@@ -25,7 +25,7 @@ enum {
 };
 
 /* Writes an error message that starts with the rejected text in quotes. Returns ERR_INVALID. */
-int conf_text_refuse(struct bytes text, struct error *err, const char *format, ...)
+int conf_text_reject(struct bytes text, struct error *err, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
 /* conf_text_skip strips leading whitespace, and conf_text_trim strips it from both ends. */

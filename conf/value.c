@@ -290,7 +290,7 @@ static const struct type types[CONF_TYPES] = {
 
 /* Writes the error for a rejected value. It points out a missing or ambiguous unit, or else
  * describes what the setting accepts. */
-static int refuse_value(const struct conf_setting *setting, struct bytes text, struct error *err)
+static int reject_value(const struct conf_setting *setting, struct bytes text, struct error *err)
 {
     char number[CONF_TEXT_BYTES];
     char phrase[CONF_PHRASE_BYTES];
@@ -299,15 +299,15 @@ static int refuse_value(const struct conf_setting *setting, struct bytes text, s
 
     if (types[setting->type].to_number == conf_text_to_duration &&
             conf_text_add_unit(text, setting->min, setting->max, number)) {
-        return conf_text_refuse(text, err, "needs a unit, as in %s", number);
+        return conf_text_reject(text, err, "needs a unit, as in %s", number);
     }
     if (setting->type == CONF_SIZE &&
             conf_text_to_both_sizes(text, &binary_bytes, &decimal_bytes) &&
             binary_bytes <= setting->max && decimal_bytes >= setting->min) {
-        return conf_text_refuse(text, err, "can mean %s or %llu bytes; write one of these instead",
+        return conf_text_reject(text, err, "can mean %s or %llu bytes; write one of these instead",
                 conf_text_size(binary_bytes, number), (unsigned long long)decimal_bytes);
     }
-    return conf_text_refuse(text, err, "must be %s", conf_value_phrase(setting, phrase));
+    return conf_text_reject(text, err, "must be %s", conf_value_phrase(setting, phrase));
 }
 
 /* Appends one item, or empties the list for an empty text. */
@@ -321,7 +321,7 @@ static int parse_item(struct conf_list *list, const struct conf_setting *setting
         return 0;
     }
     if (!types[setting->type].parse(text, setting, &item)) {
-        return refuse_value(setting, text, err);
+        return reject_value(setting, text, err);
     }
     if (list->count == setting->max) {
         return error_set(
@@ -347,14 +347,14 @@ static int check_text(const struct conf_setting *setting, struct bytes text, str
         }
     }
     if (comment < text.size) {
-        return conf_text_refuse(text, err,
+        return conf_text_reject(text, err,
                 "seems to end in a comment; put comments on their own line, "
                 "because this value cannot contain %c after a space",
                 text.data[comment]);
     }
     if (setting->type == CONF_PATH && text.size > 0 &&
             (text.data[0] == '~' || text.data[0] == '$')) {
-        return conf_text_refuse(text, err,
+        return conf_text_reject(text, err,
                 "begins with %c, which Weft does not expand; write the full "
                 "path",
                 text.data[0]);
@@ -384,7 +384,7 @@ int conf_value_parse(void *values, const struct conf_setting *setting, struct by
     if (conf_is_list(setting)) {
         return parse_item(out, setting, text, line, err);
     }
-    return types[setting->type].parse(text, setting, out) ? 0 : refuse_value(setting, text, err);
+    return types[setting->type].parse(text, setting, out) ? 0 : reject_value(setting, text, err);
 }
 
 const struct conf_list *conf_value_list(const struct conf *conf, const struct conf_setting *setting)

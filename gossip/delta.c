@@ -54,7 +54,7 @@ struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r)
 
 void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type)
 {
-    r->is_small_first = type == GOSSIP_ACK;
+    r->prefers_fewest_entries = type == GOSSIP_ACK;
     r->keeps_unsent = false;
     r->reader = GOSSIP_READER_WEFT;
     r->count = 0;
@@ -62,7 +62,7 @@ void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type)
 }
 
 void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
-        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *chance)
+        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *prng)
 {
     struct gossip_candidate candidate = {.member = member, .floor = floor, .last_gc = last_gc};
     size_t count;
@@ -74,11 +74,11 @@ void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *
         candidate.class = is_last ? CLASS_LAST : CLASS_UNKNOWN;
         candidate.rank = member->state.max_version;
     } else {
-        count = kv_state_stale_count(&member->state, floor);
-        candidate.class = r->is_small_first ? CLASS_SMALL : CLASS_KNOWN;
-        candidate.rank = r->is_small_first ? count : UINT64_MAX - count;
+        count = kv_state_count_newer(&member->state, floor);
+        candidate.class = r->prefers_fewest_entries ? CLASS_SMALL : CLASS_KNOWN;
+        candidate.rank = r->prefers_fewest_entries ? count : UINT64_MAX - count;
     }
-    candidate.tie = prng_u64(chance);
+    candidate.tie = prng_u64(prng);
     assert(r->count < r->capacity);
     r->list[r->count++] = candidate;
     r->is_sorted = false;
@@ -109,15 +109,15 @@ static uint64_t last_gc_for(const struct gossip_digest_entry *entry, const struc
 }
 
 static void compare_one(struct gossip_ranking *r, const struct gossip_member *member,
-        const struct gossip_digest_entry *entry, struct prng *chance)
+        const struct gossip_digest_entry *entry, struct prng *prng)
 {
     const struct kv_state *state = &member->state;
 
     if (entry == NULL) {
-        gossip_ranking_offer(r, member, 0, state->last_gc_version, member->is_dead, chance);
+        gossip_ranking_offer(r, member, 0, state->last_gc_version, member->is_dead, prng);
     } else if (state->max_version > entry->max_version && !may_hold_deleted(entry, state)) {
         gossip_ranking_offer(r, member, needs_reset(entry, state) ? 0 : entry->max_version,
-                last_gc_for(entry, state), false, chance);
+                last_gc_for(entry, state), false, prng);
     }
 }
 
@@ -132,10 +132,10 @@ static void find_range(struct gossip_ranking *r, const struct gossip_members *me
     if (!m->has_trailer || m->digest_count == 0) {
         return;
     }
-    if (!t->is_from_first) {
+    if (!t->reaches_start) {
         r->first = gossip_members_index_after(members, &m->digest[0].id);
     }
-    if (!t->is_to_last) {
+    if (!t->reaches_end) {
         r->end = gossip_members_index_after(members, &m->digest[m->digest_count - 1].id);
     }
 }
@@ -151,7 +151,7 @@ static bool is_new_to_peer(
 /* Compares only the members that the digest lists. This is enough for a SynAck with a trailer,
  * which lists only the members that differ. */
 static void compare_listed(struct gossip_ranking *r, const struct gossip_members *members,
-        const struct gossip_message *m, struct prng *chance)
+        const struct gossip_message *m, struct prng *prng)
 {
     size_t index = 0;
 
@@ -160,7 +160,7 @@ static void compare_listed(struct gossip_ranking *r, const struct gossip_members
                 gossip_members_find_next(members, &m->digest[i].id, &index);
 
         if (member != NULL && gossip_member_is_advertised(members, member)) {
-            compare_one(r, member, &m->digest[i], chance);
+            compare_one(r, member, &m->digest[i], prng);
         }
     }
 }
@@ -168,7 +168,7 @@ static void compare_listed(struct gossip_ranking *r, const struct gossip_members
 /* Compares every member in the range. One pass is enough, because the table and the digest have the
  * same order. */
 static void compare_all(struct gossip_ranking *r, const struct gossip_members *members,
-        const struct gossip_message *m, struct prng *chance)
+        const struct gossip_message *m, struct prng *prng)
 {
     size_t at = 0;
 
@@ -187,22 +187,22 @@ static void compare_all(struct gossip_ranking *r, const struct gossip_members *m
         member->is_selected =
                 gossip_member_is_advertised(members, member) && is_new_to_peer(member, entry);
         if (member->is_selected) {
-            compare_one(r, member, entry, chance);
+            compare_one(r, member, entry, prng);
         }
     }
 }
 
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
-        const struct gossip_members *members, const struct gossip_message *m, struct prng *chance)
+        const struct gossip_members *members, const struct gossip_message *m, struct prng *prng)
 {
     gossip_ranking_begin(r, type);
     if (m->has_trailer && m->type == GOSSIP_SYN_ACK) {
         r->first = 0;
         r->end = 0;
-        compare_listed(r, members, m, chance);
+        compare_listed(r, members, m, prng);
     } else {
         find_range(r, members, m);
-        compare_all(r, members, m, chance);
+        compare_all(r, members, m, prng);
     }
 }
 
@@ -210,7 +210,7 @@ void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
 
 #define KEY_PREFIX "weft:key:"
 
-static bool begins_beyond_ascii(struct bytes key)
+static bool starts_with_non_ascii(struct bytes key)
 {
     return key.size > 0 && key.data[0] >= 0x80;
 }
@@ -219,7 +219,7 @@ static bool begins_beyond_ascii(struct bytes key)
  * withheld because the peer's implementation is unknown. */
 static bool prefix_for_reader(const struct gossip_ranking *r, struct gossip_entry *entry)
 {
-    if (!begins_beyond_ascii(entry->key) || r->reader == GOSSIP_READER_WEFT) {
+    if (!starts_with_non_ascii(entry->key) || r->reader == GOSSIP_READER_WEFT) {
         return true;
     }
     entry->key_prefix = bytes_text(KEY_PREFIX);
@@ -230,7 +230,7 @@ struct bytes gossip_delta_original_key(struct bytes key)
 {
     struct bytes prefix = bytes_text(KEY_PREFIX);
 
-    return bytes_starts_with(key, prefix) && begins_beyond_ascii(bytes_skip(key, prefix.size))
+    return bytes_starts_with(key, prefix) && starts_with_non_ascii(bytes_skip(key, prefix.size))
                    ? bytes_skip(key, prefix.size)
                    : key;
 }
@@ -254,7 +254,7 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
 {
     const struct gossip_member *member = candidate->member;
     const struct kv_state *state = &member->state;
-    const struct kv_entry *entry = kv_state_stale(state, candidate->floor);
+    const struct kv_entry *entry = kv_state_first_newer(state, candidate->floor);
 
     if (!gossip_encode_node(e, &member->id, candidate->last_gc, candidate->floor)) {
         return outcome_of_refusal(e, &member->id, NULL);

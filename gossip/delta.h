@@ -68,7 +68,7 @@ struct gossip_ranking {
     size_t first; /* The index of the first member that was compared. */
     size_t end; /* The index after the last member that was compared. */
     /* Rank the members with the fewest new entries first, as an Ack does. */
-    bool is_small_first;
+    bool prefers_fewest_entries;
 };
 
 /* Returns 0, or ERR_FULL if memory runs out. */
@@ -81,7 +81,7 @@ void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type);
 /* Adds a member as a candidate if it has entries above `floor`. If `floor` is 0, `is_last` ranks it
  * after all other candidates. */
 void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
-        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *chance);
+        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *prng);
 
 /* Returns the next candidate to send, or NULL. To remove it, decrement `count`. */
 struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r);
@@ -89,7 +89,7 @@ struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r);
 /* Compares the message's digest with the advertised members that it covers, and ranks the
  * candidates. Sets `is_selected` on each member that differs from the digest. */
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
-        const struct gossip_members *members, const struct gossip_message *m, struct prng *chance);
+        const struct gossip_members *members, const struct gossip_message *m, struct prng *prng);
 
 /* Writes as many candidates as fit into the delta. Returns true if it wrote anything. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e);

@@ -44,8 +44,8 @@ static int init_components(struct gossip *g)
 {
     const struct gossip_options *o = &g->options;
 
-    if (gossip_members_init(&g->members, o->members_max, &o->phi, prng_u64(&g->chance)) ||
-            gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX, prng_u64(&g->chance)) ||
+    if (gossip_members_init(&g->members, o->members_max, &o->phi, prng_u64(&g->prng)) ||
+            gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX, prng_u64(&g->prng)) ||
             gossip_versions_init(
                     &g->versions, o->protocol, o->members_max + GOSSIP_SEEDS_MAX, o->seed) ||
             gossip_ranking_init(&g->ranking, o->members_max + 1) ||
@@ -67,7 +67,7 @@ int gossip_init(
                     .counters = &g->counters},
             .started_ms = now_ms,
             .next_round_ms = now_ms,
-            .next_removed_addr_ms = now_ms + GOSSIP_REMOVED_TRY_MS};
+            .next_removed_addr_ms = now_ms + GOSSIP_REMOVED_RETRY_MS};
     if (!addr_is_target(&options->self.addr)) {
         char text[ADDR_TEXT_BYTES];
 
@@ -75,7 +75,7 @@ int gossip_init(
                 "cannot advertise the gossip address \"%s\", because other nodes cannot send to it",
                 addr_format(&options->self.addr, text));
     }
-    prng_init(&g->chance, options->seed);
+    prng_init(&g->prng, options->seed);
     g->own_budget.max_bytes = options->node_state_max_bytes + options->self.node_id.size +
                               GOSSIP_PUBLISH_RESERVE_BYTES;
     g->remote_budget.max_bytes = options->remote_max_bytes;
@@ -234,7 +234,7 @@ static void pick_targets(struct gossip *g)
     }
     gather_candidates(g);
     count = gossip_targets_pick(
-            &g->targets, seeds, seed_count, g->options.fanout, &g->chance, targets);
+            &g->targets, seeds, seed_count, g->options.fanout, &g->prng, targets);
     for (size_t i = 0; i < count; i++) {
         send_syn(g, &targets[i]);
     }
@@ -249,11 +249,11 @@ static void try_removed_addr(struct gossip *g)
     if (g->members.now_ms < g->next_removed_addr_ms) {
         return;
     }
-    first = prng_below(&g->chance, GOSSIP_REMOVED_TRIED);
-    g->next_removed_addr_ms = g->members.now_ms + GOSSIP_REMOVED_TRY_MS;
-    for (size_t i = 0; i < GOSSIP_REMOVED_TRIED; i++) {
+    first = prng_below(&g->prng, GOSSIP_REMOVED_RETRY_COUNT);
+    g->next_removed_addr_ms = g->members.now_ms + GOSSIP_REMOVED_RETRY_MS;
+    for (size_t i = 0; i < GOSSIP_REMOVED_RETRY_COUNT; i++) {
         const struct gossip_removed_entry *entry =
-                gossip_removed_latest(&g->removed, (first + i) % GOSSIP_REMOVED_TRIED);
+                gossip_removed_latest(&g->removed, (first + i) % GOSSIP_REMOVED_RETRY_COUNT);
 
         if (addr_is_target(&entry->addr) && !is_own_addr(g, &entry->addr) &&
                 !gossip_versions_has(&g->versions, &entry->addr)) {
@@ -278,7 +278,7 @@ static void collect_tombstones(struct gossip *g)
         any |= kv_state_collect(&g->members.list[i]->state, g->members.now_ms, grace_ms);
     }
     if (any) {
-        g->next_collection_ms = g->members.now_ms + grace_ms / GOSSIP_COLLECTIONS;
+        g->next_collection_ms = g->members.now_ms + grace_ms / GOSSIP_COLLECTIONS_PER_GRACE;
     }
 }
 
@@ -414,7 +414,7 @@ size_t gossip_live_count(const struct gossip *g)
     return count;
 }
 
-bool gossip_is_unreached(const struct gossip *g)
+bool gossip_is_unreachable(const struct gossip *g)
 {
     return gossip_reach_is_unreachable(&g->reach, g->members.now_ms) && !g->self->is_hidden &&
            gossip_live_count(g) > 0;

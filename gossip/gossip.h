@@ -40,8 +40,8 @@
  * interval (gossip/suspects.h).
  *
  * Removal. A member is removed once it has been dead for `dead_grace_ms`. Every
- * GOSSIP_REMOVED_TRY_MS, this node sends a Syn to the address of a recently removed member, so that
- * two sides of a partition that have removed each other can reunite without seeds.
+ * GOSSIP_REMOVED_RETRY_MS, this node sends a Syn to the address of a recently removed member, so
+ * that two sides of a partition that have removed each other can reunite without seeds.
  *
  * Passive mode. Until gossip_announce is called, outgoing Syns do not mention this node. Instead
  * they ask for all members that have its name. A joining node uses this mode to detect a duplicate
@@ -96,10 +96,11 @@ enum {
     GOSSIP_PUBLISH_RESERVE_BYTES = 256 << 10,
     GOSSIP_SEEDS_MAX = 64, /* Additional seeds are ignored. */
     GOSSIP_REMOVED_MAX = 5000, /* How many removed members are remembered. */
-    GOSSIP_REMOVED_TRIED = 64, /* How many of the most recently removed members are retried. */
-    GOSSIP_REMOVED_TRY_MS = 30000, /* The time between two such retries. */
+    /* How many of the most recently removed members are retried. */
+    GOSSIP_REMOVED_RETRY_COUNT = 64,
+    GOSSIP_REMOVED_RETRY_MS = 30000, /* The time between two such retries. */
     /* The maximum number of garbage collections per `tombstone_grace_ms`. */
-    GOSSIP_COLLECTIONS = 16,
+    GOSSIP_COLLECTIONS_PER_GRACE = 16,
     /* When the table is full, a member that shows no heartbeat for this many intervals is
      * removed. */
     GOSSIP_UNCONFIRMED_INTERVALS = 8,
@@ -153,7 +154,7 @@ struct gossip {
     struct gossip_reach reach;
     struct gossip_suspects suspects;
     struct gossip_counters counters;
-    struct prng chance;
+    struct prng prng;
 
     struct addr seeds[GOSSIP_SEEDS_MAX];
     size_t seed_count;
@@ -222,7 +223,7 @@ size_t gossip_live_count(const struct gossip *g);
 
 /* True if live members reply to this node, but cannot reach it at the address that it advertises
  * (gossip/reach.h). */
-bool gossip_is_unreached(const struct gossip *g);
+bool gossip_is_unreachable(const struct gossip *g);
 
 /* Asserts the invariants. */
 void gossip_check(const struct gossip *g);

@@ -57,7 +57,7 @@ void gossip_reach_begin_round(struct gossip_reach *r)
 
 bool gossip_reach_is_unreachable(const struct gossip_reach *r, uint64_t now_ms)
 {
-    return r->rounds >= GOSSIP_UNREACHED_ROUNDS && now_ms - r->since_ms >= GOSSIP_UNREACHED_MS;
+    return r->rounds >= GOSSIP_UNREACHABLE_ROUNDS && now_ms - r->since_ms >= GOSSIP_UNREACHABLE_MS;
 }
 
 size_t gossip_reach_peers(const struct gossip_reach *r, uint64_t since_ms,

@@ -5,9 +5,10 @@
  * sending to an address that does not reach it. Syns sent to any other address, such as a seed's,
  * do not count; the sender marks them as misaddressed (gossip/wire/message.h).
  *
- * This node is considered unreachable after GOSSIP_UNREACHED_ROUNDS rounds that brought a reply but
- * no Syn. With two nodes and 30% packet loss, the chance of a false alarm is about one in 10^15. At
- * least GOSSIP_UNREACHED_MS must also have passed, because peers may use longer intervals.
+ * This node is considered unreachable after GOSSIP_UNREACHABLE_ROUNDS rounds that brought a reply
+ * but no Syn. With two nodes and 30% packet loss, the chance of a false alarm is about one in
+ * 10^15. At least GOSSIP_UNREACHABLE_MS must also have passed, because peers may use longer
+ * intervals.
  *
  * The source addresses of recent replies are recorded. Unlike the addresses that peers advertise,
  * they are known to work, so they help to find a usable address for this node.
@@ -21,8 +22,8 @@
 #include "base/addr.h"
 
 enum {
-    GOSSIP_UNREACHED_ROUNDS = 20,
-    GOSSIP_UNREACHED_MS = 10000,
+    GOSSIP_UNREACHABLE_ROUNDS = 20,
+    GOSSIP_UNREACHABLE_MS = 10000,
     GOSSIP_REACH_PEERS = 16, /* How many peers are recorded. A new peer replaces the oldest. */
     GOSSIP_REACH_SYNS = 64, /* Packet loss is estimated from about this many recent Syns. */
 };

@@ -205,8 +205,9 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
 /* Requests the rest of a reply that was incomplete, if this part made progress. */
 static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
-    const struct gossip_pending_syn syn = {
-            .to = *from, .index = m->trailer.back_place, .is_single = !m->trailer.back_is_to_last};
+    const struct gossip_pending_syn syn = {.to = *from,
+            .index = m->trailer.request_start_index,
+            .is_single = !m->trailer.request_reaches_end};
 
     if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {
         g->receiving.progress_from = (struct addr){.family = ADDR_NONE};

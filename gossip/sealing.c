@@ -12,7 +12,7 @@ enum {
     FULL = GOSSIP_SEALING_SLOTS / 4 * 3, /* This load factor keeps probe sequences short. */
 };
 
-static uint64_t draw_token(void)
+static uint64_t generate_token(void)
 {
     uint64_t token = 0;
 
@@ -26,7 +26,7 @@ int gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring, st
 {
     *s = (struct gossip_sealing){
             .ring = ring,
-            .token = draw_token(),
+            .token = generate_token(),
             .windows.slots = calloc(GOSSIP_SEALING_SLOTS, SLOT_BYTES),
             .receivers.slots = calloc(GOSSIP_SEALING_SLOTS, SLOT_BYTES),
             .datagram = malloc(GOSSIP_DATAGRAM_BYTES),
@@ -108,7 +108,7 @@ static bool is_new(struct gossip_sealing *s, const struct gossip_envelope *envel
     struct gossip_sealing_slot *window = find_or_add(&s->windows, envelope->from_token);
 
     if (window == NULL) {
-        s->token = draw_token();
+        s->token = generate_token();
         return false;
     }
     return mark_seen(window, envelope->counter);
@@ -123,7 +123,7 @@ static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope 
         return false;
     }
     if (envelope->counter > s->counter) {
-        s->token = draw_token();
+        s->token = generate_token();
         return false;
     }
     return true;
@@ -162,21 +162,21 @@ struct bytes gossip_seal(struct gossip_sealing *s, const struct keyring_key *key
     return datagram;
 }
 
-static bool may_answer(struct gossip_sealing *s, uint64_t now_ms)
+static bool may_reply(struct gossip_sealing *s, uint64_t now_ms)
 {
-    if (now_ms - s->second_ms >= SECOND_MS) {
-        s->second_ms = now_ms;
-        s->answers = 0;
+    if (now_ms - s->period_start_ms >= SECOND_MS) {
+        s->period_start_ms = now_ms;
+        s->reply_count = 0;
     }
-    return s->answers++ < GOSSIP_SEALING_ANSWERS_MAX;
+    return s->reply_count++ < GOSSIP_SEALING_REPLIES_MAX;
 }
 
 /* Replies with the current token. The message is empty, so the reply is no larger than any valid
  * datagram. */
-static struct bytes answer_token(
+static struct bytes token_reply(
         struct gossip_sealing *s, uint64_t now_ms, const struct keyring_key *key, uint64_t to_token)
 {
-    return may_answer(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0)) : bytes_of(NULL, 0);
+    return may_reply(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0)) : bytes_of(NULL, 0);
 }
 
 /* Decides whether a rejected datagram gets a reply. An empty message is itself a token reply, and
@@ -199,14 +199,14 @@ static bool deserves_reply(enum gossip_envelope_drop why, struct bytes datagram)
 }
 
 struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, const struct addr *from,
-        struct bytes datagram, bool takes_plain)
+        struct bytes datagram, bool accepts_unencrypted)
 {
     struct gossip_opened opened = {.why = GOSSIP_ENVELOPE_OPENED};
     struct gossip_envelope envelope = {.message = {.size = 0}};
     enum gossip_envelope_drop why =
             gossip_envelope_open(s->ring, datagram, s->plain, &envelope, &opened.key);
 
-    if (why == GOSSIP_ENVELOPE_PLAIN && takes_plain) {
+    if (why == GOSSIP_ENVELOPE_PLAIN && accepts_unencrypted) {
         opened.message = datagram;
         return opened;
     }
@@ -214,12 +214,12 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         why = GOSSIP_ENVELOPE_REFLECTED;
     } else if (why == GOSSIP_ENVELOPE_OPENED && envelope.to_token != s->token) {
         why = GOSSIP_ENVELOPE_TOKEN;
-        opened.answer = answer_token(s, now_ms, opened.key, envelope.from_token);
+        opened.answer = token_reply(s, now_ms, opened.key, envelope.from_token);
     } else if (why == GOSSIP_ENVELOPE_OPENED &&
                (envelope.from_token == 0 || !is_new(s, &envelope))) {
         why = GOSSIP_ENVELOPE_REPLAYED;
     } else if (deserves_reply(why, datagram)) {
-        opened.answer = answer_token(s, now_ms, &s->ring->keys[0], 0);
+        opened.answer = token_reply(s, now_ms, &s->ring->keys[0], 0);
     }
     if (why == GOSSIP_ENVELOPE_UNKNOWN_KEY) {
         s->unknown_key = envelope.key;

@@ -17,7 +17,7 @@
  *
  * A datagram with the wrong token is not applied. The receiver replies with its current token, like
  * the cookie exchange of RFC 6347. To prevent amplification attacks, it sends at most
- * GOSSIP_SEALING_ANSWERS_MAX such replies per second, and a reply is never larger than the request.
+ * GOSSIP_SEALING_REPLIES_MAX such replies per second, and a reply is never larger than the request.
  * A Syn that uses an unknown key, belongs to another cluster or is unencrypted gets the same reply
  * under the primary key, so that its sender can tell why it was rejected. */
 #pragma once
@@ -28,7 +28,7 @@
 enum {
     /* The size of each hash table. Must be a power of two. */
     GOSSIP_SEALING_SLOTS = 8192,
-    GOSSIP_SEALING_ANSWERS_MAX = 100, /* The limit on token replies per second. */
+    GOSSIP_SEALING_REPLIES_MAX = 100, /* The limit on token replies per second. */
     GOSSIP_SEALING_WINDOW = 64, /* The size of the replay window, in counters. */
 };
 
@@ -53,8 +53,9 @@ struct gossip_sealing {
     /* Maps each sender's token to the highest counter received from it. */
     struct gossip_sealing_table windows;
     struct gossip_sealing_table receivers; /* Maps each peer's address to that peer's token. */
-    uint64_t second_ms; /* The start of the one-second period in which `answers` is counted. */
-    uint32_t answers; /* The number of token replies sent since `second_ms`. */
+    /* The start of the one-second period in which `reply_count` is counted. */
+    uint64_t period_start_ms;
+    uint32_t reply_count; /* The number of token replies sent since `period_start_ms`. */
     /* The number of dropped datagrams, by reason. */
     uint64_t drops[GOSSIP_ENVELOPE_DROPS];
     uint64_t unknown_key; /* The fingerprint of the latest unknown key that a peer used, or 0. */
@@ -88,10 +89,10 @@ struct gossip_opened {
     bool must_repeat;
 };
 
-/* Decrypts a datagram and checks that it is not a replay. If `takes_plain` is set, an unencrypted
- * datagram is accepted as it is. */
+/* Decrypts a datagram and checks that it is not a replay. If `accepts_unencrypted` is set, an
+ * unencrypted datagram is accepted as it is. */
 struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, const struct addr *from,
-        struct bytes datagram, bool takes_plain);
+        struct bytes datagram, bool accepts_unencrypted);
 
 /* Returns the static name under which `weft info` reports a reason. */
 const char *gossip_sealing_drop_name(enum gossip_envelope_drop drop);

@@ -235,8 +235,8 @@ static void count_syn(struct gossip *g, enum gossip_version version, const struc
 static struct bytes write_whole_syn(
         struct gossip *g, enum gossip_version version, const struct addr *to)
 {
-    struct gossip_trailer trailer = {.is_from_first = true,
-            .is_to_last = true,
+    struct gossip_trailer trailer = {.reaches_start = true,
+            .reaches_end = true,
             .is_misaddressed = !is_current_address(g, to)};
     struct bytes message;
 
@@ -319,7 +319,7 @@ static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t roo
  * with a SynAck. Later datagrams are Acks once no digest entries remain. */
 static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_bytes)
 {
-    bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->is_begun || seek_digest_entry(g, r));
+    bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->has_started || seek_digest_entry(g, r));
 
     begin_message(g, r->version, has_digest ? GOSSIP_SYN_ACK : GOSSIP_ACK, limit_bytes);
     return has_digest;
@@ -381,11 +381,11 @@ static struct bytes write_reply(struct gossip *g)
     if (!write_small_reply(g, r)) {
         write_large_entry(g, r);
     }
-    r->is_begun = true;
+    r->has_started = true;
     has_more = seek_digest_entry(g, r) || g->ranking.count > 0;
     message = finish_message(g, &r->trailer);
-    r->is_due = has_more && message.size + GOSSIP_SMALL_BYTES <= r->left_bytes;
-    r->left_bytes -= r->is_due ? message.size : 0;
+    r->is_due = has_more && message.size + GOSSIP_SMALL_BYTES <= r->remaining_bytes;
+    r->remaining_bytes -= r->is_due ? message.size : 0;
     if (has_more && !r->is_due) {
         r->trailer.has_more = true;
         message = finish_message(g, &r->trailer);
@@ -419,14 +419,14 @@ static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *sy
         syn->index = (uint32_t)i;
         count++;
     }
-    trailer->is_to_last = i == g->members.count;
+    trailer->reaches_end = i == g->members.count;
     return count;
 }
 
 static struct bytes write_fitting_span(
         struct gossip *g, struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
 {
-    size_t count_min = trailer->is_from_first ? 1 : 2;
+    size_t count_min = trailer->reaches_start ? 1 : 2;
     const struct gossip_pending_syn start = *syn;
     struct bytes message;
     size_t count;
@@ -435,7 +435,7 @@ static struct bytes write_fitting_span(
         *syn = start;
         count = write_span_entries(g, syn, g->sending.span_bytes[syn->version], count_min, trailer);
         message = finish_message(g, trailer);
-        if (count > count_min && (message.size > GOSSIP_SMALL_BYTES || !trailer->is_to_last)) {
+        if (count > count_min && (message.size > GOSSIP_SMALL_BYTES || !trailer->reaches_end)) {
             estimate_room(g, syn->version, message.size);
         }
     } while (count > count_min && message.size > GOSSIP_SMALL_BYTES);
@@ -446,8 +446,8 @@ static struct bytes write_fitting_span(
  * boundary. */
 static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
 {
-    struct gossip_trailer trailer = {.place = syn->index,
-            .is_from_first = syn->index == 0,
+    struct gossip_trailer trailer = {.start_index = syn->index,
+            .reaches_start = syn->index == 0,
             .is_misaddressed = syn->is_misaddressed};
     struct bytes message;
 
@@ -458,11 +458,11 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
         trailer.wanted = syn->wanted;
     }
     message = write_fitting_span(g, syn, &trailer);
-    syn->is_open = !trailer.is_to_last && !syn->is_single &&
-                   message.size + GOSSIP_SMALL_BYTES <= syn->left_bytes;
-    syn->left_bytes -= syn->is_open ? message.size : 0;
+    syn->is_open = !trailer.reaches_end && !syn->is_single &&
+                   message.size + GOSSIP_SMALL_BYTES <= syn->remaining_bytes;
+    syn->remaining_bytes -= syn->is_open ? message.size : 0;
     if (!syn->is_single && !syn->is_open) {
-        g->sending.rotation = trailer.is_to_last ? 0 : syn->index;
+        g->sending.rotation = trailer.reaches_end ? 0 : syn->index;
     }
     return message;
 }
@@ -473,7 +473,8 @@ static bool can_reuse_span(const struct gossip_sending *s, const struct gossip_p
            syn->is_single == s->span_start.is_single &&
            syn->wanted.data == s->span_start.wanted.data &&
            syn->is_misaddressed == s->span_start.is_misaddressed &&
-           syn->version == s->span_start.version && syn->left_bytes == s->span_start.left_bytes;
+           syn->version == s->span_start.version &&
+           syn->remaining_bytes == s->span_start.remaining_bytes;
 }
 
 static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
@@ -515,13 +516,14 @@ static void choose_first_span(
 static enum gossip_version choose_version(struct gossip *g, const struct gossip_pending_syn *syn)
 {
     enum gossip_version version;
-    bool is_new_refusal;
+    bool is_new_fallback;
 
     if (syn->wanted.size > 0) {
         return gossip_versions_peek(&g->versions, &syn->to, g->members.now_ms);
     }
-    version = gossip_versions_begin_syn(&g->versions, &syn->to, g->members.now_ms, &is_new_refusal);
-    if (is_new_refusal) {
+    version =
+            gossip_versions_begin_syn(&g->versions, &syn->to, g->members.now_ms, &is_new_fallback);
+    if (is_new_fallback) {
         g->unanswered = syn->to;
     }
     return version;
@@ -539,7 +541,7 @@ static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *s
     choose_first_span(g, syn, form);
     syn->version = version;
     syn->is_misaddressed = !is_current_address(g, &syn->to);
-    syn->left_bytes = GOSSIP_EXCHANGE_BYTES;
+    syn->remaining_bytes = GOSSIP_EXCHANGE_BYTES;
     return next_span(g, syn);
 }
 
@@ -587,22 +589,22 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
             .type = type,
             .version = m->version,
             .to = *to,
-            .left_bytes = GOSSIP_BURST_BYTES,
-            .trailer = {.is_from_first = true,
-                    .is_to_last = true,
-                    .back_place = m->trailer.place,
-                    .back_is_to_last = m->trailer.is_to_last}};
+            .remaining_bytes = GOSSIP_BURST_BYTES,
+            .trailer = {.reaches_start = true,
+                    .reaches_end = true,
+                    .request_start_index = m->trailer.start_index,
+                    .request_reaches_end = m->trailer.reaches_end}};
     if (type == GOSSIP_BAD_CLUSTER) {
         r->is_small = false;
         return;
     }
-    gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->chance);
+    gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->prng);
     g->ranking.reader =
             g->options.is_plain ? GOSSIP_READER_WEFT : gossip_versions_reader(&g->versions, to, m);
     g->ranking.keeps_unsent = r->is_small;
     r->next = g->ranking.first;
     r->end = type == GOSSIP_SYN_ACK ? g->ranking.end : r->next;
-    r->trailer.place = (uint32_t)r->next;
+    r->trailer.start_index = (uint32_t)r->next;
     find_wanted(g, r, m);
     r->is_due = type == GOSSIP_SYN_ACK || !r->is_small || g->ranking.count > 0;
 }

@@ -49,7 +49,7 @@ struct gossip_pending_syn {
     bool is_misaddressed; /* No member advertises the address `to`. */
     enum gossip_version version;
     /* How much of GOSSIP_EXCHANGE_BYTES this exchange may still send. */
-    size_t left_bytes;
+    size_t remaining_bytes;
 };
 
 /* A reply that is being written. The candidates of its delta are in
@@ -58,7 +58,7 @@ struct gossip_reply {
     /* The reply has a datagram left to send. */
     bool is_due;
     bool is_small; /* The reply is divided into small datagrams. */
-    bool is_begun; /* The first datagram of the reply has been sent. */
+    bool has_started; /* The first datagram of the reply has been sent. */
     enum gossip_type type;
     enum gossip_version version;
     struct addr to;
@@ -69,7 +69,7 @@ struct gossip_reply {
     size_t wanted;
     size_t wanted_end;
     /* How much of GOSSIP_BURST_BYTES this reply may still send. */
-    size_t left_bytes;
+    size_t remaining_bytes;
     struct gossip_trailer trailer;
 };
 

@@ -84,12 +84,12 @@ static void ask_witnesses(struct gossip *g, const struct gossip_suspect *suspect
 
     for (size_t i = 0; i < g->members.count; i++) {
         const struct gossip_member *m = g->members.list[i];
-        uint64_t place;
+        uint64_t slot;
 
         if (is_witness(g, suspect, m)) {
-            place = count < GOSSIP_SUSPECT_WITNESSES ? count : prng_below(&g->chance, count + 1);
-            if (place < GOSSIP_SUSPECT_WITNESSES) {
-                picked[place] = m;
+            slot = count < GOSSIP_SUSPECT_WITNESSES ? count : prng_below(&g->prng, count + 1);
+            if (slot < GOSSIP_SUSPECT_WITNESSES) {
+                picked[slot] = m;
             }
             count++;
         }
@@ -177,7 +177,8 @@ void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct add
  * arrives then may have been sent before the process was killed. */
 static bool has_answered(const struct gossip_suspect *suspect, const struct addr *from)
 {
-    return suspect->has_risen && suspect->steps > 0 && addr_equal(&suspect->member->id.addr, from);
+    return suspect->has_new_heartbeat && suspect->steps > 0 &&
+           addr_equal(&suspect->member->id.addr, from);
 }
 
 void gossip_suspects_message(
@@ -189,7 +190,7 @@ void gossip_suspects_message(
 
         if (member->heartbeat > suspect->heartbeat) {
             suspect->heartbeat = member->heartbeat;
-            suspect->has_risen = true;
+            suspect->has_new_heartbeat = true;
             if (suspect->suspicion == GOSSIP_SUSPECT_REFUSED) {
                 suspect->suspicion = GOSSIP_SUSPECT_HEARD_SINCE;
             }
@@ -198,8 +199,9 @@ void gossip_suspects_message(
                 continue;
             }
         }
-        suspect->has_answer |= m->type == GOSSIP_SYN_ACK && !addr_equal(&member->id.addr, from) &&
-                               gossip_digest_find(m, &member->id) != NULL;
+        suspect->has_witness_reply |= m->type == GOSSIP_SYN_ACK &&
+                                      !addr_equal(&member->id.addr, from) &&
+                                      gossip_digest_find(m, &member->id) != NULL;
     }
 }
 
@@ -230,14 +232,14 @@ static bool is_proven_dead(const struct gossip *g, const struct gossip_suspect *
 static void count_step(struct gossip_suspect *suspect, bool is_late)
 {
     suspect->steps++;
-    if (suspect->has_risen) {
+    if (suspect->has_new_heartbeat) {
         suspect->silent_steps = 0;
     } else {
         suspect->silent_steps += is_late ? 0 : 1;
     }
-    suspect->unanswered_steps = suspect->has_answer ? 0 : suspect->unanswered_steps + 1;
-    suspect->has_risen = false;
-    suspect->has_answer = false;
+    suspect->unanswered_steps = suspect->has_witness_reply ? 0 : suspect->unanswered_steps + 1;
+    suspect->has_new_heartbeat = false;
+    suspect->has_witness_reply = false;
 }
 
 static void take_step(struct gossip *g, struct gossip_suspect *suspect, bool is_late)
@@ -282,7 +284,7 @@ void gossip_suspects_tick(struct gossip *g)
     if (now_ms < s->next_step_ms) {
         return;
     }
-    is_late = now_ms - s->next_step_ms >= step_ms(g) || now_ms < g->members.no_check_until_ms;
+    is_late = now_ms - s->next_step_ms >= step_ms(g) || now_ms < g->members.suspended_until_ms;
     s->next_step_ms = now_ms + step_ms(g);
     for (size_t i = s->count; i-- > 0;) {
         take_step(g, &s->list[i], is_late);

@@ -44,7 +44,7 @@ enum {
     GOSSIP_SUSPECT_STEPS = 5, /* The number of probe steps per gossip interval. */
     /* The shortest step, which leaves time for replies when the interval is short. */
     GOSSIP_SUSPECT_STEP_MIN_MS = 50,
-    /* How many steps to probe a member that another node asked about before reporting
+    /* After this many silent steps, a suspect without a current refusal is reported as
      * GOSSIP_SUSPECTED. */
     GOSSIP_SUSPECT_ASK_STEPS = 2,
     GOSSIP_SUSPECT_STEPS_MAX = 40,
@@ -67,8 +67,9 @@ struct gossip_suspect {
     struct gossip_member *member;
     uint64_t heartbeat; /* The highest heartbeat of the suspect that this node has received. */
     enum gossip_suspicion suspicion;
-    bool has_risen; /* A new heartbeat has arrived during the current step. */
-    bool has_answer; /* Another member's reply has listed the suspect during the current step. */
+    bool has_new_heartbeat; /* A new heartbeat has arrived during the current step. */
+    /* Another member's reply has listed the suspect during the current step. */
+    bool has_witness_reply;
     unsigned steps;
     unsigned silent_steps; /* The number of consecutive steps without a new heartbeat. */
     /* The number of consecutive steps in which no other member replied. */

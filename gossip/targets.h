@@ -42,4 +42,4 @@ bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct a
 /* Chooses up to `fanout` + 2 targets, in the order of sending, and returns their number. An address
  * may appear twice, once as a dead member and once as a seed. */
 size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds, size_t seed_count,
-        size_t fanout, struct prng *chance, struct addr targets[static GOSSIP_TARGETS_MAX]);
+        size_t fanout, struct prng *prng, struct addr targets[static GOSSIP_TARGETS_MAX]);

@@ -13,7 +13,7 @@ int gossip_versions_init(
 {
     assert(capacity > 0);
     *v = (struct gossip_versions){.protocol = protocol, .capacity = capacity};
-    prng_init(&v->chance, seed);
+    prng_init(&v->prng, seed);
     v->records = calloc(capacity, sizeof(v->records[0]));
     return v->records != NULL ? 0 : ERR_FULL;
 }
@@ -73,7 +73,7 @@ static struct gossip_version_record *find_or_add(struct gossip_versions *v, cons
     record = take_free(v);
     *record = (struct gossip_version_record){.addr = *addr};
     record->node.key = addr_bytes(&record->addr);
-    record->node.priority = prng_u64(&v->chance);
+    record->node.priority = prng_u64(&v->prng);
     kv_tree_insert(&v->by_addr, &record->node);
     return record;
 }
@@ -106,11 +106,11 @@ void gossip_versions_seeds(struct gossip_versions *v, const struct addr *addrs, 
     }
 }
 
-static void clear_findings(struct gossip_version_record *record)
+static void reset_record(struct gossip_version_record *record)
 {
-    record->is_proven = false;
+    record->has_sent_v1 = false;
     record->unanswered = 0;
-    record->refused_until_ms = 0;
+    record->fallback_until_ms = 0;
 }
 
 static void take_over(struct gossip_version_record *record, const struct gossip_member *member)
@@ -118,7 +118,7 @@ static void take_over(struct gossip_version_record *record, const struct gossip_
     uint64_t hash = gossip_id_hash(&member->id);
 
     if (record->member_hash != 0 && record->member_hash != hash) {
-        clear_findings(record);
+        reset_record(record);
         record->form = GOSSIP_FORM_UNKNOWN;
         record->large_misses = 0;
     }
@@ -209,10 +209,10 @@ static bool publishes(const struct gossip_version_record *record, const char *ke
 static bool wants_v1(const struct gossip_versions *v, const struct gossip_version_record *record,
         uint64_t now_ms)
 {
-    return record != NULL && now_ms >= record->refused_until_ms &&
+    return record != NULL && now_ms >= record->fallback_until_ms &&
            (v->protocol == GOSSIP_PROTOCOL_V1 ||
                    (v->protocol == GOSSIP_PROTOCOL_AUTO &&
-                           (record->is_proven || publishes(record, "weft:protocol"))));
+                           (record->has_sent_v1 || publishes(record, "weft:protocol"))));
 }
 
 enum gossip_version gossip_versions_peek(
@@ -225,20 +225,20 @@ enum gossip_version gossip_versions_peek(
 }
 
 enum gossip_version gossip_versions_begin_syn(
-        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_refusal)
+        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_fallback)
 {
     struct gossip_version_record *record = find_address(v, to);
 
-    *is_new_refusal = false;
+    *is_new_fallback = false;
     if (!wants_v1(v, record, now_ms)) {
         return GOSSIP_V0;
     }
     if (record->unanswered == GOSSIP_MISSES_MAX) {
-        clear_findings(record);
-        record->refused_until_ms = now_ms + GOSSIP_REFUSED_MS;
-        *is_new_refusal = now_ms >= record->reported_until_ms;
-        if (*is_new_refusal) {
-            record->reported_until_ms = record->refused_until_ms;
+        reset_record(record);
+        record->fallback_until_ms = now_ms + GOSSIP_FALLBACK_MS;
+        *is_new_fallback = now_ms >= record->reported_until_ms;
+        if (*is_new_fallback) {
+            record->reported_until_ms = record->fallback_until_ms;
         }
         return GOSSIP_V0;
     }
@@ -254,8 +254,8 @@ void gossip_versions_message_received(
     struct gossip_version_record *record = find_address(v, from);
 
     if (record != NULL && m->version == GOSSIP_V1) {
-        clear_findings(record);
-        record->is_proven = true;
+        reset_record(record);
+        record->has_sent_v1 = true;
     }
     if (record == NULL || m->type == GOSSIP_BAD_CLUSTER) {
         return;

@@ -19,7 +19,7 @@
  * beating member at that address takes over in the next round.
  *
  * After GOSSIP_MISSES_MAX V1 Syns without a V1 message in return, this node falls back to V0 for
- * that address for GOSSIP_REFUSED_MS.
+ * that address for GOSSIP_FALLBACK_MS.
  *
  * Form. Weft nodes send each other small datagrams (gossip/send.h), which chitchat and older Weft
  * nodes would misinterpret. An address supports them if its latest message had a trailer, or if the
@@ -41,7 +41,7 @@
 
 enum {
     GOSSIP_MISSES_MAX = 3, /* Consecutive unanswered V1 Syns that trigger the fallback. */
-    GOSSIP_REFUSED_MS = 10 * 60 * 1000, /* How long the fallback to V0 lasts. */
+    GOSSIP_FALLBACK_MS = 10 * 60 * 1000, /* How long the fallback to V0 lasts. */
 };
 
 /* The form of messages that an address supports; see gossip/send.h. */
@@ -70,10 +70,10 @@ struct gossip_version_record {
     const struct gossip_member *latest;
 
     /* A V1 message has arrived from this address. */
-    bool is_proven;
+    bool has_sent_v1;
     unsigned unanswered; /* The number of V1 Syns sent since the last V1 message arrived. */
     /* Until this time, V0 is used instead of V1. 0 if there is no fallback. */
-    uint64_t refused_until_ms;
+    uint64_t fallback_until_ms;
     uint64_t reported_until_ms; /* Until this time, another fallback is not reported. */
     enum gossip_form form; /* The form of the latest message from this address. */
     unsigned large_misses; /* The number of large Syns sent since the last SynAck arrived. */
@@ -88,7 +88,7 @@ struct gossip_versions {
     /* A free list of records that were used and then released. */
     struct gossip_version_record *free;
     struct kv_tree_node *by_addr;
-    struct prng chance; /* Generates the treap's priorities. */
+    struct prng prng; /* Generates the treap's priorities. */
 };
 
 /* Allocates room for `capacity` records, which must be at least 1. Returns 0, or ERR_FULL if memory
@@ -122,11 +122,11 @@ void gossip_versions_message_received(
         struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
 /* Returns the version for a Syn that is about to be sent to this address, and counts that Syn. Sets
- * `*is_new_refusal` if this Syn starts a fallback to V0, but at most once per GOSSIP_REFUSED_MS.
+ * `*is_new_fallback` if this Syn starts a fallback to V0, but at most once per GOSSIP_FALLBACK_MS.
  * Without that limit a lossy network would cause repeated reports, because a late V1 message ends a
  * fallback and three more losses start the next. */
 enum gossip_version gossip_versions_begin_syn(
-        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_refusal);
+        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_fallback);
 
 /* Returns the version that gossip_versions_begin_syn would choose, without counting a Syn. */
 enum gossip_version gossip_versions_peek(

@@ -9,7 +9,7 @@
 void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed)
 {
     *s = (struct kv_state){.budget = budget};
-    prng_init(&s->chance, seed);
+    prng_init(&s->prng, seed);
 }
 
 static struct kv_entry *entry_of(struct kv_tree_node *node)
@@ -242,7 +242,7 @@ static int store(
         return ERR_FULL;
     }
     entry = create_entry(memory, update, now_ms);
-    entry->node.priority = prng_u64(&s->chance);
+    entry->node.priority = prng_u64(&s->prng);
     if (old != NULL) {
         detach_entry(s, old);
         kv_tree_remove(&s->by_key, &old->node);
@@ -303,30 +303,30 @@ static const struct kv_entry *visible_from(
         if (kv_entry_is_visible(entry_of(node))) {
             return entry_of(node);
         }
-        node = kv_tree_above(s->by_key, node->key);
+        node = kv_tree_upper_bound(s->by_key, node->key);
     }
     return NULL;
 }
 
 const struct kv_entry *kv_state_first(const struct kv_state *s, struct bytes prefix)
 {
-    return visible_from(s, kv_tree_at(s->by_key, prefix), prefix);
+    return visible_from(s, kv_tree_lower_bound(s->by_key, prefix), prefix);
 }
 
 const struct kv_entry *kv_state_next(
         const struct kv_state *s, const struct kv_entry *entry, struct bytes prefix)
 {
-    return visible_from(s, kv_tree_above(s->by_key, entry->node.key), prefix);
+    return visible_from(s, kv_tree_upper_bound(s->by_key, entry->node.key), prefix);
 }
 
-const struct kv_entry *kv_state_stale(const struct kv_state *s, uint64_t floor)
+const struct kv_entry *kv_state_first_newer(const struct kv_state *s, uint64_t floor)
 {
     uint32_t count;
 
     return first_above(s->by_version, floor, &count);
 }
 
-size_t kv_state_stale_count(const struct kv_state *s, uint64_t floor)
+size_t kv_state_count_newer(const struct kv_state *s, uint64_t floor)
 {
     uint32_t count;
 
@@ -388,7 +388,7 @@ void kv_state_reset(struct kv_state *s, uint64_t last_gc_version)
         entry = after;
     }
     *s = (struct kv_state){
-            .last_gc_version = last_gc_version, .budget = s->budget, .chance = s->chance};
+            .last_gc_version = last_gc_version, .budget = s->budget, .prng = s->prng};
 }
 
 void kv_state_close(struct kv_state *s)
@@ -443,8 +443,8 @@ void kv_state_check(const struct kv_state *s)
     for (entry = s->first; entry != NULL; entry = entry->after) {
         assert(entry->version > version);
         assert(find_entry(s, entry->node.key) == entry);
-        assert(kv_state_stale(s, entry->version) == entry->after);
-        assert(kv_state_stale_count(s, entry->version) == s->entries - entries - 1);
+        assert(kv_state_first_newer(s, entry->version) == entry->after);
+        assert(kv_state_count_newer(s, entry->version) == s->entries - entries - 1);
         version = entry->version;
         entries++;
         visible += kv_entry_is_visible(entry) ? 1 : 0;

@@ -68,7 +68,7 @@ struct kv_state {
     size_t entries; /* The number of entries, including tombstones. */
     size_t visible; /* The number of entries, excluding tombstones. */
     struct budget *budget;
-    struct prng chance;
+    struct prng prng;
 };
 
 /* The header of a node delta. */
@@ -114,10 +114,10 @@ const struct kv_entry *kv_state_next(
 
 /* Returns the entry with the lowest version above `floor`, which may be a tombstone, or NULL.
  * Follow `after` to reach the newer entries. */
-const struct kv_entry *kv_state_stale(const struct kv_state *s, uint64_t floor);
+const struct kv_entry *kv_state_first_newer(const struct kv_state *s, uint64_t floor);
 
 /* Returns the number of entries whose version is above `floor`. */
-size_t kv_state_stale_count(const struct kv_state *s, uint64_t floor);
+size_t kv_state_count_newer(const struct kv_state *s, uint64_t floor);
 
 /* Returns the next entry that was written or received and has not been reported yet, or NULL if
  * there is none. Entries are reported in version order, including tombstones. An entry that changed

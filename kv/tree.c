@@ -18,19 +18,19 @@ static struct kv_tree_node *first_from(struct kv_tree_node *root, struct bytes k
     return best;
 }
 
-struct kv_tree_node *kv_tree_at(struct kv_tree_node *root, struct bytes key)
+struct kv_tree_node *kv_tree_lower_bound(struct kv_tree_node *root, struct bytes key)
 {
     return first_from(root, key, 0);
 }
 
-struct kv_tree_node *kv_tree_above(struct kv_tree_node *root, struct bytes key)
+struct kv_tree_node *kv_tree_upper_bound(struct kv_tree_node *root, struct bytes key)
 {
     return first_from(root, key, 1);
 }
 
 struct kv_tree_node *kv_tree_find(struct kv_tree_node *root, struct bytes key)
 {
-    struct kv_tree_node *node = kv_tree_at(root, key);
+    struct kv_tree_node *node = kv_tree_lower_bound(root, key);
 
     return node != NULL && bytes_equal(node->key, key) ? node : NULL;
 }

@@ -20,10 +20,10 @@ struct kv_tree_node {
 struct kv_tree_node *kv_tree_find(struct kv_tree_node *root, struct bytes key);
 
 /* Returns the node with the smallest key >= `key`, or NULL. */
-struct kv_tree_node *kv_tree_at(struct kv_tree_node *root, struct bytes key);
+struct kv_tree_node *kv_tree_lower_bound(struct kv_tree_node *root, struct bytes key);
 
 /* Returns the node with the smallest key > `key`, or NULL. */
-struct kv_tree_node *kv_tree_above(struct kv_tree_node *root, struct bytes key);
+struct kv_tree_node *kv_tree_upper_bound(struct kv_tree_node *root, struct bytes key);
 
 /* Inserts a node. Its key must not be in the tree yet. */
 void kv_tree_insert(struct kv_tree_node **root, struct kv_tree_node *node);

@@ -142,7 +142,7 @@ static void skip_string(struct json_walk *s)
 }
 
 /* Returns the text from `from` up to the current position. */
-static struct bytes passed(const struct json_walk *s, struct bytes from)
+static struct bytes consumed_since(const struct json_walk *s, struct bytes from)
 {
     return bytes_of(from.data, from.size - s->rest.size);
 }
@@ -154,7 +154,7 @@ static struct bytes take_name(struct json_walk *s)
     struct bytes name;
 
     skip_string(s);
-    name = passed(s, from);
+    name = consumed_since(s, from);
     skip_space(s);
     expect(s, ':', JSON_WALK_NO_COLON);
     skip_space(s);
@@ -241,7 +241,7 @@ bool json_walk_document(struct bytes text, struct bytes *value)
     skip_space(&s);
     from = s.rest;
     skip_value(&s, 0);
-    *value = passed(&s, from);
+    *value = consumed_since(&s, from);
     skip_space(&s);
     return !s.failed && s.rest.size == 0 && bytes_is_utf8(text);
 }
@@ -269,7 +269,7 @@ bool json_walk_next(struct json_walk *s, struct bytes *name, struct bytes *value
     }
     from = s->rest;
     skip_value(s, 0);
-    *value = passed(s, from);
+    *value = consumed_since(s, from);
     if (skip_comma(s, end) && peek(s) == end) {
         fail(s, name != NULL ? JSON_WALK_BAD_NAME : JSON_WALK_BAD_VALUE);
     }
@@ -336,7 +336,7 @@ static void put_utf8(struct writer *w, uint32_t code)
 }
 
 /* Decodes the digits after \u, and the second half of a surrogate pair. */
-static void decode_u(struct json_walk *s, struct writer *w)
+static void decode_unicode_escape(struct json_walk *s, struct writer *w)
 {
     uint32_t code = take_hex4(s);
 
@@ -369,7 +369,7 @@ bool json_walk_text(struct bytes value, struct writer *w)
         }
         s.rest = bytes_skip(s.rest, 1);
         if (c == '\\' && (c = take_escape(&s)) == 'u') {
-            decode_u(&s, w);
+            decode_unicode_escape(&s, w);
         } else if (c >= 0) {
             writer_u8(w, (uint8_t)c);
         }

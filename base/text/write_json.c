@@ -61,7 +61,7 @@ static void write_character(struct writer *w, struct bytes character)
 
 /* Writes the leading ASCII characters that need no escape, as far as they fit, and returns their
  * number. */
-static size_t write_plain(struct writer *w, struct bytes text)
+static size_t write_unescaped_prefix(struct writer *w, struct bytes text)
 {
     size_t room = w->capacity - w->size;
     size_t size = 0;
@@ -75,7 +75,7 @@ static size_t write_plain(struct writer *w, struct bytes text)
 }
 
 /* Writes the first character, and returns its size. */
-static size_t write_first(struct writer *w, struct bytes text)
+static size_t write_first_character(struct writer *w, struct bytes text)
 {
     size_t size = character_bytes(text);
 
@@ -91,9 +91,9 @@ static size_t write_first(struct writer *w, struct bytes text)
 static void write_characters(struct writer *w, struct bytes text)
 {
     while (text.size > 0 && !w->failed) {
-        size_t size = write_plain(w, text);
+        size_t size = write_unescaped_prefix(w, text);
 
-        text = bytes_skip(text, size == 0 ? write_first(w, text) : size);
+        text = bytes_skip(text, size == 0 ? write_first_character(w, text) : size);
     }
 }
 

@@ -5,7 +5,7 @@
 
 uint64_t gossip_failure_detector_deadline_ms(const struct gossip_members *t)
 {
-    return MAX(t->next_check_ms, t->no_check_until_ms);
+    return MAX(t->next_check_ms, t->suspended_until_ms);
 }
 
 static void update_deadline(struct gossip_members *t, const struct gossip_member *m)
@@ -60,7 +60,7 @@ void gossip_failure_detector_declare_dead(struct gossip_members *t, struct gossi
 
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live)
 {
-    if (t->now_ms < t->no_check_until_ms || (only_live && t->now_ms < t->next_check_ms)) {
+    if (t->now_ms < t->suspended_until_ms || (only_live && t->now_ms < t->next_check_ms)) {
         return;
     }
     t->next_check_ms = DEADLINE_NEVER;
@@ -84,5 +84,5 @@ void gossip_failure_detector_discount_pause(
     for (size_t i = 0; i < t->count; i++) {
         gossip_phi_discount_pause(&t->list[i]->phi, pause_ms, t->now_ms);
     }
-    t->no_check_until_ms = t->now_ms + listen_ms;
+    t->suspended_until_ms = t->now_ms + listen_ms;
 }

@@ -20,7 +20,8 @@ bool gossip_member_is_live(const struct gossip_member *m)
 }
 
 /* A member that has been dead for exactly half of the grace period is not scheduled yet. */
-bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gossip_member *m)
+bool gossip_member_is_scheduled_for_removal(
+        const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && t->now_ms - m->dead_since_ms > t->dead_grace_ms / 2;
 }
@@ -37,7 +38,8 @@ static bool is_unseen_and_dead(const struct gossip_members *t, const struct goss
 
 bool gossip_member_is_advertised(const struct gossip_members *t, const struct gossip_member *m)
 {
-    return !m->is_hidden && !is_unseen_and_dead(t, m) && !gossip_member_is_scheduled(t, m);
+    return !m->is_hidden && !is_unseen_and_dead(t, m) &&
+           !gossip_member_is_scheduled_for_removal(t, m);
 }
 
 bool gossip_member_is_unconfirmed(const struct gossip_member *m)
@@ -67,8 +69,8 @@ int gossip_members_init(struct gossip_members *t, size_t members_max,
     t->capacity = members_max + 1;
     t->phi_options = phi_options;
     t->next_check_ms = DEADLINE_NEVER;
-    t->no_check_until_ms = t->now_ms;
-    prng_init(&t->chance, seed);
+    t->suspended_until_ms = t->now_ms;
+    prng_init(&t->prng, seed);
     t->list = calloc(t->capacity, sizeof(struct gossip_member *));
     t->newest = calloc(1, sizeof(struct gossip_member *));
     return t->list != NULL && t->newest != NULL ? 0 : ERR_FULL;
@@ -196,7 +198,7 @@ static enum rank rank_of(const struct gossip_members *t, const struct gossip_mem
     if (gossip_member_is_unconfirmed(m)) {
         return RANK_UNCONFIRMED;
     }
-    return gossip_member_is_scheduled(t, m) ? RANK_SCHEDULED : RANK_DEAD;
+    return gossip_member_is_scheduled_for_removal(t, m) ? RANK_SCHEDULED : RANK_DEAD;
 }
 
 static struct gossip_member *find_newest(const struct gossip_members *t, struct bytes name)
@@ -274,7 +276,7 @@ static void insert(struct gossip_members *t, struct gossip_member *member)
     t->count++;
 }
 
-static void take_out(struct gossip_members *t, const struct gossip_member *member)
+static void remove_from_list(struct gossip_members *t, const struct gossip_member *member)
 {
     size_t i = gossip_members_index(t, &member->id);
 
@@ -287,7 +289,7 @@ struct gossip_member *gossip_members_add(
         struct gossip_members *t, const struct gossip_id *id, struct budget *budget)
 {
     struct gossip_member *member =
-            gossip_members_is_full(t) ? NULL : create(t, id, budget, prng_u64(&t->chance));
+            gossip_members_is_full(t) ? NULL : create(t, id, budget, prng_u64(&t->prng));
 
     if (member != NULL) {
         member->added_ms = t->now_ms;
@@ -298,14 +300,14 @@ struct gossip_member *gossip_members_add(
 
 void gossip_members_remove(struct gossip_members *t, struct gossip_member *member)
 {
-    take_out(t, member);
+    remove_from_list(t, member);
     gossip_members_add_event(t, member, GOSSIP_REMOVED);
 }
 
 void gossip_members_rename(struct gossip_members *t, struct gossip_member *member,
         uint64_t generation, const struct addr *addr)
 {
-    take_out(t, member);
+    remove_from_list(t, member);
     member->id.generation = generation;
     member->id.addr = *addr;
     insert(t, member);

@@ -51,7 +51,7 @@ enum gossip_event {
 
     GOSSIP_PAUSED, /* This node, which is `member`, was paused for `pause_ms`. */
     GOSSIP_SEND, /* Send `datagram` to the address `to`. */
-    /* `to` does not reply to V1, so it gets V0 for GOSSIP_REFUSED_MS. Reported once in that time.
+    /* `to` does not reply to V1, so it gets V0 for GOSSIP_FALLBACK_MS. Reported once in that time.
      * In this event and the next two, `member` is this node. */
     GOSSIP_UNANSWERED,
     GOSSIP_FOREIGN, /* The seed `to` belongs to another cluster. */
@@ -105,7 +105,8 @@ struct gossip_member {
 bool gossip_member_is_live(const struct gossip_member *m);
 
 /* True if the member is scheduled for removal: it has been dead for over half the grace period. */
-bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gossip_member *m);
+bool gossip_member_is_scheduled_for_removal(
+        const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if this node's digests and deltas include the member. They omit a member that is hidden or
  * scheduled for removal. They also omit a member that this node has never seen alive, once it has
@@ -133,12 +134,12 @@ struct gossip_members {
      * can be updated through a const table. */
     struct gossip_member **newest;
     const struct gossip_phi_options *phi_options;
-    struct prng chance; /* Generates the seed of each member's kv_state. */
+    struct prng prng; /* Generates the seed of each member's kv_state. */
     /* When the failure detector must next run. No later than the earliest deadline of a live
      * member. */
     uint64_t next_check_ms;
     /* After a pause of this node, the failure detector is suspended until this time. */
-    uint64_t no_check_until_ms;
+    uint64_t suspended_until_ms;
     struct gossip_member *first_event;
     struct gossip_member *last_event;
     /* The member whose removal was reported last. The next gossip_members_next_event frees it. */

@@ -9,7 +9,7 @@ int gossip_removed_init(struct gossip_removed *r, size_t capacity, uint64_t seed
 {
     assert(capacity > 0);
     *r = (struct gossip_removed){.capacity = capacity};
-    prng_init(&r->chance, seed);
+    prng_init(&r->prng, seed);
     r->entries = calloc(capacity, sizeof(r->entries[0]));
     return r->entries != NULL ? 0 : ERR_FULL;
 }
@@ -50,7 +50,7 @@ void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, ui
             .addr = id->addr,
             .is_used = true};
     entry->node.key = bytes_of(&entry->id_hash, sizeof(entry->id_hash));
-    entry->node.priority = prng_u64(&r->chance);
+    entry->node.priority = prng_u64(&r->prng);
     kv_tree_insert(&r->by_hash, &entry->node);
     r->count++;
     r->next = (r->next + 1) % r->capacity;

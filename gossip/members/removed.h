@@ -31,7 +31,7 @@ struct gossip_removed {
     size_t next; /* The index of the oldest entry, which is replaced next. */
     size_t count; /* The number of entries in use. */
     struct kv_tree_node *by_hash;
-    struct prng chance; /* Generates the treap's priorities. */
+    struct prng prng; /* Generates the treap's priorities. */
 };
 
 /* Allocates room for `capacity` entries, which must be at least 1. Returns 0, or ERR_FULL if memory

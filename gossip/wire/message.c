@@ -29,8 +29,8 @@ enum flag {
 
 static unsigned flags_of(const struct gossip_trailer *t)
 {
-    return (t->is_from_first ? FLAG_FROM_FIRST : 0U) | (t->is_to_last ? FLAG_TO_LAST : 0U) |
-           (t->back_is_to_last ? FLAG_BACK_TO_LAST : 0U) | (t->has_more ? FLAG_MORE : 0U) |
+    return (t->reaches_start ? FLAG_FROM_FIRST : 0U) | (t->reaches_end ? FLAG_TO_LAST : 0U) |
+           (t->request_reaches_end ? FLAG_BACK_TO_LAST : 0U) | (t->has_more ? FLAG_MORE : 0U) |
            (t->is_misaddressed ? FLAG_MISADDRESSED : 0U);
 }
 
@@ -39,8 +39,8 @@ void gossip_trailer_encode(struct writer *w, const struct gossip_trailer *t)
     writer_u32le(w, MARK);
     writer_u8(w, (uint8_t)flags_of(t));
     writer_u64le(w, t->cluster_hash);
-    writer_u32le(w, t->place);
-    writer_u32le(w, t->back_place);
+    writer_u32le(w, t->start_index);
+    writer_u32le(w, t->request_start_index);
     writer_string8(w, t->wanted);
 }
 
@@ -51,14 +51,14 @@ bool gossip_trailer_decode(struct reader *r, struct gossip_trailer *t)
 
     *t = (struct gossip_trailer){
             .cluster_hash = reader_u64le(r),
-            .is_from_first = (flags & FLAG_FROM_FIRST) != 0,
-            .is_to_last = (flags & FLAG_TO_LAST) != 0,
-            .back_is_to_last = (flags & FLAG_BACK_TO_LAST) != 0,
+            .reaches_start = (flags & FLAG_FROM_FIRST) != 0,
+            .reaches_end = (flags & FLAG_TO_LAST) != 0,
+            .request_reaches_end = (flags & FLAG_BACK_TO_LAST) != 0,
             .has_more = (flags & FLAG_MORE) != 0,
             .is_misaddressed = (flags & FLAG_MISADDRESSED) != 0,
     };
-    t->place = reader_u32le(r);
-    t->back_place = reader_u32le(r);
+    t->start_index = reader_u32le(r);
+    t->request_start_index = reader_u32le(r);
     t->wanted = reader_string8(r);
     return !r->failed && mark == MARK;
 }

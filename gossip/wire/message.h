@@ -95,11 +95,11 @@ struct gossip_node_delta {
 /* The fields that Weft appends to a chitchat message. */
 struct gossip_trailer {
     uint64_t cluster_hash; /* The XXH3-64 hash of the cluster's name. */
-    bool is_from_first; /* The span includes all members before the first entry. */
-    bool is_to_last; /* The span includes all members after the last entry. */
-    uint32_t place; /* The index of the span's first member in the sender's table. */
-    uint32_t back_place; /* In a reply, the `place` of the request. */
-    bool back_is_to_last; /* In a reply, the `is_to_last` of the request. */
+    bool reaches_start; /* The span includes all members before the first entry. */
+    bool reaches_end; /* The span includes all members after the last entry. */
+    uint32_t start_index; /* The index of the span's first member in the sender's table. */
+    uint32_t request_start_index; /* In a reply, the `start_index` of the request. */
+    bool request_reaches_end; /* In a reply, the `reaches_end` of the request. */
     bool has_more; /* The reply reached its size limit before everything was sent. */
     bool is_misaddressed; /* This Syn was sent to an address that no member advertises. */
     /* If this is not empty, the reply must list the members that have this name. */

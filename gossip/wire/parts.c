@@ -81,7 +81,8 @@ bool gossip_is_part(struct bytes datagram)
 
 /* Returns the slot in which this message is being reassembled. A new message takes an unused slot,
  * or else the least recently used one. */
-static struct gossip_reassembly *join_for(struct gossip_reassembler *j, uint64_t hash, size_t count)
+static struct gossip_reassembly *find_or_claim_slot(
+        struct gossip_reassembler *j, uint64_t hash, size_t count)
 {
     struct gossip_reassembly *oldest = &j->slots[0];
 
@@ -129,7 +130,7 @@ bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
     if (r.failed || !is_valid(index, count, r.rest.size)) {
         return false;
     }
-    reassembly = join_for(j, hash, count);
+    reassembly = find_or_claim_slot(j, hash, count);
     if (reassembly->memory == NULL) {
         reassembly->memory = malloc(GOSSIP_PARTS_MAX * GOSSIP_PART_BYTES);
     }

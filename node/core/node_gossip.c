@@ -239,7 +239,7 @@ static void log_unanswered(struct node *n, const struct addr *to)
     if (!is_silent(n, to)) {
         node_log(n, NODE_NOTICE,
                 "%s does not answer gossip protocol V1; falling back to V0 for %d minutes",
-                addr_format(to, addr), GOSSIP_REFUSED_MS / 60000);
+                addr_format(to, addr), GOSSIP_FALLBACK_MS / 60000);
     }
 }
 

@@ -75,7 +75,7 @@ static void check_reached(struct world *w, struct world_node *n)
     const struct addr address = world_gossip_addr(n->address);
     bool is_there = addr_equal(&n->core.options.gossip_addr, &address);
 
-    if (!gossip_is_unreached(&n->core.gossip)) {
+    if (!gossip_is_unreachable(&n->core.gossip)) {
         n->was_at_address = is_there;
     } else if (is_there && n->was_at_address) {
         world_fail(w, n->number, "finds that no other node reaches it");

@@ -188,7 +188,7 @@ static void check_known_copy(
 {
     struct seen *seen = seen_of(core, node, m->id.generation);
 
-    for (const struct kv_entry *e = kv_state_stale(&m->state, 0); e != NULL; e = e->after) {
+    for (const struct kv_entry *e = kv_state_first_newer(&m->state, 0); e != NULL; e = e->after) {
         const struct write *w = find_write(f, node, m->id.generation, e->version);
 
         assert_written(f, w, e);

@@ -360,7 +360,7 @@ static bool is_included(const struct node *n, struct error *reason)
                 n, refusal, node_is_alone(n) ? "active alone" : "outside the cluster", reason);
         return false;
     }
-    if (gossip_is_unreached(&n->gossip)) {
+    if (gossip_is_unreachable(&n->gossip)) {
         (void)error_set(reason, 0,
                 "other nodes cannot reach this node at its advertised address %s; set "
                 "gossip.advertise to an address that they can reach",
@@ -416,7 +416,7 @@ void node_check_health(struct node *n)
         return;
     }
     send_probe(n);
-    if ((gossip_is_unreached(&n->gossip) || is_unconnected(n)) && !node_is_healthy(n, &reason) &&
+    if ((gossip_is_unreachable(&n->gossip) || is_unconnected(n)) && !node_is_healthy(n, &reason) &&
             node_may_log_again(n, &n->health.unreached_logged_ms)) {
         node_log(n, NODE_WARNING, "%s", reason.text);
     }

@@ -124,7 +124,8 @@ static void print_member(const struct gossip_members *t, const struct gossip_mem
     putchar('[');
     print_id(&m->id);
     printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",\"%s\",%s,[", m->heartbeat, s->last_gc_version,
-            s->max_version, liveness_of(m), gossip_member_is_scheduled(t, m) ? "true" : "false");
+            s->max_version, liveness_of(m),
+            gossip_member_is_scheduled_for_removal(t, m) ? "true" : "false");
     print_tree(s->by_key, &comma);
     printf("]]");
 }

@@ -90,7 +90,7 @@ enum {
  * ten minutes to each address. */
 static void assert_few_unanswered_v1_syns(struct world *w, const enum kind *kinds, size_t nodes)
 {
-    uint64_t holds = 1 + world_now_ms(w) / GOSSIP_REFUSED_MS;
+    uint64_t holds = 1 + world_now_ms(w) / GOSSIP_FALLBACK_MS;
 
     for (uint64_t from = 1; from <= nodes; from++) {
         for (uint64_t to = 1; to <= nodes; to++) {

@@ -213,11 +213,11 @@ TEST(an_unnoticed_move_is_survived_after_moving_back)
     world_run(w, 30000);
     /* Replies reach the new address, but the advertised one leads nowhere. */
     assert_true(gossip_live_count(&world_node(w, 2)->gossip) == 2);
-    assert_true(gossip_is_unreached(&world_node(w, 2)->gossip));
+    assert_true(gossip_is_unreachable(&world_node(w, 2)->gossip));
     world_move(w, 2, 2);
     assert_true(world_within(w, world_agrees, 0, 30000));
     world_run(w, 3000);
-    assert_false(gossip_is_unreached(&world_node(w, 2)->gossip));
+    assert_false(gossip_is_unreachable(&world_node(w, 2)->gossip));
     world_free(w);
 }
 

@@ -74,10 +74,10 @@ static struct bytes read_back(struct fixture *f, struct bytes stream)
 }
 
 /* The appended strings: few lower-case letters, which zstd cannot compress. */
-static struct bytes random_letters(struct prng *chance, uint8_t *memory, size_t size)
+static struct bytes random_letters(struct prng *prng, uint8_t *memory, size_t size)
 {
     for (size_t i = 0; i < size; i++) {
-        memory[i] = (uint8_t)('a' + prng_below(chance, 26));
+        memory[i] = (uint8_t)('a' + prng_below(prng, 26));
     }
     return bytes_of(memory, size);
 }
@@ -167,21 +167,21 @@ TEST(text_compresses_to_a_third)
 TEST(raw_and_compressed_blocks_are_read_together)
 {
     struct fixture *f = *state;
-    struct prng chance;
+    struct prng prng;
     uint8_t letters[30][30];
     struct bytes stream;
     struct reader r;
     char text[80];
     size_t kinds[3] = {0};
 
-    prng_init(&chance, 23);
+    prng_init(&prng, 23);
     begin(f, 200);
     for (int i = 0; i < 100; i++) {
         append_string(f, bytes_of(text, sentence(text, sizeof(text), i)));
     }
     for (size_t i = 0; i < 30; i++) {
         for (size_t j = 0; j < 30; j++) {
-            letters[i][j] = (uint8_t)(' ' + prng_below(&chance, 95));
+            letters[i][j] = (uint8_t)(' ' + prng_below(&prng, 95));
         }
         append_string(f, bytes_of(letters[i], 30));
     }
@@ -243,10 +243,10 @@ TEST(empty_string_is_an_item)
 }
 
 /* A list of strings of many sizes, some much longer than the threshold. */
-static void round_trip(struct fixture *f, struct prng *chance)
+static void round_trip(struct fixture *f, struct prng *prng)
 {
-    size_t threshold_bytes = 1 + prng_below(chance, 600);
-    size_t strings = prng_below(chance, 40);
+    size_t threshold_bytes = 1 + prng_below(prng, 600);
+    size_t strings = prng_below(prng, 40);
     uint8_t *texts = f->build;
     size_t size = 0;
     size_t bound = 1;
@@ -256,7 +256,7 @@ static void round_trip(struct fixture *f, struct prng *chance)
     begin(f, threshold_bytes);
     for (size_t i = 0; i < strings; i++) {
         struct bytes text =
-                random_letters(chance, texts, prng_below(chance, 1 + prng_below(chance, 900)));
+                random_letters(prng, texts, prng_below(prng, 1 + prng_below(prng, 900)));
 
         bound = append_string(f, text);
         writer_string16(&expected, text);
@@ -270,27 +270,27 @@ static void round_trip(struct fixture *f, struct prng *chance)
 
 TEST(random_lists_round_trip_within_their_bound)
 {
-    struct prng chance;
+    struct prng prng;
     const uint64_t seed = 27;
 
     printf("seed %llu, 2000 lists\n", (unsigned long long)seed);
-    prng_init(&chance, seed);
+    prng_init(&prng, seed);
     for (int i = 0; i < 2000; i++) {
-        round_trip(*state, &chance);
+        round_trip(*state, &prng);
     }
 }
 
 TEST(item_beyond_the_budget_is_rejected_before_it_is_written)
 {
     struct fixture *f = *state;
-    struct prng chance;
+    struct prng prng;
     uint8_t text[100];
 
-    prng_init(&chance, 1);
+    prng_init(&prng, 1);
     gossip_blocks_begin(&f->writer, f->memory, 44, 16);
     /* 3 blocks: 9 + 34 + 1 */
     assert_int_equal(gossip_blocks_item(&f->writer).capacity, 34);
-    append_string(f, random_letters(&chance, text, 32));
+    append_string(f, random_letters(&prng, text, 32));
     assert_int_equal(gossip_blocks_item(&f->writer).capacity, 0);
     assert_true(gossip_blocks_finish(&f->writer).size <= 44);
 }
@@ -308,9 +308,9 @@ TEST(stream_is_cut_every_16384_bytes)
             {"a block and a byte", 16385, 3 + 16384 + 3 + 1 + 1, 1},
     };
     struct fixture *f = *state;
-    struct prng chance;
+    struct prng prng;
 
-    prng_init(&chance, 44);
+    prng_init(&prng, 44);
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct bytes stream;
         struct writer item;
@@ -319,7 +319,7 @@ TEST(stream_is_cut_every_16384_bytes)
         begin(f, GOSSIP_BLOCK_BYTES);
         item = gossip_blocks_item(&f->writer);
         while (item.size < rows[i].plain_bytes) {
-            writer_u8(&item, (uint8_t)prng_u64(&chance));
+            writer_u8(&item, (uint8_t)prng_u64(&prng));
         }
         assert_true(gossip_blocks_append(&f->writer, &item));
         stream = gossip_blocks_finish(&f->writer);

@@ -29,12 +29,12 @@ struct run {
     bool is_awake[1 + COPIES];
     size_t value_bytes;
     size_t keys; /* keys in use */
-    struct prng chance;
+    struct prng prng;
 };
 
 static uint64_t below(struct run *r, uint64_t bound)
 {
-    return prng_below(&r->chance, bound);
+    return prng_below(&r->prng, bound);
 }
 
 static struct gossip *node_at(struct run *r, size_t i)
@@ -164,7 +164,7 @@ static void begin(struct run *r, uint64_t seed)
     struct gossip_options o = reference_options();
 
     *r = (struct run){.w = {.now_ms = 1000}};
-    prng_init(&r->chance, seed);
+    prng_init(&r->prng, seed);
     /* Many large keys, which need several datagrams; or few keys, so that the
      * last change is often a deletion. */
     r->value_bytes = seed % 16 == 0 ? VALUE_BYTES : 16;

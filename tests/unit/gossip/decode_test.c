@@ -906,12 +906,12 @@ TEST(largest_digest_is_sorted_from_any_order)
     struct fixture *f = *state;
     struct writer w = build(f, "53b00100");
     struct writer plain = writer_of(f->plain, sizeof(f->plain));
-    struct prng chance;
+    struct prng prng;
 
-    prng_init(&chance, 9);
+    prng_init(&prng, 9);
     for (size_t i = 0; i < GOSSIP_DIGEST_MAX; i++) {
         put_hex(&plain, "0000");
-        writer_u64le(&plain, prng_below(&chance, GOSSIP_DIGEST_MAX));
+        writer_u64le(&plain, prng_below(&prng, GOSSIP_DIGEST_MAX));
         put_hex(&plain, "040a0000010a1f");
         writer_u64le(&plain, i);
         put_hex(&plain, ZERO ZERO);
@@ -1001,19 +1001,19 @@ TEST(one_entry_beyond_the_largest_number_is_cut)
 TEST(random_bodies_neither_crash_nor_leave_a_message)
 {
     struct fixture *f = *state;
-    struct prng chance;
+    struct prng prng;
     const uint64_t seed = 35;
 
     printf("seed %llu, 20000 datagrams\n", (unsigned long long)seed);
-    prng_init(&chance, seed);
+    prng_init(&prng, seed);
     for (int i = 0; i < 20000; i++) {
         struct writer w = build(f, "53b0");
-        size_t size = prng_below(&chance, 200);
+        size_t size = prng_below(&prng, 200);
 
-        writer_u8(&w, (uint8_t)prng_below(&chance, 2));
-        writer_u8(&w, (uint8_t)prng_below(&chance, 3));
+        writer_u8(&w, (uint8_t)prng_below(&prng, 2));
+        writer_u8(&w, (uint8_t)prng_below(&prng, 3));
         for (size_t j = 0; j < size; j++) {
-            writer_u8(&w, (uint8_t)prng_below(&chance, 1 + (1U << (i % 9))));
+            writer_u8(&w, (uint8_t)prng_below(&prng, 1 + (1U << (i % 9))));
         }
         if (decode(f, writer_bytes(&w)) != GOSSIP_DROP_NONE) {
             assert_int_equal(f->m.digest_count + f->m.node_count, 0);

@@ -16,7 +16,7 @@ struct table {
     struct gossip_encoder encoder;
     struct gossip_decoder decoder;
     struct budget budget;
-    struct prng chance;
+    struct prng prng;
     uint8_t bytes[GOSSIP_DATAGRAM_BYTES];
 };
 
@@ -28,7 +28,7 @@ static int setup(void **context)
     t->type = GOSSIP_SYN_ACK;
     t->phi = reference_options().phi;
     t->budget.max_bytes = 64 << 20;
-    prng_init(&t->chance, 3);
+    prng_init(&t->prng, 3);
     t->members.now_ms = 10000;
     t->members.dead_grace_ms = GRACE_MS;
     assert_int_equal(gossip_members_init(&t->members, 100, &t->phi, 1), 0);
@@ -71,7 +71,7 @@ static void put(struct gossip_member *m, const char *key, const char *value)
 
 static void offer(struct table *t, const struct gossip_member *m, uint64_t floor)
 {
-    gossip_ranking_offer(&t->ranking, m, floor, m->state.last_gc_version, false, &t->chance);
+    gossip_ranking_offer(&t->ranking, m, floor, m->state.last_gc_version, false, &t->prng);
 }
 
 static bool take(struct gossip_ranking *r, struct gossip_candidate *candidate)
@@ -227,7 +227,7 @@ static struct gossip_message delta_for(
 
     t->encoder.limit_bytes = GOSSIP_HEADER_BYTES + budget;
     gossip_encode_begin(&t->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_text(""), t->bytes);
-    gossip_ranking_compare(&t->ranking, t->type, &t->members, &digest, &t->chance);
+    gossip_ranking_compare(&t->ranking, t->type, &t->members, &digest, &t->prng);
     gossip_delta_write(&t->ranking, &t->encoder);
     ack = gossip_encode_finish(&t->encoder);
     assert_true(ack.size <= GOSSIP_HEADER_BYTES + budget);

@@ -22,14 +22,14 @@ struct fixture {
 static int setup(void **state)
 {
     struct fixture *f = malloc(sizeof(*f));
-    struct prng chance;
+    struct prng prng;
 
     assert_non_null(f);
     assert_int_equal(gossip_decoder_init(&f->decoder), 0);
     assert_int_equal(gossip_encoder_init(&f->encoder), 0);
-    prng_init(&chance, 1);
+    prng_init(&prng, 1);
     for (size_t i = 0; i < VALUES_BYTES; i++) {
-        f->values[i] = (uint8_t)(' ' + prng_below(&chance, 95));
+        f->values[i] = (uint8_t)(' ' + prng_below(&prng, 95));
     }
     *state = f;
     return 0;
@@ -384,14 +384,14 @@ TEST(delta_gets_the_rest_of_the_datagram)
     }
 }
 
-/* A digest that leaves `left_bytes` of a V0 SynAck. */
-static size_t budget_after_digest(struct fixture *f, size_t left_bytes)
+/* A digest that leaves `remaining_bytes` of a V0 SynAck. */
+static size_t budget_after_digest(struct fixture *f, size_t remaining_bytes)
 {
     struct gossip_digest_entry entry = {.id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
 
     begin(f, GOSSIP_V0, GOSSIP_SYN_ACK);
-    entry.id.node_id = bytes_of(
-            f->values, GOSSIP_DATAGRAM_BYTES - 4 - 2 - GOSSIP_DIGEST_ENTRY_MIN_BYTES - left_bytes);
+    entry.id.node_id = bytes_of(f->values,
+            GOSSIP_DATAGRAM_BYTES - 4 - 2 - GOSSIP_DIGEST_ENTRY_MIN_BYTES - remaining_bytes);
     assert_true(gossip_encode_digest_entry(&f->encoder, &entry));
     return gossip_encode_delta(&f->encoder);
 }

@@ -13,22 +13,22 @@ static struct gossip_message digest_for_newcomer(
 }
 
 /* Random letters, which do not compress. */
-static void scramble(struct prng *chance, char *text, size_t size)
+static void scramble(struct prng *prng, char *text, size_t size)
 {
     for (size_t i = 0; i < size - 1; i++) {
-        text[i] = (char)('a' + prng_below(chance, 26));
+        text[i] = (char)('a' + prng_below(prng, 26));
     }
     text[size - 1] = '\0';
 }
 
-static void set_many(struct gossip *g, size_t count, struct prng *chance)
+static void set_many(struct gossip *g, size_t count, struct prng *prng)
 {
     for (size_t i = 0; i < count; i++) {
         char value[1025];
         char key[32];
 
         (void)snprintf(key, sizeof(key), "key-%zu", i);
-        scramble(chance, value, sizeof(value));
+        scramble(prng, value, sizeof(value));
         set(g, key, value);
     }
 }
@@ -63,13 +63,13 @@ TEST(new_node_catches_up_during_constant_deletions)
     const struct addr seed = addr_of_node(1);
     struct gossip *owner;
     struct gossip *late;
-    struct prng chance;
+    struct prng prng;
 
-    prng_init(&chance, 7);
+    prng_init(&prng, 7);
     o.cluster = bytes_text("weft");
     o.tombstone_grace_ms = 20000;
     owner = world_add(&w, 1, o);
-    set_many(owner, 800, &chance);
+    set_many(owner, 800, &prng);
     for (size_t i = 2; i <= 5; i++) {
         w.now_ms += 50; /* nodes have their rounds at different times */
         gossip_seeds(world_add(&w, i, o), &seed, 1);
@@ -86,18 +86,18 @@ WORLD_TEST(reply_with_a_full_state_fits_a_datagram)
 {
     struct world *w = *state;
     struct gossip_options o = reference_options();
-    struct prng chance;
+    struct prng prng;
     char name[1001];
     char value[1001];
     struct gossip *g = NULL;
     struct gossip_message m;
 
-    prng_init(&chance, 55);
+    prng_init(&prng, 55);
     for (size_t i = 0; i < 55; i++) {
         struct gossip *other;
 
-        scramble(&chance, name, sizeof(name));
-        scramble(&chance, value, sizeof(value));
+        scramble(&prng, name, sizeof(name));
+        scramble(&prng, value, sizeof(value));
         o.self = (struct gossip_id){
                 .node_id = bytes_text(name), .generation = 1, .addr = addr_of_node(i)};
         other = world_add(w, i, o);
@@ -120,10 +120,10 @@ WORLD_TEST(reply_with_a_full_state_fits_a_datagram)
 /* Members 1000 to 1299 with a random value of 500 bytes each. */
 static void send_many_members(struct world *w, struct gossip *g)
 {
-    struct prng chance;
+    struct prng prng;
     char value[501];
 
-    prng_init(&chance, 125);
+    prng_init(&prng, 125);
     for (size_t i = 0; i < 300; i += 20) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
 
@@ -133,7 +133,7 @@ static void send_many_members(struct world *w, struct gossip *g)
         }
         gossip_encode_delta(&s->encoder);
         for (size_t j = i; j < i + 20; j++) {
-            scramble(&chance, value, sizeof(value));
+            scramble(&prng, value, sizeof(value));
             script_node(s, 1000 + j, 0, 0);
             script_entry(s, "key", value, 1, KV_SET);
         }
@@ -523,12 +523,12 @@ WORLD_TEST(published_values_may_exceed_max_value)
     struct gossip_options o = reference_options();
     struct gossip *a = world_add(w, 1, o);
     struct gossip *b = world_add(w, 2, o);
-    struct prng chance;
+    struct prng prng;
     struct error err;
 
-    prng_init(&chance, 1);
+    prng_init(&prng, 1);
     for (size_t i = 0; i < sizeof(value); i++) {
-        value[i] = (char)(' ' + prng_below(&chance, 95));
+        value[i] = (char)(' ' + prng_below(&prng, 95));
     }
     assert_int_equal(gossip_kv_set(a, bytes_text("k"), bytes_of(value, sizeof(value) - 1), &err),
             ERR_INVALID);

@@ -490,10 +490,10 @@ TEST(mutated_datagrams_do_not_change_our_state)
     struct gossip_options o = reference_options();
     struct gossip *g;
     struct gossip *peer;
-    struct prng chance;
+    struct prng prng;
     uint64_t malformed = 0;
 
-    prng_init(&chance, 20000);
+    prng_init(&prng, 20000);
     o.members_max = 50;
     o.remote_max_bytes = 100000;
     g = world_add(&w, 1, o);
@@ -517,10 +517,10 @@ TEST(mutated_datagrams_do_not_change_our_state)
         }
         size = action.datagram.size < sizeof(bytes) ? action.datagram.size : sizeof(bytes);
         memcpy(bytes, action.datagram.data, size);
-        for (uint64_t k = prng_below(&chance, 4); k > 0; k--) {
-            bytes[prng_below(&chance, size)] = (uint8_t)prng_u64(&chance);
+        for (uint64_t k = prng_below(&prng, 4); k > 0; k--) {
+            bytes[prng_below(&prng, size)] = (uint8_t)prng_u64(&prng);
         }
-        size -= (size_t)prng_below(&chance, 8) == 0 ? (size_t)prng_below(&chance, size) : 0;
+        size -= (size_t)prng_below(&prng, 8) == 0 ? (size_t)prng_below(&prng, size) : 0;
         gossip_receive(i % 2 == 0 ? g : peer, 0, &(struct addr){0}, bytes_of(bytes, size));
     }
     for (size_t i = 0; i < GOSSIP_DROP_COUNT; i++) {

@@ -65,17 +65,17 @@ WORLD_TEST(silent_members_die_and_are_removed)
 {
     struct world *w = *state;
     struct gossip *g = world_add(w, 1, reference_options());
-    struct prng chance;
+    struct prng prng;
 
-    prng_init(&chance, 59);
+    prng_init(&prng, 59);
     for (size_t i = 0; i < 3; i++) {
         receive_heartbeat(w, g, 2 + i, 1);
     }
     for (int i = 0; i < 2000; i++) {
-        size_t member = (size_t)prng_below(&chance, 3);
+        size_t member = (size_t)prng_below(&prng, 3);
 
         w->nodes[0]->log_count = 0;
-        receive_heartbeats(w, g, 2 + member, 1000 + 1000 * prng_below(&chance, 2), 1);
+        receive_heartbeats(w, g, 2 + member, 1000 + 1000 * prng_below(&prng, 2), 1);
     }
     run_round(w, g);
     assert_int_equal(gossip_live_count(g), 3);
@@ -145,10 +145,10 @@ WORLD_TEST(member_is_scheduled_after_half_the_grace_period)
     run_round(w, g);
     advance_time(w, 5000);
     assert_true(is_in_digest(w, g, 2));
-    assert_false(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
+    assert_false(gossip_member_is_scheduled_for_removal(&g->members, member_of(g, 2)));
     advance_time(w, 1);
     assert_false(is_in_digest(w, g, 2));
-    assert_true(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
+    assert_true(gossip_member_is_scheduled_for_removal(&g->members, member_of(g, 2)));
 }
 
 /* Each node would date its death from the first digest that lists it, so new
@@ -214,7 +214,7 @@ WORLD_TEST(grace_period_starts_at_the_first_check_that_fails)
     receive_heartbeat(w, g, 2, 1);
     run_round(w, g);
     run_round_after(w, g, 6000);
-    assert_true(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
+    assert_true(gossip_member_is_scheduled_for_removal(&g->members, member_of(g, 2)));
     run_round_after(w, g, 4000);
     assert_null(member_of(g, 2));
 }
@@ -236,7 +236,7 @@ WORLD_TEST(revived_member_gets_a_new_grace_period)
     run_round(w, g);
     assert_false(is_live(g, 2));
     assert_int_equal(g->counters.deaths, 1);
-    assert_false(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
+    assert_false(gossip_member_is_scheduled_for_removal(&g->members, member_of(g, 2)));
 }
 
 WORLD_TEST(revival_after_a_long_silence_takes_two_heartbeats)

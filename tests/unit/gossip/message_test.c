@@ -4,10 +4,10 @@
 #include "tests/unit/gossip/bytes.h"
 
 static const struct gossip_trailer FULL = {.cluster_hash = 0x0102030405060708,
-        .is_from_first = true,
+        .reaches_start = true,
         .has_more = true,
-        .place = 19,
-        .back_place = 258,
+        .start_index = 19,
+        .request_start_index = 258,
         .wanted = {.data = (const uint8_t *)"node-7", .size = 6}};
 
 static struct bytes encode(const struct gossip_trailer *t, uint8_t memory[64])
@@ -41,26 +41,26 @@ TEST(trailer_fields_round_trip)
 {
     for (unsigned bits = 0; bits < 32; bits++) {
         const struct gossip_trailer t = {.cluster_hash = UINT64_MAX - bits,
-                .is_from_first = (bits & 1) != 0,
-                .is_to_last = (bits & 2) != 0,
-                .back_is_to_last = (bits & 4) != 0,
+                .reaches_start = (bits & 1) != 0,
+                .reaches_end = (bits & 2) != 0,
+                .request_reaches_end = (bits & 4) != 0,
                 .has_more = (bits & 8) != 0,
                 .is_misaddressed = (bits & 16) != 0,
-                .place = bits,
-                .back_place = UINT32_MAX - bits};
+                .start_index = bits,
+                .request_start_index = UINT32_MAX - bits};
         uint8_t memory[64];
         struct reader r = reader_of(encode(&t, memory));
         struct gossip_trailer read;
 
         assert_true(gossip_trailer_decode(&r, &read));
         assert_int_equal(read.cluster_hash, t.cluster_hash);
-        assert_int_equal(read.is_from_first, t.is_from_first);
-        assert_int_equal(read.is_to_last, t.is_to_last);
-        assert_int_equal(read.back_is_to_last, t.back_is_to_last);
+        assert_int_equal(read.reaches_start, t.reaches_start);
+        assert_int_equal(read.reaches_end, t.reaches_end);
+        assert_int_equal(read.request_reaches_end, t.request_reaches_end);
         assert_int_equal(read.has_more, t.has_more);
         assert_int_equal(read.is_misaddressed, t.is_misaddressed);
-        assert_int_equal(read.place, t.place);
-        assert_int_equal(read.back_place, t.back_place);
+        assert_int_equal(read.start_index, t.start_index);
+        assert_int_equal(read.request_start_index, t.request_start_index);
         assert_int_equal(read.wanted.size, 0);
     }
 }

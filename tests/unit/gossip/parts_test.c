@@ -67,16 +67,16 @@ TEST(parts_join_in_any_order)
     const size_t sizes[] = {
             GOSSIP_PART_BYTES + 1, 2 * GOSSIP_PART_BYTES, 10000, GOSSIP_DATAGRAM_BYTES};
     struct gossip_reassembler reassembler = {.parts_added = 0};
-    struct prng chance;
+    struct prng prng;
 
-    prng_init(&chance, 1);
+    prng_init(&prng, 1);
     for (size_t s = 0; s < COUNT_OF(sizes); s++) {
         struct bytes message = make_message(sizes[s], (uint8_t)s);
         struct parts p = cut(message);
         struct bytes joined = {.size = 0};
 
         for (size_t left = p.count; left > 0; left--) {
-            size_t i = prng_below(&chance, left);
+            size_t i = prng_below(&prng, left);
             uint8_t *bytes = p.bytes[i];
             size_t size = p.size[i];
 

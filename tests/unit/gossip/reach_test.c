@@ -23,7 +23,7 @@ TEST(answers_without_a_syn_show_a_wrong_address)
     uint64_t now_ms = 1000;
 
     gossip_reach_start(&r, now_ms);
-    now_ms = answer(&r, now_ms, GOSSIP_UNREACHED_ROUNDS - 1, 1000);
+    now_ms = answer(&r, now_ms, GOSSIP_UNREACHABLE_ROUNDS - 1, 1000);
     assert_false(gossip_reach_is_unreachable(&r, now_ms));
     now_ms = answer(&r, now_ms, 1, 1000);
     assert_true(gossip_reach_is_unreachable(&r, now_ms));
@@ -48,9 +48,9 @@ TEST(others_may_have_a_longer_interval)
     uint64_t now_ms = 1000;
 
     gossip_reach_start(&r, now_ms);
-    now_ms = answer(&r, now_ms, 10 * GOSSIP_UNREACHED_ROUNDS, 49);
+    now_ms = answer(&r, now_ms, 10 * GOSSIP_UNREACHABLE_ROUNDS, 49);
     assert_false(gossip_reach_is_unreachable(&r, now_ms));
-    assert_true(gossip_reach_is_unreachable(&r, 1000 + GOSSIP_UNREACHED_MS));
+    assert_true(gossip_reach_is_unreachable(&r, 1000 + GOSSIP_UNREACHABLE_MS));
 }
 
 TEST(the_latest_peers_are_kept)

@@ -197,7 +197,7 @@ TEST(answers_are_limited_per_second)
                 gossip_open(&b.s, 5000 + i, &a.addr, bytes_of(d.data, d.size), false).answer.size >
                 0;
     }
-    assert_in_range(answers, 3 * GOSSIP_SEALING_ANSWERS_MAX, 4 * GOSSIP_SEALING_ANSWERS_MAX);
+    assert_in_range(answers, 3 * GOSSIP_SEALING_REPLIES_MAX, 4 * GOSSIP_SEALING_REPLIES_MAX);
     end(&a);
     end(&b);
 }

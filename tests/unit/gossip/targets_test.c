@@ -7,7 +7,7 @@ enum {
 
 struct draw {
     struct gossip_targets round;
-    struct prng chance;
+    struct prng prng;
     struct addr targets[GOSSIP_TARGETS_MAX];
     size_t count;
 };
@@ -35,7 +35,7 @@ static void draw(struct draw *d, const char *live, const char *dead, const char 
     for (; *seeds != '\0'; seeds++) {
         seed_addrs[seed_count++] = addr_of_node((size_t)(*seeds - '0'));
     }
-    d->count = gossip_targets_pick(&d->round, seed_addrs, seed_count, 3, &d->chance, d->targets);
+    d->count = gossip_targets_pick(&d->round, seed_addrs, seed_count, 3, &d->prng, d->targets);
 }
 
 static size_t hits(const struct draw *d, char number)
@@ -54,7 +54,7 @@ static int setup(void **context)
     struct draw *d = calloc(1, sizeof(*d));
 
     assert_non_null(d);
-    prng_init(&d->chance, 11);
+    prng_init(&d->prng, 11);
     assert_int_equal(gossip_targets_init(&d->round, 16), 0);
     *context = d;
     return 0;

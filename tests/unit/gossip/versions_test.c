@@ -146,11 +146,11 @@ TEST(v1_falls_back_after_three_misses)
     assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 0);
     assert_int_equal(round_syn(&w, g), GOSSIP_V0);
     held_ms = w.now_ms;
-    while (gossip_deadline_ms(g) < held_ms + GOSSIP_REFUSED_MS) {
+    while (gossip_deadline_ms(g) < held_ms + GOSSIP_FALLBACK_MS) {
         assert_int_equal(round_syn(&w, g), GOSSIP_V0);
     }
     assert_int_equal(round_syn(&w, g), GOSSIP_V1);
-    assert_int_equal(w.now_ms, held_ms + GOSSIP_REFUSED_MS);
+    assert_int_equal(w.now_ms, held_ms + GOSSIP_FALLBACK_MS);
     assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 1);
     world_close(&w);
 }
@@ -177,7 +177,7 @@ TEST(v1_is_tried_again_after_ten_minutes)
     struct world w = {.is_cut = true};
     struct gossip *g = with_refused(&w);
 
-    w.now_ms += GOSSIP_REFUSED_MS - 1;
+    w.now_ms += GOSSIP_FALLBACK_MS - 1;
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
     w.now_ms += 1;
     assert_string_equal(syns_to_node(&w, g, 2, 6), "111000");
@@ -255,7 +255,7 @@ TEST(only_consecutive_misses_count)
     receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_SYN_ACK);
     assert_string_equal(syns_to_node(&w, g, 2, 5), "11100");
     /* A refused address would be tried again if it were still proven. */
-    w.now_ms += 2 * (uint64_t)GOSSIP_REFUSED_MS;
+    w.now_ms += 2 * (uint64_t)GOSSIP_FALLBACK_MS;
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
     world_close(&w);
 }
@@ -527,7 +527,7 @@ WORLD_TEST(weft_node_returns_to_v1_after_a_refusal)
     set(weft, "weft:protocol", "1");
     exchange(w, g, weft);
     assert_string_equal(syns_to_node(w, g, 2, 5), "11100");
-    w->now_ms += GOSSIP_REFUSED_MS;
+    w->now_ms += GOSSIP_FALLBACK_MS;
     exchange(w, g, weft);
     assert_int_equal(g->counters.sent_syns[GOSSIP_V1], 4);
     assert_string_equal(syns_to_node(w, g, 2, 3), "111");
@@ -569,7 +569,7 @@ TEST(refusal_is_reported_once_in_ten_minutes)
         w.now_ms += 3000;
     }
     receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_ACK);
-    w.now_ms += GOSSIP_REFUSED_MS;
+    w.now_ms += GOSSIP_FALLBACK_MS;
     assert_string_equal(syns_to_node(&w, g, 2, 4), "1110");
     assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 2);
     world_close(&w);
@@ -592,7 +592,7 @@ struct plain {
     bool proven;
     bool waiting;
     unsigned misses;
-    uint64_t refused_until_ms;
+    uint64_t fallback_until_ms;
     uint64_t reported_until_ms;
 };
 
@@ -611,7 +611,7 @@ static void renew(struct plain *p)
     p->proven = false;
     p->waiting = false;
     p->misses = 0;
-    p->refused_until_ms = 0;
+    p->fallback_until_ms = 0;
 }
 
 static void settle(struct plain *p)
@@ -627,12 +627,12 @@ static enum gossip_version model_begin_syn(
         struct plain *p, enum gossip_protocol protocol, uint64_t now_ms)
 {
     if (protocol == GOSSIP_PROTOCOL_V0 || !is_kept(p) ||
-            (protocol == GOSSIP_PROTOCOL_AUTO && !p->proven) || now_ms < p->refused_until_ms) {
+            (protocol == GOSSIP_PROTOCOL_AUTO && !p->proven) || now_ms < p->fallback_until_ms) {
         return GOSSIP_V0;
     }
     if (p->waiting && ++p->misses == 3) {
         renew(p);
-        p->refused_until_ms = now_ms + GOSSIP_REFUSED_MS;
+        p->fallback_until_ms = now_ms + GOSSIP_FALLBACK_MS;
         return GOSSIP_V0;
     }
     p->waiting = true;
@@ -644,13 +644,13 @@ struct both {
     struct plain plain[PLACES];
     struct gossip_member members[PLACES][GENERATIONS];
     struct addr addrs[PLACES];
-    struct prng chance;
+    struct prng prng;
     uint64_t now_ms;
 };
 
 static void add_or_remove(struct both *b, size_t place)
 {
-    size_t generation = (size_t)prng_below(&b->chance, GENERATIONS);
+    size_t generation = (size_t)prng_below(&b->prng, GENERATIONS);
     struct plain *p = &b->plain[place];
 
     if (p->is_known[generation]) {
@@ -670,7 +670,7 @@ static void add_or_remove(struct both *b, size_t place)
 static void reseed(struct both *b)
 {
     struct addr seeds[SEEDS];
-    size_t first = (size_t)prng_below(&b->chance, PLACES - SEEDS + 1);
+    size_t first = (size_t)prng_below(&b->prng, PLACES - SEEDS + 1);
 
     for (size_t i = 0; i < PLACES; i++) {
         b->plain[i].is_seed = i >= first && i < first + SEEDS;
@@ -686,7 +686,7 @@ static bool model_reports(struct plain *p, uint64_t now_ms)
     if (now_ms < p->reported_until_ms) {
         return false;
     }
-    p->reported_until_ms = now_ms + GOSSIP_REFUSED_MS;
+    p->reported_until_ms = now_ms + GOSSIP_FALLBACK_MS;
     return true;
 }
 
@@ -695,29 +695,29 @@ static void open_both(struct both *b, size_t place)
     struct plain *p = &b->plain[place];
     bool is_news;
     enum gossip_version shown = gossip_versions_peek(&b->table, &b->addrs[place], b->now_ms);
-    uint64_t refused_ms = p->refused_until_ms;
+    uint64_t refused_ms = p->fallback_until_ms;
 
     assert_int_equal(
             gossip_versions_begin_syn(&b->table, &b->addrs[place], b->now_ms, &is_news), shown);
     assert_int_equal(model_begin_syn(p, b->table.protocol, b->now_ms), shown);
-    assert_int_equal(is_news, p->refused_until_ms != refused_ms && model_reports(p, b->now_ms));
+    assert_int_equal(is_news, p->fallback_until_ms != refused_ms && model_reports(p, b->now_ms));
 }
 
 static void step(struct both *b)
 {
-    size_t place = (size_t)prng_below(&b->chance, PLACES);
+    size_t place = (size_t)prng_below(&b->prng, PLACES);
 
-    switch (prng_below(&b->chance, 8)) {
+    switch (prng_below(&b->prng, 8)) {
     case 0:
         add_or_remove(b, place);
         break;
     case 1:
-        if (prng_below(&b->chance, 8) == 0) {
+        if (prng_below(&b->prng, 8) == 0) {
             reseed(b);
         }
         break;
     case 2:
-        b->now_ms += prng_below(&b->chance, GOSSIP_REFUSED_MS / 20);
+        b->now_ms += prng_below(&b->prng, GOSSIP_FALLBACK_MS / 20);
         break;
     case 3:
         gossip_versions_message_received(&b->table, &b->addrs[place],
@@ -739,7 +739,7 @@ static struct both *new_both(enum gossip_protocol protocol, uint64_t seed)
     struct both *b = calloc(1, sizeof(*b));
 
     assert_non_null(b);
-    prng_init(&b->chance, seed);
+    prng_init(&b->prng, seed);
     assert_int_equal(gossip_versions_init(&b->table, protocol, PLACES, seed), 0);
     for (size_t i = 0; i < PLACES; i++) {
         b->addrs[i] = addr_of_node(1 + i / 2);

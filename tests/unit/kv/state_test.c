@@ -110,8 +110,8 @@ static void set_copy_at(struct kv_state *s, uint64_t gc, uint64_t max, const cha
 
 FIXTURE_TEST(empty_state_has_no_entries)
 {
-    assert_null(kv_state_stale(state_of(state), 0));
-    assert_int_equal(kv_state_stale_count(state_of(state), 0), 0);
+    assert_null(kv_state_first_newer(state_of(state), 0));
+    assert_int_equal(kv_state_count_newer(state_of(state), 0), 0);
 }
 
 FIXTURE_TEST(entries_are_listed_in_ascending_version)
@@ -122,12 +122,12 @@ FIXTURE_TEST(entries_are_listed_in_ascending_version)
     set(s, "c", "1");
     set(s, "b", "2");
     set(s, "a", "3");
-    entry = kv_state_stale(s, 1);
+    entry = kv_state_first_newer(s, 1);
     assert_true(bytes_equal_text(entry->node.key, "b"));
     entry = entry->after;
     assert_true(bytes_equal_text(entry->node.key, "a"));
     assert_null(entry->after);
-    assert_int_equal(kv_state_stale_count(s, 1), 2);
+    assert_int_equal(kv_state_count_newer(s, 1), 2);
 }
 
 FIXTURE_TEST(first_write_has_version_1)
@@ -362,7 +362,7 @@ FIXTURE_TEST(entries_are_listed_from_right_above_the_floor)
         set(s, key, "v");
     }
     for (uint64_t floor = 0; floor < 100; floor++) {
-        const struct kv_entry *entry = kv_state_stale(s, floor);
+        const struct kv_entry *entry = kv_state_first_newer(s, floor);
 
         if (floor >= 90) {
             assert_null(entry);
@@ -376,22 +376,22 @@ FIXTURE_TEST(entries_are_listed_from_right_above_the_floor)
 FIXTURE_TEST(entries_are_counted_after_any_change)
 {
     struct kv_state *s = state_of(state);
-    struct prng chance;
+    struct prng prng;
     char key[] = "k";
 
-    prng_init(&chance, 41);
+    prng_init(&prng, 41);
     for (int i = 0; i < 2000; i++) {
-        struct kv_update next = update(key, "v", 10 + prng_below(&chance, 1000) * 2, KV_SET);
+        struct kv_update next = update(key, "v", 10 + prng_below(&prng, 1000) * 2, KV_SET);
 
-        key[0] = (char)('0' + prng_below(&chance, 75));
-        if (prng_below(&chance, 4) != 0) {
+        key[0] = (char)('0' + prng_below(&prng, 75));
+        if (prng_below(&prng, 4) != 0) {
             kv_state_delete(s, bytes_text(key), (uint64_t)i);
-            set(s, key, prng_below(&chance, 2) == 0 ? "a" : "b");
-        } else if (kv_state_stale_count(s, next.version - 1) ==
-                   kv_state_stale_count(s, next.version)) {
+            set(s, key, prng_below(&prng, 2) == 0 ? "a" : "b");
+        } else if (kv_state_count_newer(s, next.version - 1) ==
+                   kv_state_count_newer(s, next.version)) {
             assert_int_equal(kv_state_receive(s, 0, &next, (uint64_t)i), 0);
         }
-        if (prng_below(&chance, 20) == 0) {
+        if (prng_below(&prng, 20) == 0) {
             kv_state_delete(s, bytes_text(key), (uint64_t)i);
             kv_state_collect(s, (uint64_t)i, 30);
         }
@@ -613,27 +613,27 @@ FIXTURE_TEST(collected_tombstone_is_not_stored)
 FIXTURE_TEST(last_gc_and_max_version_never_decrease)
 {
     struct kv_state *s = state_of(state);
-    struct prng chance;
+    struct prng prng;
 
-    prng_init(&chance, 40);
+    prng_init(&prng, 40);
     for (int round = 0; round < 20000; round++) {
         uint64_t gc = s->last_gc_version;
         uint64_t max = s->max_version;
         struct kv_update updates[4];
-        struct kv_delta delta = {.last_gc_version = prng_below(&chance, 60),
-                .from_version = prng_below(&chance, 3) == 0 ? 0 : prng_below(&chance, 60)};
-        size_t count = (size_t)prng_below(&chance, 5);
+        struct kv_delta delta = {.last_gc_version = prng_below(&prng, 60),
+                .from_version = prng_below(&prng, 3) == 0 ? 0 : prng_below(&prng, 60)};
+        size_t count = (size_t)prng_below(&prng, 5);
         static const char *const KEYS[] = {"a", "b", "c", "d", "e"};
 
         for (size_t i = 0; i < count; i++) {
-            delta.max_version += 1 + prng_below(&chance, 20);
-            updates[i] = update(KEYS[prng_below(&chance, 5)], "v", delta.max_version,
-                    (enum kv_status)prng_below(&chance, 3));
+            delta.max_version += 1 + prng_below(&prng, 20);
+            updates[i] = update(KEYS[prng_below(&prng, 5)], "v", delta.max_version,
+                    (enum kv_status)prng_below(&prng, 3));
         }
         apply(s, &delta, updates, count);
         assert_true(s->last_gc_version > gc || (s->last_gc_version == gc && s->max_version >= max));
         kv_state_check(s);
-        if (prng_below(&chance, 50) == 0) {
+        if (prng_below(&prng, 50) == 0) {
             kv_state_reset(s, 0);
         }
     }
@@ -735,7 +735,7 @@ FIXTURE_TEST(writing_20000_ascending_keys_is_fast)
         snprintf(key, sizeof(key), "key-%06d", i);
         kv_state_delete(s, bytes_text(key), 5);
     }
-    assert_int_equal(kv_state_stale_count(s, 20000), 10000);
+    assert_int_equal(kv_state_count_newer(s, 20000), 10000);
     kv_state_collect(s, 10, 5);
     assert_int_equal(s->entries, 10000);
     assert_pair(s, 30000, 30000);
