@@ -178,7 +178,7 @@ void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer);
 
 /* Reports the progress of the cut. For SHUFFLE_CUT_FAILED, `text` is the reason, and `peer` is the
  * node that caused the failure, or 0. */
-void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t checkpoint,
+void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
 
 /* Returns whether the cut is late. Check this after every call. If it is, pass what the cut is

@@ -143,10 +143,10 @@ void checkpoint_entry_explain(struct checkpoint_entry *entry, const struct contr
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         enum shuffle_outcome_code code, const struct control_announcement *a);
 
-/* Records the outcome of an attempt that had ended as unknown. `cut` is the number by which the
+/* Records the outcome of an attempt that had ended as unknown. `cut_id` is the number by which the
  * streams identify it. */
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_entry *entry, uint64_t cut, enum shuffle_outcome_code code,
+        struct checkpoint_entry *entry, uint64_t cut_id, enum shuffle_outcome_code code,
         const struct control_announcement *a);
 
 /* Stops waiting for the outcome. `failed` is the member that caused it, or 0. */

@@ -49,7 +49,7 @@ static void end_laminar_attempt(
     if (checkpoint_is_running(c)) {
         checkpoint_participant_end(c, now_us, code, &outcome);
     } else if (entry != NULL && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(c, now_us, entry, c->participant.cut, code, &outcome);
+        checkpoint_participant_end_late(c, now_us, entry, c->participant.cut_id, code, &outcome);
     }
 }
 

@@ -69,9 +69,10 @@ static void start_cut(
 
     assert(!checkpoint_is_running(c));
     checkpoint_attempt_copy(&p->attempt, prepare);
-    p->cut = p->attempt.is_weft ? p->attempt.checkpoint_id
-                                : checkpoint_attempt_cut(p->attempt.leader, p->attempt.generation,
-                                          p->attempt.epoch, p->attempt.attempt);
+    p->cut_id = p->attempt.is_weft
+                        ? p->attempt.checkpoint_id
+                        : checkpoint_attempt_cut_id(p->attempt.leader, p->attempt.generation,
+                                  p->attempt.epoch, p->attempt.attempt);
     if (p->attempt.left_ms > left_max_ms) {
         p->attempt.left_ms = left_max_ms;
     }
@@ -131,7 +132,7 @@ static void begin_cut(struct checkpoint *c, uint64_t now_us)
         }
     }
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_CUT,
-                               .order = {.cut_id = c->participant.cut,
+                               .order = {.cut_id = c->participant.cut_id,
                                        .announced = attempt->checkpoint_id,
                                        .epoch = attempt->epoch,
                                        .members = members,
@@ -336,11 +337,11 @@ static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_e
     }
 }
 
-void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t checkpoint,
+void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
 {
     if (checkpoint_is_running(c) && c->participant.state != PARTICIPANT_WATCHING &&
-            c->participant.cut == checkpoint) {
+            c->participant.cut_id == cut_id) {
         struct checkpoint_entry *entry = entry_of(c);
 
         if (parked_bytes > entry->parked_bytes) {
@@ -388,15 +389,15 @@ static void end_entry(struct checkpoint_entry *entry, uint64_t now_us,
     checkpoint_entry_explain(entry, a);
 }
 
-static void notify_streams(struct checkpoint *c, uint64_t cut, const struct checkpoint_entry *entry,
-        const struct control_announcement *a)
+static void notify_streams(struct checkpoint *c, uint64_t cut_id,
+        const struct checkpoint_entry *entry, const struct control_announcement *a)
 {
     /* Other nodes may ask for the placements later. */
     if (a->places_count > 0 && control_write_announcement(a, c->text, CHECKPOINT_TEXT_BYTES) == 0) {
         checkpoint_keep_record(&c->placement, c->text, a);
     }
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_OUTCOME,
-                               .outcome = {.cut_id = cut,
+                               .outcome = {.cut_id = cut_id,
                                        .epoch = a->epoch,
                                        .code = entry->outcome,
                                        .text = entry->reason,
@@ -416,7 +417,7 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
     p->needs_blockers = false;
     end_entry(entry, now_us, code, a);
     if (was_cut) {
-        notify_streams(c, p->cut, entry, a);
+        notify_streams(c, p->cut_id, entry, a);
     }
     if (!p->attempt.is_weft && p->ack_text != NULL) {
         checkpoint_laminar_withdraw(c);
@@ -425,7 +426,7 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
 }
 
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_entry *entry, uint64_t cut, enum shuffle_outcome_code code,
+        struct checkpoint_entry *entry, uint64_t cut_id, enum shuffle_outcome_code code,
         const struct control_announcement *a)
 {
     assert(!entry->is_running && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN);
@@ -434,7 +435,7 @@ void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
             "checkpoint of epoch %" PRIu64 " led by node %" PRIu64
             ", whose outcome was unknown, was %s",
             entry->epoch, entry->leader, shuffle_outcome_name(code));
-    notify_streams(c, cut, entry, a);
+    notify_streams(c, cut_id, entry, a);
 }
 
 void checkpoint_participant_give_up(

@@ -199,7 +199,7 @@ struct checkpoint_participant {
      * attempt number is the version of its KV entry. */
     struct control_announcement attempt;
     /* The number by which the streams identify the cut. */
-    uint64_t cut;
+    uint64_t cut_id;
     /* When the cut has to be written. */
     uint64_t deadline_us;
     /* When this node stops waiting for the outcome. */

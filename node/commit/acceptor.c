@@ -42,13 +42,13 @@ static void on_elect(
 static void on_prepare(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
-    uint64_t cut = commit_cut_id(r->proposer, r->generation, r->attempt);
+    uint64_t cut_id = commit_cut_id(r->proposer, r->generation, r->attempt);
 
     if (!is_next(c, r)) {
         refuse(c, from, r->attempt);
         return;
     }
-    if (c->part.cut_id == cut) {
+    if (c->part.cut_id == cut_id) {
         if (commit_is_durable(c)) {
             /* The leader has repeated its request, so the first answer may have been lost. */
             commit_part_send_written(c);

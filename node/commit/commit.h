@@ -74,7 +74,7 @@ enum commit_action_type {
     /* Begin the cut of `record`, a PREPARE_CUT. Report the result with commit_written or
      * commit_not_written. */
     COMMIT_CUT,
-    /* If `cut` is not 0, this node's part in that cut for `epoch` has ended with `outcome`. If
+    /* If `cut_id` is not 0, this node's part in that cut for `epoch` has ended with `outcome`. If
      * `record` is not NULL, its placements are now in force. */
     COMMIT_OUTCOME,
     /* This node has missed a cut. End its sources and sinks of all exactly-once stages except those
@@ -96,7 +96,7 @@ enum commit_action_type {
 struct commit_action {
     enum commit_action_type type;
     uint64_t peer;
-    uint64_t cut;
+    uint64_t cut_id;
     uint64_t epoch;
     enum shuffle_outcome_code outcome;
     enum commit_removal removal;
@@ -153,12 +153,12 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
 /* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
  * with the number of its records before the cut. A call for any cut but the running one is
  * ignored. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t stream_checksum,
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
         const struct shuffle_names *names);
 
 /* Reports that the cut has failed on this node because of the stages in `blocked`. */
 void commit_not_written(
-        struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked);
+        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct shuffle_waits *blocked);
 
 /* Reports the stages that cannot be cut on this node. Call it whenever the list changes, and every
  * second while the list is not empty. */

@@ -64,9 +64,9 @@ void commit_confirm_places(struct commit *c)
 
 void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    uint64_t cut = commit_cut_id(r->proposer, r->generation, r->attempt);
+    uint64_t cut_id = commit_cut_id(r->proposer, r->generation, r->attempt);
     struct commit_action action = commit_part_end(
-            c, c->part.cut_id == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
+            c, c->part.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(r->epoch == commit_log_head(&c->log) + 1);
     commit_confirm_places(c);

@@ -52,13 +52,13 @@ void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader, uin
     insert(log, &(struct commit_range){epoch, epoch, leader, generation, attempt});
 }
 
-static uint64_t cut_of(const struct commit_range *r, uint64_t epoch)
+static uint64_t cut_id_of(const struct commit_range *r, uint64_t epoch)
 {
     return commit_cut_id(r->leader, r->generation, r->attempt + (epoch - r->first));
 }
 
 enum shuffle_outcome_code commit_log_find(
-        const struct commit_log *log, uint64_t epoch, uint64_t cut)
+        const struct commit_log *log, uint64_t epoch, uint64_t cut_id)
 {
     bool is_known = false;
 
@@ -69,7 +69,7 @@ enum shuffle_outcome_code commit_log_find(
             continue;
         }
         is_known = true;
-        if (cut_of(r, epoch) == cut) {
+        if (cut_id_of(r, epoch) == cut_id) {
             return SHUFFLE_OUTCOME_COMMITTED;
         }
     }
@@ -80,10 +80,10 @@ bool commit_log_extends(const struct commit_log *log, const struct commit_log *p
 {
     uint64_t head = commit_log_head(prefix);
 
-    return head == 0 ||
-           (head <= commit_log_head(log) &&
-                   commit_log_find(log, head, cut_of(&prefix->ranges[prefix->count - 1], head)) !=
-                           SHUFFLE_OUTCOME_ABORTED);
+    return head == 0 || (head <= commit_log_head(log) &&
+                                commit_log_find(log, head,
+                                        cut_id_of(&prefix->ranges[prefix->count - 1], head)) !=
+                                        SHUFFLE_OUTCOME_ABORTED);
 }
 
 bool commit_log_shares(const struct commit_log *a, const struct commit_log *b, uint64_t epoch)
@@ -92,7 +92,7 @@ bool commit_log_shares(const struct commit_log *a, const struct commit_log *b, u
         const struct commit_range *r = &a->ranges[i];
 
         if (epoch >= r->first && epoch <= r->last) {
-            return commit_log_find(b, epoch, cut_of(r, epoch)) == SHUFFLE_OUTCOME_COMMITTED;
+            return commit_log_find(b, epoch, cut_id_of(r, epoch)) == SHUFFLE_OUTCOME_COMMITTED;
         }
     }
     return false;

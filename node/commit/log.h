@@ -48,7 +48,7 @@ void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader, uin
 /* Returns the outcome of the cut that was proposed for `epoch`. It is unknown if the epoch is not
  * decided yet, or if its range has been dropped. */
 enum shuffle_outcome_code commit_log_find(
-        const struct commit_log *log, uint64_t epoch, uint64_t cut);
+        const struct commit_log *log, uint64_t epoch, uint64_t cut_id);
 
 /* Returns whether `log` contains all of `prefix`. It is enough to compare the latest epoch of
  * `prefix`; if `log` has dropped that epoch's range, nothing contradicts it. */

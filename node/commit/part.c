@@ -9,11 +9,11 @@ enum {
     DISK_REPORT_INTERVAL_MS = 1000,
 };
 
-/* The `cut` of the returned action is 0 if no cut was running. */
+/* The `cut_id` of the returned action is 0 if no cut was running. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
     struct commit_action action = {.type = COMMIT_OUTCOME,
-            .cut = c->part.cut_id,
+            .cut_id = c->part.cut_id,
             .epoch = c->part.epoch,
             .outcome = outcome};
 
@@ -102,10 +102,10 @@ void commit_send_blocked(struct commit *c, uint64_t to)
 
 /* WRITTEN waits until the log is stored: a restarted node without the latest epochs would
  * not know which nodes to ask for the outcome of its files. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t stream_checksum,
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
         const struct shuffle_names *names)
 {
-    if (cut == 0 || cut != c->part.cut_id) {
+    if (cut_id == 0 || cut_id != c->part.cut_id) {
         return;
     }
     c->part.is_written = true;
@@ -120,9 +120,9 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t st
 }
 
 void commit_not_written(
-        struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked)
+        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct shuffle_waits *blocked)
 {
-    if (cut == 0 || cut != c->part.cut_id) {
+    if (cut_id == 0 || cut_id != c->part.cut_id) {
         return;
     }
     c->part.keepalive_ms = DEADLINE_NEVER;

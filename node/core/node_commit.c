@@ -169,7 +169,7 @@ static void pass_outcome(struct node *n, const struct commit_action *action)
 {
     const struct control_commit *r = action->record;
     struct shuffle_cut_outcome outcome = {
-            .cut_id = action->cut, .epoch = action->epoch, .code = action->outcome, .text = ""};
+            .cut_id = action->cut_id, .epoch = action->epoch, .code = action->outcome, .text = ""};
 
     if (r != NULL) {
         outcome.places = r->places;

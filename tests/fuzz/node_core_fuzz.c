@@ -393,7 +393,7 @@ static struct bytes mark_of(struct fuzz *f, struct writer *w)
     const struct checkpoint *c = &first(f)->core.checkpoint;
     struct shuffle_wire_mark mark = {.stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
             .next = fuzz_below(&f->r, 8),
-            .cut_id = fuzz_is(&f->r) ? c->participant.cut : 0,
+            .cut_id = fuzz_is(&f->r) ? c->participant.cut_id : 0,
             .epoch = near(f, c->participant.attempt.epoch),
             .flags = fuzz_below(&f->r, 4)};
 
@@ -431,7 +431,7 @@ static struct bytes numbers_of(struct fuzz *f, uint8_t tag, struct writer *w)
         shuffle_wire_encode(w, SHUFFLE_TAG_OPENED, &opened);
     } else {
         struct shuffle_wire_barrier barrier = {
-                .cut_id = fuzz_is(&f->r) ? c->participant.cut : near(f, 0),
+                .cut_id = fuzz_is(&f->r) ? c->participant.cut_id : near(f, 0),
                 .epoch = near(f, c->participant.attempt.epoch)};
 
         shuffle_wire_encode(w, SHUFFLE_TAG_BARRIER, &barrier);

@@ -122,7 +122,7 @@ F_TEST(a_laminar_leader_may_reuse_an_epoch)
     assert_int_equal(f->seen.order.announced, 42);
     assert_int_equal(f->seen.order.members_count, 2);
     assert_int_equal(f->seen.order_weft, 1);
-    assert_int_equal(cut, checkpoint_attempt_cut(1, 1001, 5, 10));
+    assert_int_equal(cut, checkpoint_attempt_cut_id(1, 1001, 5, 10));
     assert_string_equal(f->seen.ack, "{\"epoch\":5,\"ok\":true,\"error\":null,"
                                      "\"local_watermark_ms\":null}");
     receive_from(f, 1, 5, 10, CONTROL_PREPARE); /* the same version */

@@ -250,8 +250,8 @@ static void settle(struct cluster *c, size_t at)
             begin_cut(c, n, action.record);
             break;
         case COMMIT_OUTCOME:
-            if (action.cut != 0) {
-                check_outcome(c, action.cut, action.outcome);
+            if (action.cut_id != 0) {
+                check_outcome(c, action.cut_id, action.outcome);
             }
             if (action.record != NULL) {
                 check_decided(c, action.record);
