@@ -77,22 +77,22 @@ enum commit_action_type {
     /* If `cut_id` is not 0, this node's part in that cut for `epoch` has ended with `outcome`. If
      * `record` is not NULL, its placements are now in force. */
     COMMIT_OUTCOME,
-    /* This node has missed a cut. End its sources and sinks of all exactly-once stages except those
-     * in the `without` list of `record`. */
+    /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for the stages in `spared`. */
     COMMIT_MISSED,
     /* This node has discarded its history, so no placement is in force any more. */
     COMMIT_DISCARDED,
     /* `record` lists the members of the next cut. */
     COMMIT_MEMBERS,
-    /* A name has a new holder. The first name in `record` is the new entry, and the second is the
-     * previous one. */
+    /* A name has a new holder. `name` is its new entry in the table, and `previous_name` is the entry that it replaces. */
     COMMIT_NAMED,
-    /* A name has left the table for the reason in `removal`. `record` contains its last entry. */
+    /* A name has left the table for the reason in `removal`. `name` is its last entry. */
     COMMIT_NAME_REMOVED,
     /* The state could not be stored. Warn the operator with `text`. */
     COMMIT_STORE_FAILED,
 };
 
+/* The comment on each type says which fields it sets. Pointers are valid until the next call of the
+ * core. */
 struct commit_action {
     enum commit_action_type type;
     uint64_t peer;
@@ -100,9 +100,12 @@ struct commit_action {
     uint64_t epoch;
     enum shuffle_outcome_code outcome;
     enum commit_removal removal;
-    /* `text` and `record` are valid until the next call of the core. */
     const char *text;
-    /* A partial copy, without the log, the roster's lists, the accepted value and the reason. */
+    const struct shuffle_wait *spared;
+    size_t spared_count;
+    const struct shuffle_name *name;
+    const struct shuffle_name *previous_name;
+    /* The message that caused the action. This copy omits the log, the roster's lists, the accepted value and the reason. */
     const struct control_commit *record;
 };
 

@@ -104,16 +104,17 @@ void commit_take_places(struct commit *c, const struct control_commit *r)
 static void end_missed(struct commit *c, uint64_t head, uint64_t own)
 {
     struct shuffle_wait spared[COMMIT_STAGES_MAX];
-    struct control_commit r = {.step = CONTROL_BLOCKED, .without = spared};
+    size_t count = 0;
 
     for (size_t i = 0; i < c->places_count; i++) {
         const struct commit_place *place = &c->places[i];
 
         if (place->cut_epoch <= head || place->cut_epoch == own) {
-            spared[r.without_count++] = (struct shuffle_wait){.stage = bytes_text(place->stage)};
+            spared[count++] = (struct shuffle_wait){.stage = bytes_text(place->stage)};
         }
     }
-    commit_emit(c, (struct commit_action){.type = COMMIT_MISSED, .record = &r});
+    commit_emit(c,
+            (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
 }
 
 /* Adopts the decided state `r` of another node. The cases are, in order:

@@ -78,7 +78,7 @@ void commit_want_record(struct commit *c, uint64_t now_ms, const struct control_
 
 /* --- send.c: actions and records --- */
 
-/* Queues an action, with copies of its text and its record. */
+/* Queues an action, and copies everything that it points to. */
 void commit_emit(struct commit *c, struct commit_action action);
 
 /* Sends a record, unless it is too long. */

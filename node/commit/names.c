@@ -94,13 +94,13 @@ static void report_holder(struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_name *known = commit_names_find(c, name);
     struct shuffle_name pair[2] = {*name, {.stage = name->stage, .name = name->name}};
-    const struct control_commit r = {.step = CONTROL_DECIDED, .names = pair, .names_count = 2};
 
     if (known != NULL) {
         pair[1] = *known;
     }
     if (!shuffle_name_has_same_source(&pair[0], &pair[1])) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_NAMED, .record = &r});
+        commit_emit(c, (struct commit_action){
+                               .type = COMMIT_NAMED, .name = &pair[0], .previous_name = &pair[1]});
     }
 }
 
@@ -108,11 +108,9 @@ static void report_holder(struct commit *c, const struct shuffle_name *name)
 static void remove_name(
         struct commit *c, const struct shuffle_name *known, enum commit_removal removal)
 {
-    const struct control_commit r = {.step = CONTROL_DECIDED, .names = known, .names_count = 1};
-
     if (known != NULL) {
         commit_emit(c, (struct commit_action){
-                               .type = COMMIT_NAME_REMOVED, .removal = removal, .record = &r});
+                               .type = COMMIT_NAME_REMOVED, .removal = removal, .name = known});
         shuffle_names_remove(&c->names, (size_t)(known - c->names.items));
     }
 }

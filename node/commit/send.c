@@ -17,32 +17,44 @@ static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
     return bytes_of(actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
 }
 
+static const struct shuffle_wait *copy_waits(
+        struct commit *c, const struct shuffle_wait *waits, size_t count)
+{
+    struct shuffle_wait *copy = actions_copy(&c->actions, waits, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i].stage = copy_bytes(c, copy[i].stage);
+        copy[i].text = copy_bytes(c, copy[i].text);
+    }
+    return copy;
+}
+
+static const struct shuffle_name *copy_names(
+        struct commit *c, const struct shuffle_name *names, size_t count)
+{
+    struct shuffle_name *copy = actions_copy(&c->actions, names, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i].stage = copy_bytes(c, copy[i].stage);
+        copy[i].name = copy_bytes(c, copy[i].name);
+        copy[i].position = copy_bytes(c, copy[i].position);
+    }
+    return copy;
+}
+
 static const struct control_commit *copy_record(struct commit *c, const struct control_commit *r)
 {
     struct control_commit copy = *r;
     struct shuffle_cut_placement *places =
             actions_copy(&c->actions, r->places, r->places_count * sizeof(*places));
-    struct shuffle_wait *without =
-            actions_copy(&c->actions, r->without, r->without_count * sizeof(*without));
-    struct shuffle_name *names =
-            actions_copy(&c->actions, r->names, r->names_count * sizeof(*names));
 
     for (size_t i = 0; i < r->places_count; i++) {
         places[i].stage = copy_bytes(c, places[i].stage);
         places[i].sinks.packed = copy_bytes(c, places[i].sinks.packed);
     }
-    for (size_t i = 0; i < r->without_count; i++) {
-        without[i].stage = copy_bytes(c, without[i].stage);
-        without[i].text = copy_bytes(c, without[i].text);
-    }
-    for (size_t i = 0; i < r->names_count; i++) {
-        names[i].stage = copy_bytes(c, names[i].stage);
-        names[i].name = copy_bytes(c, names[i].name);
-        names[i].position = copy_bytes(c, names[i].position);
-    }
-    copy.names = names;
     copy.places = places;
-    copy.without = without;
+    copy.names = copy_names(c, r->names, r->names_count);
+    copy.without = copy_waits(c, r->without, r->without_count);
     copy.members = actions_copy(&c->actions, r->members, r->members_count * sizeof(*r->members));
     copy.lagging_count = 0;
     copy.voters_count = 0;
@@ -57,6 +69,15 @@ void commit_emit(struct commit *c, struct commit_action action)
 {
     if (action.record != NULL) {
         action.record = copy_record(c, action.record);
+    }
+    if (action.spared != NULL) {
+        action.spared = copy_waits(c, action.spared, action.spared_count);
+    }
+    if (action.name != NULL) {
+        action.name = copy_names(c, action.name, 1);
+    }
+    if (action.previous_name != NULL) {
+        action.previous_name = copy_names(c, action.previous_name, 1);
     }
     if (action.text != NULL) {
         action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);

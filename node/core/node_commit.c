@@ -197,8 +197,7 @@ bool node_commit_action(
         pass_outcome(n, action);
         break;
     case COMMIT_MISSED:
-        shuffle_streams_commit_missed(
-                &n->streams, n->now_ms, action->record->without, action->record->without_count);
+        shuffle_streams_commit_missed(&n->streams, n->now_ms, action->spared, action->spared_count);
         break;
     case COMMIT_DISCARDED:
         node_log(n, NODE_NOTICE,
@@ -212,11 +211,10 @@ bool node_commit_action(
                 &n->streams, n->now_ms, action->record->members, action->record->members_count);
         break;
     case COMMIT_NAMED:
-        shuffle_streams_named(
-                &n->streams, n->now_ms, &action->record->names[0], &action->record->names[1]);
+        shuffle_streams_named(&n->streams, n->now_ms, action->name, action->previous_name);
         break;
     case COMMIT_NAME_REMOVED:
-        node_name_removed(n, &action->record->names[0], action->removal);
+        node_name_removed(n, action->name, action->removal);
         break;
     case COMMIT_STORE_FAILED:
         node_log(n, NODE_WARNING, "cannot store commit decisions: %s", action->text);
