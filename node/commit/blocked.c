@@ -31,7 +31,7 @@ enum {
      * slow, each attempt costs an election of one second. */
     REVIEW_MS = 10000,
     /* How long the other stages normally wait for the sinks of one stage. */
-    WAIT_MS = 500,
+    SINK_TIMEOUT_MS = 500,
 };
 
 void commit_blocked_reset(struct commit *c)
@@ -221,7 +221,7 @@ static struct commit_slow *find_slow(struct commit *c, struct bytes stage)
 }
 
 /* Returns the most time that any sink gets. The rest of the timeout is left for the answers. */
-static uint64_t wait_max_ms(const struct commit *c)
+static uint64_t sink_timeout_max_ms(const struct commit *c)
 {
     return c->options.align_timeout_ms * 7 / 8;
 }
@@ -232,20 +232,20 @@ static void note_late(struct commit *c, struct bytes stage)
 {
     struct commit_slow *slow = find_slow(c, stage);
 
-    if (c->lead.wait_ms == wait_max_ms(c)) {
+    if (c->lead.sink_timeout_ms == sink_timeout_max_ms(c)) {
         return;
     }
     if (slow == NULL && c->exclusions.slow_count < COMMIT_SLOW_MAX) {
         slow = &c->exclusions.slow[c->exclusions.slow_count++];
-        *slow = (struct commit_slow){.wait_ms = WAIT_MS};
+        *slow = (struct commit_slow){.sink_timeout_ms = SINK_TIMEOUT_MS};
         memcpy(slow->stage, stage.data, stage.size);
     }
     if (slow != NULL) {
-        slow->wait_ms = 8 * slow->wait_ms;
+        slow->sink_timeout_ms = 8 * slow->sink_timeout_ms;
     }
 }
 
-static bool is_left_out(const struct commit *c, const char *stage)
+static bool is_excluded(const struct commit *c, const char *stage)
 {
     return shuffle_waits_find(&c->exclusions.stages, bytes_text(stage)) != NULL;
 }
@@ -253,8 +253,8 @@ static bool is_left_out(const struct commit *c, const char *stage)
 void commit_blocked_decided(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0;
-            now_ms < c->lead.phase_started_ms + WAIT_MS && i < c->exclusions.slow_count;) {
-        if (is_left_out(c, c->exclusions.slow[i].stage)) {
+            now_ms < c->lead.phase_started_ms + SINK_TIMEOUT_MS && i < c->exclusions.slow_count;) {
+        if (is_excluded(c, c->exclusions.slow[i].stage)) {
             i++;
         } else {
             c->exclusions.slow[i] = c->exclusions.slow[--c->exclusions.slow_count];
@@ -263,24 +263,24 @@ void commit_blocked_decided(struct commit *c, uint64_t now_ms)
     commit_blocked_update(c, now_ms);
 }
 
-uint64_t commit_blocked_wait_ms(const struct commit *c)
+uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
 {
     struct bytes names[COMMIT_STAGES_MAX];
     size_t count = commit_list_stages(c, names);
-    uint64_t most_ms = wait_max_ms(c);
-    uint64_t wait_ms = WAIT_MS;
-    size_t cut = 0;
+    uint64_t max_ms = sink_timeout_max_ms(c);
+    uint64_t sink_timeout_ms = SINK_TIMEOUT_MS;
+    size_t stages_to_cut = 0;
 
     for (size_t i = 0; i < count; i++) {
-        cut += shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL ? 1 : 0;
+        stages_to_cut += shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL ? 1 : 0;
     }
     for (size_t i = 0; i < c->exclusions.slow_count; i++) {
-        if (!is_left_out(c, c->exclusions.slow[i].stage) &&
-                c->exclusions.slow[i].wait_ms > wait_ms) {
-            wait_ms = c->exclusions.slow[i].wait_ms;
+        if (!is_excluded(c, c->exclusions.slow[i].stage) &&
+                c->exclusions.slow[i].sink_timeout_ms > sink_timeout_ms) {
+            sink_timeout_ms = c->exclusions.slow[i].sink_timeout_ms;
         }
     }
-    return cut < 2 || wait_ms > most_ms ? most_ms : wait_ms;
+    return stages_to_cut < 2 || sink_timeout_ms > max_ms ? max_ms : sink_timeout_ms;
 }
 
 /* --- blocked stages --- */
@@ -328,13 +328,13 @@ static bool fails_cut(
     }
     participant->heard_ms = now_ms;
     value = commit_read_value(c, &c->lead.value);
-    for (size_t i = 0; i < r->without_count; i++) {
-        if (commit_leaves_out(&value, r->without[i].stage)) {
+    for (size_t i = 0; i < r->excluded_stages_count; i++) {
+        if (commit_skips_stage(&value, r->excluded_stages[i].stage)) {
             continue;
         }
         is_failed = true;
-        if (now_ms >= c->lead.phase_started_ms + c->lead.wait_ms) {
-            note_late(c, r->without[i].stage);
+        if (now_ms >= c->lead.phase_started_ms + c->lead.sink_timeout_ms) {
+            note_late(c, r->excluded_stages[i].stage);
         }
     }
     return is_failed;
@@ -346,7 +346,7 @@ bool commit_blocked_report(
     struct commit_report *report = report_of(c, from);
     bool is_failed = fails_cut(c, now_ms, from, r);
 
-    shuffle_waits_set(&report->blocked, r->without, r->without_count);
+    shuffle_waits_set(&report->blocked, r->excluded_stages, r->excluded_stages_count);
     report->until_ms = now_ms + REPORT_MS;
     commit_blocked_update(c, now_ms);
     return is_failed;
@@ -445,8 +445,8 @@ static void report_waiting(struct commit *c)
 
     shuffle_waits_set(&waits, c->waiting.items, c->waiting.count);
     commit_stages_trim(c, &waits);
-    blocked.without = waits.items;
-    blocked.without_count = waits.count;
+    blocked.excluded_stages = waits.items;
+    blocked.excluded_stages_count = waits.count;
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 

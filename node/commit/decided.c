@@ -24,7 +24,7 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
 
 static void set_decided(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    if (r->former != 0 && r->former == c->roster.history) {
+    if (r->former_history != 0 && r->former_history == c->roster.history) {
         commit_history_note_recovery(c, now_ms);
     }
     set_deciders(c, r);
@@ -34,11 +34,11 @@ static void set_decided(struct commit *c, uint64_t now_ms, const struct control_
     commit_disk_save(c, now_ms);
 }
 
-/* The cut of the latest epoch included all stages but those in `without`. */
+/* The cut of the latest epoch included all stages but those in `excluded_stages`. */
 static void note_cut(struct commit *c, const struct control_commit *r)
 {
     for (size_t i = 0; i < c->places_count; i++) {
-        if (!commit_leaves_out(r, bytes_text(c->places[i].stage))) {
+        if (!commit_skips_stage(r, bytes_text(c->places[i].stage))) {
             c->places[i].cut_epoch = r->epoch;
         }
     }

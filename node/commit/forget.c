@@ -151,7 +151,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
     const struct control_commit want = {.step = CONTROL_WANT,
             .history = c->roster.history,
             .roster_epoch = c->roster.epoch,
-            .forgets = true,
+            .forgets_voters = true,
             .is_forced = may_force};
     int code = may_force ? check_force(c, forget, err) : 0;
 

@@ -47,7 +47,7 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
 {
     uint64_t other = facts->epochs.history;
 
-    if (c->histories.former_until_ms != 0 && other == c->roster.former) {
+    if (c->histories.former_until_ms != 0 && other == c->roster.former_history) {
         return false;
     }
     return other != 0 && published(c) != 0 && other != published(c);
@@ -80,7 +80,7 @@ uint64_t commit_history_of_proposer(const struct control_commit *value)
     bool is_founding =
             value->history == commit_cut_id(value->proposer, value->generation, value->attempt);
 
-    return is_founding ? value->former : value->history;
+    return is_founding ? value->former_history : value->history;
 }
 
 /* --- changing to another history --- */
@@ -126,11 +126,11 @@ static void discard_state(struct commit *c)
 
 bool commit_history_join(struct commit *c, const struct control_commit *state)
 {
-    bool is_successor = c->roster.history == 0 || c->roster.history == state->former;
+    bool is_successor = c->roster.history == 0 || c->roster.history == state->former_history;
     struct commit_log log = {.count = 0};
 
     assert(state->history != c->roster.history);
-    if (state->history == 0 || state->history == c->roster.former || state->epoch == 0 ||
+    if (state->history == 0 || state->history == c->roster.former_history || state->epoch == 0 ||
             !commit_log_merge(&log, state->log) || commit_log_head(&log) != state->epoch) {
         return false;
     }

@@ -40,10 +40,10 @@ static inline int commit_compare_terms(struct commit_term a, struct commit_term 
 }
 
 /* Returns whether the record's cut skips that stage. */
-static inline bool commit_leaves_out(const struct control_commit *r, struct bytes stage)
+static inline bool commit_skips_stage(const struct control_commit *r, struct bytes stage)
 {
-    for (size_t i = 0; i < r->without_count; i++) {
-        if (bytes_equal(r->without[i].stage, stage)) {
+    for (size_t i = 0; i < r->excluded_stages_count; i++) {
+        if (bytes_equal(r->excluded_stages[i].stage, stage)) {
             return true;
         }
     }
@@ -414,7 +414,7 @@ bool commit_blocked_report(
 void commit_blocked_update(struct commit *c, uint64_t now_ms);
 
 /* Returns the time that sinks get for their part of the next cut. */
-uint64_t commit_blocked_wait_ms(const struct commit *c);
+uint64_t commit_blocked_sink_timeout_ms(const struct commit *c);
 
 /* Returns whether any admitted stage is not excluded. */
 bool commit_blocked_has_stage_to_cut(const struct commit *c);

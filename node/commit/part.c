@@ -35,7 +35,7 @@ static bool has_sinks(const struct commit *c, const struct control_commit *r)
     const struct shuffle_member *self = commit_self(c);
 
     for (size_t i = 0; i < self->sinks_count; i++) {
-        if (!commit_leaves_out(r, self->sinks[i].stage) &&
+        if (!commit_skips_stage(r, self->sinks[i].stage) &&
                 commit_find_place(c, self->sinks[i].stage) != NULL) {
             return true;
         }
@@ -56,7 +56,7 @@ void commit_part_begin(
     c->part.attempt = r->attempt;
     c->part.leader = from;
     c->part.has_sinks = has_sinks(c, r);
-    c->part.can_skip_stages = r->wait_ms != 0;
+    c->part.can_skip_stages = r->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
     c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
     commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
 }
@@ -94,8 +94,8 @@ void commit_send_blocked(struct commit *c, uint64_t to)
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     commit_stages_trim(c, &waits);
-    blocked.without = waits.items;
-    blocked.without_count = waits.count;
+    blocked.excluded_stages = waits.items;
+    blocked.excluded_stages_count = waits.count;
     commit_send(c, to, &blocked);
     shuffle_waits_clear(&waits);
 }

@@ -192,7 +192,8 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
     r.step = CONTROL_PREPARE_CUT;
     r.members = ids;
     r.members_count = count;
-    r.wait_ms = commit_can_skip_stages(c) ? c->lead.wait_ms : 0;
+    r.sink_timeout_ms =
+            commit_can_skip_stages(c) ? c->lead.sink_timeout_ms : COMPAT_NO_SINK_TIMEOUT;
     ask_unanswered(c, now_ms, &r);
     free(ids);
 }
@@ -201,7 +202,7 @@ void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
 {
     assert(c->lead.state == COMMIT_LEADING && c->lead.tenure == COMMIT_ESTABLISHED);
     enter_state(c, now_ms, COMMIT_CUTTING, false);
-    c->lead.wait_ms = commit_blocked_wait_ms(c);
+    c->lead.sink_timeout_ms = commit_blocked_sink_timeout_ms(c);
     c->lead.stream_checksum = 0;
     shuffle_names_clear(&c->lead.names);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;

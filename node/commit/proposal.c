@@ -56,7 +56,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
         next->epoch = value.epoch;
     }
     if (c->lead.change == COMMIT_STARTS_HISTORY) {
-        next->former = c->roster.history;
+        next->former_history = c->roster.history;
         next->history = commit_cut_id(value.proposer, value.generation, value.attempt);
     }
     commit_roster_write(next, &value);
@@ -83,8 +83,8 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             /* The plan is valid only for the kind of epoch that it was made for, with or without a
              * cut. If this epoch is of the other kind, the placements wait for a later one. */
             .places_count = has_cut == plan->has_cut ? plan->count : 0,
-            .without = c->exclusions.stages.items,
-            .without_count = has_cut ? c->exclusions.stages.count : 0,
+            .excluded_stages = c->exclusions.stages.items,
+            .excluded_stages_count = has_cut ? c->exclusions.stages.count : 0,
             .names = names.items,
             .names_count = names.count};
     bool has_value = is_useful && set_value(c, plan, r);
@@ -161,7 +161,7 @@ static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 void commit_proposal_on_want(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
-    if (r->forgets) {
+    if (r->forgets_voters) {
         commit_forget_request(c, now_ms, from, r);
         return;
     }

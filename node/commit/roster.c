@@ -25,7 +25,7 @@ void commit_roster_read(struct commit_roster *roster, const struct control_commi
     assert(r->voters_count <= CONTROL_VOTERS_MAX);
     assert(r->leaving_count <= CONTROL_LEAVING_MAX);
     roster->history = r->history;
-    roster->former = r->former;
+    roster->former_history = r->former_history;
     roster->epoch = r->roster_epoch;
     roster->voters_count = r->voters_count;
     roster->leaving_count = r->leaving_count;
@@ -36,7 +36,7 @@ void commit_roster_read(struct commit_roster *roster, const struct control_commi
 void commit_roster_write(const struct commit_roster *roster, struct control_commit *r)
 {
     r->history = roster->history;
-    r->former = roster->former;
+    r->former_history = roster->former_history;
     r->roster_epoch = roster->epoch;
     r->voters = roster->voters;
     r->voters_count = roster->voters_count;

@@ -14,7 +14,7 @@ struct commit_roster {
     /* The id of the history, or 0 if there is none yet. */
     uint64_t history;
     /* The history that a forced recovery has replaced with this one, or 0. */
-    uint64_t former;
+    uint64_t former_history;
     /* The latest epoch that changed the roster. */
     uint64_t epoch;
     /* In ascending order of node id, each with its disk id. */

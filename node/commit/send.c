@@ -54,7 +54,7 @@ static const struct control_commit *copy_record(struct commit *c, const struct c
     }
     copy.places = places;
     copy.names = copy_names(c, r->names, r->names_count);
-    copy.without = copy_waits(c, r->without, r->without_count);
+    copy.excluded_stages = copy_waits(c, r->excluded_stages, r->excluded_stages_count);
     copy.members = actions_copy(&c->actions, r->members, r->members_count * sizeof(*r->members));
     copy.lagging_count = 0;
     copy.voters_count = 0;

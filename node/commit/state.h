@@ -82,7 +82,7 @@ struct commit_report {
 struct commit_slow {
     char stage[SHUFFLE_STAGE_MAX + 1];
     /* The time that its sinks get in the next cut. */
-    uint64_t wait_ms;
+    uint64_t sink_timeout_ms;
 };
 
 /* A member that has stopped answering the leader. */
@@ -192,7 +192,7 @@ struct commit_lead {
     /* When the current phase began. */
     uint64_t phase_started_ms;
     /* The time that sinks have for their part of the running cut. */
-    uint64_t wait_ms;
+    uint64_t sink_timeout_ms;
     /* When the running cut is cancelled. */
     uint64_t deadline_ms;
     /* When unanswered messages are sent again. */

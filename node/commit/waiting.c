@@ -159,6 +159,6 @@ void commit_waiting_tick(struct commit *c, uint64_t now_ms)
 
 void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    shuffle_waits_set(&c->diagnosis.reported, r->without, r->without_count);
+    shuffle_waits_set(&c->diagnosis.reported, r->excluded_stages, r->excluded_stages_count);
     c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
 }

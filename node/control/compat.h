@@ -33,6 +33,12 @@ static inline bool compat_knows_blocked(const struct shuffle_member *node)
     return node->epochs.is_known;
 }
 
+enum {
+    /* The sink timeout of a PREPARE_CUT when the leader or a participant runs release 0.2. Such a
+     * node does not know BLOCKED, so the cut must include all stages or fail as a whole. */
+    COMPAT_NO_SINK_TIMEOUT = 0,
+};
+
 /* Not in 0.2: the node keeps the table of source names. */
 static inline bool compat_knows_names(const struct shuffle_member *node)
 {

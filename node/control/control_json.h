@@ -187,73 +187,115 @@ struct control_node {
     uint64_t incarnation;
 };
 
-/* A message of the commit protocol. A *value* is a PREPARE_CUT, ACCEPT, DECIDED or CANCEL. A
- * *state* is a PROMISE, REFUSE or STATE, all of which carry the sender's whole state. */
+/* A message of the commit protocol. All kinds of message share this struct. Two families of kinds
+ * have almost the same fields:
+ *
+ *   value   A proposal for one epoch: PREPARE_CUT, ACCEPT, DECIDED or CANCEL.
+ *   state   Everything that the sender stores on disk: PROMISE, REFUSE or STATE.
+ *
+ * Every message has the first group of fields below. The table lists what else each kind carries,
+ * and all other fields are zero in a message that was received.
+ *
+ *   ELECT         history
+ *   PREPARE_CUT   a value, members, sink_timeout_ms
+ *   ACCEPT        a value, names
+ *   DECIDED       a value, names
+ *   CANCEL        a value, reason
+ *   PROMISE       a state
+ *   STATE         a state
+ *   REFUSE        a state, attempt, reason
+ *   WRITTEN       attempt, stream_checksum, names
+ *   ACCEPTED      disk
+ *   BLOCKED       attempt, excluded_stages, members
+ *   WANT          places, names, history, roster_epoch, forgets_voters, is_forced */
 struct control_commit {
+    /* --- Every message --- */
+
     enum control_step step;
-    /* The term: its round, which is 0 if there is none, and its leader. */
+    /* The round and the leader of a Paxos term. The round is 0 if there is no term. */
     uint64_t round;
     uint64_t term_leader;
-    /* The epoch that is being decided. In a state, the latest decided epoch. */
+    /* The epoch that is being decided. In a state, ELECT or BLOCKED, it is the latest decided
+     * epoch. In a WANT, it is the epoch whose outcome the sender needs, or 0. */
     uint64_t epoch;
 
-    /* Values: `proposer`, `generation` and `attempt` together identify the cut. WRITTEN, REFUSE and
-     * BLOCKED repeat the attempt. */
+    /* --- Values --- */
+
+    /* These three fields identify the cut (commit_cut_id). WRITTEN, REFUSE and BLOCKED repeat only
+     * the attempt that they answer. */
     uint64_t proposer;
     uint64_t generation;
     uint64_t attempt;
-    /* Values: the epoch commits records. Otherwise it changes only placements, names or the
-     * roster. */
+    /* The stages that the cut skips, each with the reason. BLOCKED lists the stages that cannot be
+     * cut at present. */
+    const struct shuffle_wait *excluded_stages;
+    size_t excluded_stages_count;
+    /* The epoch commits records. Otherwise it changes only placements, names or the roster. */
     bool has_cut;
-    /* The node whose disk alone holds the decisions, or 0 (node/commit/keeper.c). */
-    uint64_t keeper;
 
-    /* The changed placements in a value, all placements in a state, and lost sinks in a WANT. */
+    /* --- Values and states --- */
+
+    /* A value lists the placements that change, and a state lists all placements. A WANT uses the
+     * same form to report lost sinks. */
     const struct shuffle_cut_placement *places;
     size_t places_count;
-    /* PREPARE_CUT and a leader's BLOCKED: the members of the cut, in ascending order of id. */
-    const uint64_t *members;
-    size_t members_count;
-    /* PREPARE_CUT: the time that sinks have for their part. It is 0 if the cut cannot skip
-     * stages. */
-    uint64_t wait_ms;
-    /* The stages that the cut skips. In BLOCKED, the stages that cannot be cut. */
-    const struct shuffle_wait *without;
-    size_t without_count;
-    /* WRITTEN: the sender's checksum of what its sources sent and its sinks received. */
-    uint64_t stream_checksum;
-    /* States: the epoch since which `keeper` has been the keeper. */
-    uint64_t keeper_epoch;
-    /* States: the latest epoch that had a cut. */
-    uint64_t cut_epoch;
-    /* States: the stages that the cut of `cut_epoch` skipped, each with its own latest cut. */
-    const struct control_stage_epoch *lagging;
-    size_t lagging_count;
-    /* Source names: the changed ones in ACCEPT, DECIDED and WRITTEN, all of them in a state, and
-     * the requested one in a WANT. */
+    /* ACCEPT, DECIDED and WRITTEN list the source names that change, and a state lists all names. A
+     * WANT contains the name that it requests. */
     const struct shuffle_name *names;
     size_t names_count;
-    /* States: the latest epoch that removed a name, or 0. */
-    uint64_t removal_epoch;
-    /* States: the log of decided epochs, as node/commit/log.h encodes it. */
-    struct bytes log;
-    /* States: the ACCEPT record that the sender has accepted, if there is one. */
-    struct bytes accepted;
-    struct bytes reason; /* REFUSE, CANCEL */
-
-    /* Values and states carry the roster (node/commit/roster.h). ELECT carries only the sender's
-     * history, and WANT also its `roster_epoch`. */
+    /* The node whose disk alone holds the decisions, or 0 (node/commit/keeper.c). */
+    uint64_t keeper;
+    /* The remaining fields of this group are the roster, which node/commit/roster.h describes. */
     uint64_t history;
-    uint64_t former;
+    uint64_t former_history;
     uint64_t roster_epoch;
     const struct control_node *voters;
     size_t voters_count;
     const struct control_node *leaving;
     size_t leaving_count;
-    /* States and ACCEPTED: the sender's disk id. Weft 0.3 and earlier send none. */
+
+    /* --- States --- */
+
+    /* The log of decided epochs, as node/commit/log.h encodes it. */
+    struct bytes log;
+    /* The ACCEPT record that the sender has accepted. It is empty if there is none. */
+    struct bytes accepted;
+    /* The epoch since which `keeper` has been the keeper. */
+    uint64_t keeper_epoch;
+    /* The latest epoch that had a cut. */
+    uint64_t cut_epoch;
+    /* The stages that the cut of `cut_epoch` skipped, each with the epoch of its own latest cut. */
+    const struct control_stage_epoch *lagging;
+    size_t lagging_count;
+    /* The latest epoch that removed a source name, or 0. */
+    uint64_t removal_epoch;
+    /* The sender's disk id, which ACCEPTED carries too. Weft 0.3 and earlier send none. */
     uint64_t disk;
-    /* WANT: remove the absent voters, if necessary by a forced recovery. */
-    bool forgets;
+
+    /* --- PREPARE_CUT --- */
+
+    /* The members of the cut, in ascending order of id. A BLOCKED from the leader lists the members
+     * of the next cut. */
+    const uint64_t *members;
+    size_t members_count;
+    /* The time that sinks have to sync their records, or COMPAT_NO_SINK_TIMEOUT (compat.h). */
+    uint64_t sink_timeout_ms;
+
+    /* --- WRITTEN --- */
+
+    /* The sender's checksum of what its sources have sent and its sinks have received. */
+    uint64_t stream_checksum;
+
+    /* --- REFUSE and CANCEL --- */
+
+    /* A description of the cause, which may be empty. */
+    struct bytes reason;
+
+    /* --- WANT --- */
+
+    /* The sender asks the leader to remove the absent voters (`weft forget node`). */
+    bool forgets_voters;
+    /* The leader may use a forced recovery to remove them. */
     bool is_forced;
 };
 

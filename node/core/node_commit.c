@@ -160,9 +160,9 @@ static void begin_cut(struct node *n, const struct control_commit *r)
                     .members_count = r->members_count,
                     .moving = stages,
                     .moving_count = r->places_count,
-                    .without = r->without,
-                    .without_count = r->without_count,
-                    .wait_ms = r->wait_ms});
+                    .without = r->excluded_stages,
+                    .without_count = r->excluded_stages_count,
+                    .wait_ms = r->sink_timeout_ms});
 }
 
 static void pass_outcome(struct node *n, const struct commit_action *action)

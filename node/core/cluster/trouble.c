@@ -73,7 +73,7 @@ static void check_voters(struct node *n)
     const struct commit_roster *roster = &n->commit.roster;
     const struct commit_roster *logged = &n->commit_watch.roster;
 
-    if (roster->former != 0 && roster->former == logged->history) {
+    if (roster->former_history != 0 && roster->former_history == logged->history) {
         node_log(n, NODE_WARNING,
                 "the cluster was recovered by force; commits that only the absent voters knew are "
                 "lost");

@@ -27,7 +27,7 @@ void report_add_voters(struct json_object *object, const struct node *n)
 static bool has_recovered(const struct commit_roster *roster, const struct commit_forget *command)
 {
     return command->is_forced && roster->history != command->history &&
-           (command->is_recovery || roster->former != 0);
+           (command->is_recovery || roster->former_history != 0);
 }
 
 char *report_forgotten(const struct node *n, const struct local_forget *forget)

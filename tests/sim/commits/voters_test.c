@@ -262,7 +262,7 @@ TEST(forced_recovery_resumes_a_waiting_source)
     assert_false(world_program_has_ended(c.w, source));
     assert_int_equal(operator_forget(c.w, 3, both, NULL), 0);
     expect_exit(c.w, source, WORLD_DONE, PATIENCE_MS);
-    assert_int_equal(c.all.agreement.roster.former, history);
+    assert_int_equal(c.all.agreement.roster.former_history, history);
     world_restart(c.w, 1, false);
     world_restart(c.w, 2, false);
     await(&c, has_voters, 3);

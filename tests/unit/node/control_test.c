@@ -1083,7 +1083,7 @@ FIXTURE_TEST(state_carries_its_roster_and_disk_id)
                                                  "\"leaving\":{\"4\":\"12\"},\"disk\":\"5843\""));
 
     assert_int_equal(r.history, 9021);
-    assert_int_equal(r.former, 17);
+    assert_int_equal(r.former_history, 17);
     assert_int_equal(r.roster_epoch, 6);
     assert_int_equal(r.voters_count, 2);
     assert_int_equal(r.voters[1].id, 3);

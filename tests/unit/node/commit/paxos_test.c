@@ -915,7 +915,7 @@ TEST(forced_recovery_founds_a_history_despite_an_accepted_list)
 
     recover(c, 0);
     run_until_epoch(c, 0, head + 1);
-    assert_int_equal(leader->roster.former, history);
+    assert_int_equal(leader->roster.former_history, history);
     close_cluster(c);
 }
 
