@@ -19,33 +19,33 @@ static bool continues_state(const struct commit *c, const struct control_commit 
 
 /* The acceptor's rule: it takes part only in the next epoch of its own history, and only in a term
  * that is at least as high as the one that it has promised. */
-static bool is_next(const struct commit *c, const struct control_commit *r)
+static bool may_take_part(const struct commit *c, const struct control_commit *msg)
 {
-    return commit_compare_terms(commit_term_of(r), c->acceptor.promised) >= 0 &&
-           continues_state(c, r);
+    return commit_compare_terms(commit_term_of(msg), c->acceptor.promised) >= 0 &&
+           continues_state(c, msg);
 }
 
 /* A node with a history promises only to leaders of that history. Leaders of earlier releases send
  * no history, and learn from the refusal that they can no longer decide. */
 static void on_elect(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *elect)
 {
-    if (commit_compare_terms(commit_term_of(r), c->acceptor.promised) < 0 ||
-            (c->roster.history != 0 && r->history != c->roster.history)) {
+    if (commit_compare_terms(commit_term_of(elect), c->acceptor.promised) < 0 ||
+            (c->roster.history != 0 && elect->history != c->roster.history)) {
         refuse(c, from, 0);
         return;
     }
-    c->acceptor.promised = commit_term_of(r);
+    c->acceptor.promised = commit_term_of(elect);
     commit_disk_answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
 }
 
 static void on_prepare(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare)
 {
-    uint64_t cut_id = commit_cut_id(r->proposer, r->generation, r->attempt);
+    uint64_t cut_id = commit_cut_id(prepare->proposer, prepare->generation, prepare->attempt);
 
-    if (!is_next(c, r)) {
-        refuse(c, from, r->attempt);
+    if (!may_take_part(c, prepare)) {
+        refuse(c, from, prepare->attempt);
         return;
     }
     if (c->part.cut_id == cut_id) {
@@ -55,108 +55,108 @@ static void on_prepare(
         }
         return;
     }
-    c->acceptor.promised = commit_term_of(r);
-    commit_part_begin(c, now_ms, from, r);
+    c->acceptor.promised = commit_term_of(prepare);
+    commit_part_begin(c, now_ms, from, prepare);
 }
 
 static void on_accept(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *value)
 {
-    if (!is_next(c, r) || !commit_copy_value(c, &c->acceptor.accepted, r)) {
-        refuse(c, from, r->attempt);
+    if (!may_take_part(c, value) || !commit_copy_value(c, &c->acceptor.accepted, value)) {
+        refuse(c, from, value->attempt);
         return;
     }
-    c->acceptor.promised = commit_term_of(r);
+    c->acceptor.promised = commit_term_of(value);
     commit_disk_answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
 }
 
 static void on_decided(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *value)
 {
-    bool is_newer = r->epoch > commit_log_head(&c->log);
+    bool is_newer = value->epoch > commit_log_head(&c->log);
 
-    if (is_newer && commit_history_of_proposer(r) == c->roster.history &&
-            commit_compare_terms(commit_term_of(r), c->lead.term) != 0) {
-        commit_lead_yield(c, r->round);
+    if (is_newer && commit_history_of_proposer(value) == c->roster.history &&
+            commit_compare_terms(commit_term_of(value), c->lead.term) != 0) {
+        commit_lead_yield(c, value->round);
     }
-    if (continues_state(c, r)) {
-        commit_apply(c, now_ms, r);
+    if (continues_state(c, value)) {
+        commit_apply(c, now_ms, value);
     } else if (is_newer) {
         commit_request_state(c, from);
     }
 }
 
-static void on_cancel(struct commit *c, const struct control_commit *r)
+static void on_cancel(struct commit *c, const struct control_commit *cancel)
 {
-    if (c->part.cut_id == commit_cut_id(r->proposer, r->generation, r->attempt)) {
+    if (c->part.cut_id == commit_cut_id(cancel->proposer, cancel->generation, cancel->attempt)) {
         commit_part_cancel(c, SHUFFLE_OUTCOME_ABORTED);
     }
 }
 
 /* A state with more epochs shows that another leader is active. */
-static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *state)
 {
-    if (r->history == c->roster.history && r->epoch > commit_log_head(&c->log)) {
-        commit_lead_yield(c, r->round);
+    if (state->history == c->roster.history && state->epoch > commit_log_head(&c->log)) {
+        commit_lead_yield(c, state->round);
     }
-    commit_catch_up(c, now_ms, r);
+    commit_catch_up(c, now_ms, state);
 }
 
 /* A BLOCKED from a member lists the stages that it cannot cut. One from the leader lists all
  * waiting stages. */
 static void on_blocked(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
     if (commit_leader(c) == c->options.id) {
-        commit_lead_receive(c, now_ms, from, r);
+        commit_lead_receive(c, now_ms, from, msg);
     } else {
-        commit_waiting_on_report(c, now_ms, r);
-        commit_set_members(c, r);
+        commit_waiting_on_report(c, now_ms, msg);
+        commit_emit_members(c, msg);
     }
 }
 
 bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
         struct bytes text)
 {
-    struct control_commit r;
+    struct control_commit msg;
 
-    if (!control_read_commit(memory, text, &r)) {
+    if (!control_read_commit(memory, text, &msg)) {
         return false;
     }
     if (!c->options.has_disk) {
         return true;
     }
     if (from == commit_leader(c)) {
-        c->unanswered_ms = 0;
+        c->unanswered_since_ms = 0;
     }
-    switch (r.step) {
+    switch (msg.step) {
     case CONTROL_ELECT:
-        on_elect(c, now_ms, from, &r);
+        on_elect(c, now_ms, from, &msg);
         break;
     case CONTROL_PREPARE_CUT:
-        on_prepare(c, now_ms, from, &r);
+        on_prepare(c, now_ms, from, &msg);
         break;
     case CONTROL_ACCEPT:
-        on_accept(c, now_ms, from, &r);
+        on_accept(c, now_ms, from, &msg);
         break;
     case CONTROL_DECIDED:
-        on_decided(c, now_ms, from, &r);
+        on_decided(c, now_ms, from, &msg);
         break;
     case CONTROL_CANCEL:
-        on_cancel(c, &r);
+        on_cancel(c, &msg);
         break;
     case CONTROL_STATE:
-        on_member_state(c, now_ms, &r);
+        on_member_state(c, now_ms, &msg);
         break;
     case CONTROL_BLOCKED:
-        on_blocked(c, now_ms, from, &r);
+        on_blocked(c, now_ms, from, &msg);
         break;
     case CONTROL_PROMISE:
     case CONTROL_WRITTEN:
     case CONTROL_ACCEPTED:
     case CONTROL_REFUSE:
     case CONTROL_WANT:
-        commit_lead_receive(c, now_ms, from, &r);
+        commit_lead_receive(c, now_ms, from, &msg);
         break;
     }
     commit_tick(c, now_ms);

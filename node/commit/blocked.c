@@ -43,7 +43,7 @@ void commit_blocked_reset(struct commit *c)
     c->exclusions.slow_count = 0;
     c->exclusions.silent_count = 0;
     shuffle_waits_clear(&c->exclusions.stages);
-    c->exclusions.watch_ms = DEADLINE_NEVER;
+    c->exclusions.next_check_ms = DEADLINE_NEVER;
     c->exclusions.review_ms = DEADLINE_NEVER;
 }
 
@@ -56,8 +56,8 @@ void commit_blocked_close(struct commit *c)
 
 void commit_blocked_watch(struct commit *c, uint64_t now_ms)
 {
-    if (c->exclusions.watch_ms == DEADLINE_NEVER) {
-        c->exclusions.watch_ms = now_ms + WATCH_MS;
+    if (c->exclusions.next_check_ms == DEADLINE_NEVER) {
+        c->exclusions.next_check_ms = now_ms + WATCH_MS;
     }
 }
 
@@ -70,7 +70,7 @@ void commit_blocked_clear_silent(struct commit *c)
 
 void commit_blocked_note_connected(struct commit *c)
 {
-    c->exclusions.is_cut_off = false;
+    c->exclusions.is_isolated = false;
 }
 
 bool commit_is_silent(const struct commit *c, uint64_t id)
@@ -90,7 +90,7 @@ static void remove_silent(struct commit *c, size_t i)
 
 /* Only an answer proves that the member can hear the leader, because each direction has its own
  * connection. */
-void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
+void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from)
 {
     for (size_t i = 0; i < c->exclusions.silent_count; i++) {
         if (c->exclusions.silent[i].id == from) {
@@ -114,7 +114,7 @@ static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
     }
 }
 
-bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
+bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool with_old_releases)
 {
     size_t before = c->exclusions.silent_count;
 
@@ -123,13 +123,13 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
         const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
         if (!participant->has_answered && participant->id != c->options.id && entry != NULL &&
-                (is_all || compat_knows_blocked(&entry->facts)) &&
+                (with_old_releases || compat_knows_blocked(&entry->facts)) &&
                 now_ms >= participant->heard_ms + SILENT_MS) {
             add_silent(c, now_ms, participant->id);
         }
     }
     if (2 * c->exclusions.silent_count > c->lead.participants_count) {
-        c->exclusions.is_cut_off = true;
+        c->exclusions.is_isolated = true;
     }
     return c->exclusions.silent_count > before;
 }
@@ -250,7 +250,7 @@ static bool is_excluded(const struct commit *c, const char *stage)
     return shuffle_waits_find(&c->exclusions.stages, bytes_text(stage)) != NULL;
 }
 
-void commit_blocked_decided(struct commit *c, uint64_t now_ms)
+void commit_blocked_on_decided(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0;
             now_ms < c->lead.phase_started_ms + SINK_TIMEOUT_MS && i < c->exclusions.slow_count;) {
@@ -285,7 +285,7 @@ uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
 
 /* --- blocked stages --- */
 
-static struct commit_report *report_of(struct commit *c, uint64_t node)
+static struct commit_report *find_or_add_report(struct commit *c, uint64_t node)
 {
     for (size_t i = 0; i < c->exclusions.reports_count; i++) {
         if (c->exclusions.reports[i].node == node) {
@@ -316,37 +316,38 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 
 /* Returns whether the report names a stage of the running cut. It also counts the report as a
  * keepalive, and notes the stages that were late. */
-static bool fails_cut(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+static bool apply_report_to_cut(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
     struct commit_participant *participant = commit_find_participant(&c->lead, from);
     struct control_commit value;
     bool is_failed = false;
 
-    if (c->lead.state != COMMIT_CUTTING || r->attempt != c->lead.attempts || participant == NULL) {
+    if (c->lead.state != COMMIT_CUTTING || msg->attempt != c->lead.attempts ||
+            participant == NULL) {
         return false;
     }
     participant->heard_ms = now_ms;
     value = commit_read_value(c, &c->lead.value);
-    for (size_t i = 0; i < r->excluded_stages_count; i++) {
-        if (commit_skips_stage(&value, r->excluded_stages[i].stage)) {
+    for (size_t i = 0; i < msg->excluded_stages_count; i++) {
+        if (commit_skips_stage(&value, msg->excluded_stages[i].stage)) {
             continue;
         }
         is_failed = true;
         if (now_ms >= c->lead.phase_started_ms + c->lead.sink_timeout_ms) {
-            note_late(c, r->excluded_stages[i].stage);
+            note_late(c, msg->excluded_stages[i].stage);
         }
     }
     return is_failed;
 }
 
-bool commit_blocked_report(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+bool commit_blocked_on_report(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
-    struct commit_report *report = report_of(c, from);
-    bool is_failed = fails_cut(c, now_ms, from, r);
+    struct commit_report *report = find_or_add_report(c, from);
+    bool is_failed = apply_report_to_cut(c, now_ms, from, msg);
 
-    shuffle_waits_set(&report->blocked, r->excluded_stages, r->excluded_stages_count);
+    shuffle_waits_set(&report->blocked, msg->excluded_stages, msg->excluded_stages_count);
     report->until_ms = now_ms + REPORT_MS;
     commit_blocked_update(c, now_ms);
     return is_failed;
@@ -398,10 +399,10 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
         }
     }
     shuffle_waits_update(&c->exclusions.stages, &found, now_ms);
-    if (c->exclusions.watch_ms == DEADLINE_NEVER &&
+    if (c->exclusions.next_check_ms == DEADLINE_NEVER &&
             (c->exclusions.stages.count > 0 || c->exclusions.silent_count > 0 ||
                     is_any_lost_attached(c))) {
-        c->exclusions.watch_ms = now_ms + WATCH_MS;
+        c->exclusions.next_check_ms = now_ms + WATCH_MS;
     }
 }
 
@@ -422,7 +423,7 @@ bool commit_blocked_has_stage_to_cut(const struct commit *c)
 
 /* Probes the silent members with the ELECT of the current term, which they answer with a
  * promise. */
-static void ask_silent(struct commit *c)
+static void probe_silent(struct commit *c)
 {
     const struct control_commit elect = commit_lead_elect_record(c);
 
@@ -461,7 +462,7 @@ static void report_waiting(struct commit *c)
             commit_send(c, entry->facts.id, &blocked);
         }
     }
-    commit_set_members(c, &blocked);
+    commit_emit_members(c, &blocked);
     shuffle_waits_clear(&waits);
     free(ids);
 }
@@ -474,19 +475,19 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
         c->exclusions.review_ms = DEADLINE_NEVER;
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
-    if (now_ms < c->exclusions.watch_ms) {
+    if (now_ms < c->exclusions.next_check_ms) {
         return;
     }
-    c->exclusions.watch_ms = DEADLINE_NEVER;
+    c->exclusions.next_check_ms = DEADLINE_NEVER;
     check_silent(c, now_ms);
     report_attached_lost(c);
     commit_blocked_update(c, now_ms);
     commit_waiting_update(c, now_ms);
     if (was_waiting || c->waiting.count > 0) {
         report_waiting(c);
-        c->exclusions.watch_ms = now_ms + WATCH_MS;
+        c->exclusions.next_check_ms = now_ms + WATCH_MS;
     }
     if (c->lead.state >= COMMIT_LEADING) {
-        ask_silent(c);
+        probe_silent(c);
     }
 }

@@ -20,24 +20,25 @@ enum {
 static bool restore(struct commit *c, const char *stored)
 {
     struct control_memory memory;
-    struct control_commit r;
+    struct control_commit state;
     struct control_commit accepted;
     bool ok;
 
     control_memory_init(&memory);
-    ok = control_read_commit(&memory, bytes_text(stored), &r) && r.step == CONTROL_STATE &&
-         commit_log_merge(&c->log, r.log) &&
-         (r.accepted.size == 0 || (control_read_commit(&c->memory, r.accepted, &accepted) &&
-                                          commit_copy_value(c, &c->acceptor.accepted, &accepted)));
+    ok = control_read_commit(&memory, bytes_text(stored), &state) && state.step == CONTROL_STATE &&
+         commit_log_merge(&c->log, state.log) &&
+         (state.accepted.size == 0 ||
+                 (control_read_commit(&c->memory, state.accepted, &accepted) &&
+                         commit_copy_value(c, &c->acceptor.accepted, &accepted)));
     if (ok) {
-        c->acceptor.promised = commit_term_of(&r);
-        commit_roster_read(&c->roster, &r);
-        commit_self(c)->epochs.history = r.history;
-        commit_self(c)->epochs.disk = r.disk;
-        c->keeper = r.keeper;
-        c->keeper_epoch = r.keeper_epoch != 0 ? r.keeper_epoch : r.epoch;
-        commit_take_places(c, &r);
-        commit_names_replace(c, &r, 0);
+        c->acceptor.promised = commit_term_of(&state);
+        commit_roster_read(&c->roster, &state);
+        commit_self(c)->epochs.history = state.history;
+        commit_self(c)->epochs.disk = state.disk;
+        c->keeper = state.keeper;
+        c->keeper_epoch = state.keeper_epoch != 0 ? state.keeper_epoch : state.epoch;
+        commit_replace_places(c, &state);
+        commit_names_replace(c, &state, 0);
         c->startup.may_be_stale = c->places_count > 0;
     }
     control_memory_close(&memory);
@@ -60,7 +61,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = DEADLINE_NEVER;
     c->part.keepalive_ms = DEADLINE_NEVER;
-    c->exclusions.watch_ms = DEADLINE_NEVER;
+    c->exclusions.next_check_ms = DEADLINE_NEVER;
     c->histories.request_ms = DEADLINE_NEVER;
     actions_init(&c->actions, sizeof(struct commit_action));
     control_memory_init(&c->memory);
@@ -75,7 +76,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                 "it, but the node will forget what was committed");
     }
     if (commit_self(c)->epochs.disk == 0) {
-        commit_history_draw_disk(c); /* It is stored with the first promise. */
+        commit_history_renew_disk_id(c); /* It is stored with the first promise. */
     }
     return 0;
 }
@@ -159,22 +160,22 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     members_changed(c, now_ms);
 }
 
-void commit_want_record(struct commit *c, uint64_t now_ms, const struct control_commit *want)
+void commit_send_want(struct commit *c, uint64_t now_ms, const struct control_commit *want)
 {
     uint64_t leader = commit_leader(c);
 
     if (leader != 0) {
         commit_send(c, leader, want);
     }
-    if (leader != c->options.id && c->unanswered_ms == 0) {
-        c->unanswered_ms = now_ms;
+    if (leader != c->options.id && c->unanswered_since_ms == 0) {
+        c->unanswered_since_ms = now_ms;
     }
     commit_tick(c, now_ms);
 }
 
 void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
-    commit_want_record(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
+    commit_send_want(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
 }
 
 void commit_request_epoch(
@@ -190,7 +191,7 @@ void commit_request_epoch(
         shuffle_wire_put_sink(&w, sink);
         lost.sinks.packed = writer_bytes(&w);
     }
-    commit_want_record(c, now_ms, &record);
+    commit_send_want(c, now_ms, &record);
 }
 
 /* --- time and state --- */
@@ -221,17 +222,18 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
 
 /* Updates what this node publishes in gossip, which also reaches nodes that have no connection to
  * it. */
-static void update_epochs(struct commit *c, uint64_t now_ms)
+static void update_published_facts(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
 
     commit_keeper_publish(c);
     if (commit_leader(c) == c->options.id) {
-        c->unanswered_ms = 0;
+        c->unanswered_since_ms = 0;
     }
     own->is_disk_failing = c->disk.is_failing;
-    own->can_lead = !c->disk.is_failing && !c->exclusions.is_cut_off;
-    own->is_waiting = c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS;
+    own->can_lead = !c->disk.is_failing && !c->exclusions.is_isolated;
+    own->is_waiting =
+            c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS;
 }
 
 void commit_tick(struct commit *c, uint64_t now_ms)
@@ -240,7 +242,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
         return;
     }
     commit_disk_tick(c, now_ms);
-    update_epochs(c, now_ms);
+    update_published_facts(c, now_ms);
     commit_part_report_disk(c, now_ms);
     commit_history_tick(c, now_ms);
     commit_lead_tick(c, now_ms);

@@ -63,7 +63,7 @@
 enum commit_removal {
     COMMIT_FORGOTTEN, /* by `weft forget source` */
     COMMIT_EVICTED, /* to make room for another name */
-    COMMIT_REMOVED_MEANWHILE, /* in an epoch that this node has missed */
+    COMMIT_REMOVED_IN_MISSED_EPOCH, /* in an epoch that this node has missed */
 };
 
 enum commit_action_type {

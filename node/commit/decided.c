@@ -3,46 +3,47 @@
 
 /* Promises are valid only for the voters or the keeper for which they were collected, so a leader
  * that learns of a change has to be elected again. */
-static void set_deciders(struct commit *c, const struct control_commit *r)
+static void adopt_roster_and_keeper(struct commit *c, const struct control_commit *decided)
 {
-    bool has_changed = r->history != c->roster.history || r->roster_epoch != c->roster.epoch ||
-                       (r->history == 0 && r->keeper != c->keeper);
+    bool has_changed = decided->history != c->roster.history ||
+                       decided->roster_epoch != c->roster.epoch ||
+                       (decided->history == 0 && decided->keeper != c->keeper);
 
-    if (c->keeper != r->keeper || c->keeper_epoch == 0) {
-        c->keeper = r->keeper;
+    if (c->keeper != decided->keeper || c->keeper_epoch == 0) {
+        c->keeper = decided->keeper;
         c->keeper_epoch = commit_log_head(&c->log);
     }
-    if (r->history != c->roster.history) {
-        commit_self(c)->epochs.history = r->history;
+    if (decided->history != c->roster.history) {
+        commit_self(c)->epochs.history = decided->history;
     }
-    commit_roster_read(&c->roster, r);
+    commit_roster_read(&c->roster, decided);
     if (has_changed) {
         commit_forget_cancel(c);
         commit_lead_step_down(c);
     }
 }
 
-static void set_decided(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+static void finish_learning(struct commit *c, uint64_t now_ms, const struct control_commit *decided)
 {
-    if (r->former_history != 0 && r->former_history == c->roster.history) {
+    if (decided->former_history != 0 && decided->former_history == c->roster.history) {
         commit_history_note_recovery(c, now_ms);
     }
-    set_deciders(c, r);
+    adopt_roster_and_keeper(c, decided);
     if (c->acceptor.accepted.epoch <= commit_log_head(&c->log)) {
         commit_free_value(&c->acceptor.accepted);
     }
-    commit_disk_save(c, now_ms);
+    commit_disk_mark_dirty(c, now_ms);
 }
 
 /* The cut of the latest epoch included all stages but those in `excluded_stages`. */
-static void note_cut(struct commit *c, const struct control_commit *r)
+static void note_cut(struct commit *c, const struct control_commit *value)
 {
     for (size_t i = 0; i < c->places_count; i++) {
-        if (!commit_skips_stage(r, bytes_text(c->places[i].stage))) {
-            c->places[i].cut_epoch = r->epoch;
+        if (!commit_skips_stage(value, bytes_text(c->places[i].stage))) {
+            c->places[i].cut_epoch = value->epoch;
         }
     }
-    c->cut_epoch = r->epoch;
+    c->cut_epoch = value->epoch;
 }
 
 /* Placements that were restored from disk reach the streams only once they are known to be current.
@@ -50,58 +51,59 @@ static void note_cut(struct commit *c, const struct control_commit *r)
 void commit_confirm_places(struct commit *c)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
-    const struct control_commit r = {.places = places, .places_count = c->places_count};
+    const struct control_commit current = {.places = places, .places_count = c->places_count};
 
     for (size_t i = 0; i < c->places_count; i++) {
         places[i] =
                 (struct shuffle_cut_placement){bytes_text(c->places[i].stage), c->places[i].sinks};
     }
     if (c->startup.may_be_stale) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_OUTCOME, .record = &r});
+        commit_emit(c, (struct commit_action){.type = COMMIT_OUTCOME, .record = &current});
     }
     c->startup.may_be_stale = false;
 }
 
-void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value)
 {
-    uint64_t cut_id = commit_cut_id(r->proposer, r->generation, r->attempt);
+    uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
     struct commit_action action = commit_part_end(
             c, c->part.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
-    assert(r->epoch == commit_log_head(&c->log) + 1);
+    assert(value->epoch == commit_log_head(&c->log) + 1);
     commit_confirm_places(c);
-    commit_log_add(&c->log, r->epoch, r->proposer, r->generation, r->attempt);
-    if (r->has_cut) {
-        note_cut(c, r);
+    commit_log_add(&c->log, value->epoch, value->proposer, value->generation, value->attempt);
+    if (value->has_cut) {
+        note_cut(c, value);
     }
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
         commit_blocked_note_connected(c);
     }
-    commit_set_places(c, r->places, r->places_count);
-    action.record = r;
+    commit_set_places(c, value->places, value->places_count);
+    action.record = value;
     commit_emit(c, action);
-    commit_names_apply(c, r);
-    set_decided(c, now_ms, r);
+    commit_names_apply(c, value);
+    finish_learning(c, now_ms, value);
 }
 
-void commit_take_places(struct commit *c, const struct control_commit *r)
+void commit_replace_places(struct commit *c, const struct control_commit *state)
 {
-    c->cut_epoch = r->cut_epoch;
+    c->cut_epoch = state->cut_epoch;
     commit_clear_places(c);
-    commit_set_places(c, r->places, r->places_count);
-    for (size_t i = 0; i < r->lagging_count; i++) {
+    commit_set_places(c, state->places, state->places_count);
+    for (size_t i = 0; i < state->lagging_count; i++) {
         struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_find_place(c, r->lagging[i].stage);
+                (struct commit_place *)(uintptr_t)commit_find_place(c, state->lagging[i].stage);
 
         if (place != NULL) {
-            place->cut_epoch = r->lagging[i].epoch;
+            place->cut_epoch = state->lagging[i].epoch;
         }
     }
 }
 
 /* Ends the local sources and sinks of each stage that was cut without this node after the epoch
- * `head`. `own` is the epoch of a cut in which this node did take part, or 0. */
-static void end_missed(struct commit *c, uint64_t head, uint64_t own)
+ * `previous_head`. `own_cut_epoch` is the epoch of a cut in which this node did take part, or 0. */
+static void end_streams_that_missed_a_cut(
+        struct commit *c, uint64_t previous_head, uint64_t own_cut_epoch)
 {
     struct shuffle_wait spared[COMMIT_STAGES_MAX];
     size_t count = 0;
@@ -109,7 +111,7 @@ static void end_missed(struct commit *c, uint64_t head, uint64_t own)
     for (size_t i = 0; i < c->places_count; i++) {
         const struct commit_place *place = &c->places[i];
 
-        if (place->cut_epoch <= head || place->cut_epoch == own) {
+        if (place->cut_epoch <= previous_head || place->cut_epoch == own_cut_epoch) {
             spared[count++] = (struct shuffle_wait){.stage = bytes_text(place->stage)};
         }
     }
@@ -117,60 +119,61 @@ static void end_missed(struct commit *c, uint64_t head, uint64_t own)
             (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
 }
 
-/* Adopts the decided state `r` of another node. The cases are, in order:
+/* Adopts the decided state `msg` of another node. The cases are, in order:
  *
- *   1. `r` belongs to a history that this node cannot join, or contradicts its log: ignore it.
- *   2. `r` has no newer epoch: at most, it confirms the placements or supplies the roster.
+ *   1. `msg` belongs to a history that this node cannot join, or contradicts its log: ignore it.
+ *   2. `msg` has no newer epoch: at most, it confirms the placements or supplies the roster.
  *   3. This node is still starting and has no cut or streams to end: copy the state.
  *   4. Otherwise, end the running cut with the outcome that the log shows, end the streams that
  *      have missed a cut, and then apply the new placements and names. */
-void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state)
 {
-    bool is_other_history = r->history != c->roster.history;
+    bool is_other_history = state->history != c->roster.history;
     enum shuffle_outcome_code outcome;
     struct commit_action action;
-    uint64_t head;
-    uint64_t own;
+    uint64_t previous_head;
+    uint64_t own_cut_epoch;
 
-    if (is_other_history ? !commit_history_join(c, r) : commit_history_has_diverged(c, r)) {
+    if (is_other_history ? !commit_history_join(c, state) : commit_history_has_diverged(c, state)) {
         return;
     }
-    head = commit_log_head(&c->log);
-    if (r->epoch == head && c->startup.has_joined) {
+    previous_head = commit_log_head(&c->log);
+    if (state->epoch == previous_head && c->startup.has_joined) {
         commit_confirm_places(c);
     }
-    if (r->epoch == head && is_other_history) {
+    if (state->epoch == previous_head && is_other_history) {
         /* Only the roster is missing, as when an earlier release has rewritten the state. */
-        set_decided(c, now_ms, r);
+        finish_learning(c, now_ms, state);
     }
-    if (r->epoch <= head || !commit_log_merge(&c->log, r->log)) {
+    if (state->epoch <= previous_head || !commit_log_merge(&c->log, state->log)) {
         return;
     }
     /* The leader may include a node in epochs before that node considers itself joined. Its part in
      * a cut and its running streams must then be ended like those of any other node. */
     if (!c->startup.has_joined && c->part.cut_id == 0 &&
             (c->startup.may_be_stale || c->places_count == 0)) {
-        commit_take_places(c, r);
-        commit_names_replace(c, r, head);
+        commit_replace_places(c, state);
+        commit_names_replace(c, state, previous_head);
         c->startup.may_be_stale = true;
-        set_decided(c, now_ms, r);
+        finish_learning(c, now_ms, state);
         return;
     }
     outcome = c->part.cut_id == 0 ? SHUFFLE_OUTCOME_UNKNOWN
                                   : commit_log_find(&c->log, c->part.epoch, c->part.cut_id);
-    own = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
+    own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
     action = commit_part_end(c, outcome);
-    commit_take_places(c, r);
-    if (r->cut_epoch > head && r->cut_epoch != own && !c->startup.may_be_stale) {
+    commit_replace_places(c, state);
+    if (state->cut_epoch > previous_head && state->cut_epoch != own_cut_epoch &&
+            !c->startup.may_be_stale) {
         /* The old sinks must end before the new placements, which may name new sinks, take
          * effect. */
         commit_emit(c, action);
-        end_missed(c, head, own);
+        end_streams_that_missed_a_cut(c, previous_head, own_cut_epoch);
         action = (struct commit_action){.type = COMMIT_OUTCOME};
     }
-    action.record = r;
+    action.record = state;
     commit_emit(c, action);
-    commit_names_replace(c, r, head);
+    commit_names_replace(c, state, previous_head);
     c->startup.may_be_stale = false;
-    set_decided(c, now_ms, r);
+    finish_learning(c, now_ms, state);
 }

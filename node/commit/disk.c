@@ -19,12 +19,12 @@ enum {
     STORE_MAX_MS = 2000, /* A disk that takes longer for a write counts as failing. */
 };
 
-void commit_store_state(struct commit *c, uint64_t now_ms)
+void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
 {
     if (c->disk.is_storing || !c->disk.is_dirty || now_ms < c->disk.retry_ms) {
         return;
     }
-    if (!commit_write_state(c, CONTROL_STATE, 0, "")) {
+    if (!commit_encode_state(c, CONTROL_STATE, 0, "")) {
         commit_emit(c, (struct commit_action){.type = COMMIT_STORE_FAILED,
                                .text = "the placements of all stages and the names of their "
                                        "sources exceed the limit of 1 MiB"});
@@ -40,10 +40,10 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
     commit_emit(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
 }
 
-void commit_disk_save(struct commit *c, uint64_t now_ms)
+void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms)
 {
     c->disk.is_dirty = true;
-    commit_store_state(c, now_ms);
+    commit_disk_begin_write(c, now_ms);
 }
 
 /* A waiting answer is replaced, because it belongs to a lower term or an earlier phase. */
@@ -52,7 +52,7 @@ void commit_disk_answer_when_stored(
 {
     assert(answer == CONTROL_PROMISE || answer == CONTROL_WRITTEN || answer == CONTROL_ACCEPTED);
     c->disk.next_answer = (struct commit_answer){.to = to, .step = answer};
-    commit_disk_save(c, now_ms);
+    commit_disk_mark_dirty(c, now_ms);
 }
 
 static void answer_step(struct commit *c, uint64_t to, enum control_step step)
@@ -100,7 +100,7 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
 
 void commit_disk_tick(struct commit *c, uint64_t now_ms)
 {
-    commit_store_state(c, now_ms);
+    commit_disk_begin_write(c, now_ms);
     if (c->disk.is_storing && now_ms >= c->disk.begun_ms + STORE_MAX_MS) {
         c->disk.is_failing = true;
     }

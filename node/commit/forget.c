@@ -157,7 +157,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
 
     *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);
     if (code == 0 && (has_voter || may_force)) {
-        commit_want_record(c, now_ms, &want);
+        commit_send_want(c, now_ms, &want);
     } else if (code == 0 && !commit_roster_is_confirmed(c)) {
         /* This node may have missed the epoch that confirms the new roster. */
         commit_want_outcome(c, now_ms, c->roster.epoch + 1);

@@ -25,7 +25,7 @@ enum {
 };
 
 /* The history as it is published in gossip. */
-static uint64_t published(const struct commit *c)
+static uint64_t published_history(const struct commit *c)
 {
     return commit_self(c)->epochs.history;
 }
@@ -35,7 +35,7 @@ static bool is_history_id(uint64_t history)
     return history != 0 && history != COMMIT_HISTORY_DIVERGED;
 }
 
-void commit_history_draw_disk(struct commit *c)
+void commit_history_renew_disk_id(struct commit *c)
 {
     uint64_t *disk = &commit_self(c)->epochs.disk;
     const uint64_t parts[] = {c->options.seed, c->options.id, c->options.generation, *disk};
@@ -50,7 +50,7 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
     if (c->histories.former_until_ms != 0 && other == c->roster.former_history) {
         return false;
     }
-    return other != 0 && published(c) != 0 && other != published(c);
+    return other != 0 && published_history(c) != 0 && other != published_history(c);
 }
 
 bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state)
@@ -65,7 +65,7 @@ void commit_history_note_recovery(struct commit *c, uint64_t now_ms)
 
 uint64_t commit_history_holder(const struct commit *c)
 {
-    for (size_t i = 0; published(c) == 0 && i < c->members->count; i++) {
+    for (size_t i = 0; published_history(c) == 0 && i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (entry->is_member && is_history_id(entry->facts.epochs.history)) {
@@ -85,15 +85,16 @@ uint64_t commit_history_of_proposer(const struct control_commit *value)
 
 /* --- changing to another history --- */
 
-static bool is_cut(struct commit *c, struct bytes value)
+static bool value_has_cut(struct commit *c, struct bytes value)
 {
-    struct control_commit r;
+    struct control_commit msg;
 
-    return value.size > 0 && control_read_commit(&c->memory, value, &r) && r.has_cut;
+    return value.size > 0 && control_read_commit(&c->memory, value, &msg) && msg.has_cut;
 }
 
 /* Cuts from before two logs parted are in both, so neither side would lose them. */
-static bool is_unshared(const struct commit *c, const struct commit_log *other, uint64_t cut_epoch)
+static bool is_cut_unshared(
+        const struct commit *c, const struct commit_log *other, uint64_t cut_epoch)
 {
     return cut_epoch != 0 && !commit_log_shares(&c->log, other, cut_epoch);
 }
@@ -101,8 +102,9 @@ static bool is_unshared(const struct commit *c, const struct commit_log *other, 
 /* A cut that this node has only taken part in counts too, because others may have decided it. */
 static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
 {
-    return is_unshared(c, other, c->cut_epoch) || c->part.cut_id != 0 ||
-           (c->acceptor.accepted.text != NULL && is_cut(c, bytes_text(c->acceptor.accepted.text)));
+    return is_cut_unshared(c, other, c->cut_epoch) || c->part.cut_id != 0 ||
+           (c->acceptor.accepted.text != NULL &&
+                   value_has_cut(c, bytes_text(c->acceptor.accepted.text)));
 }
 
 static bool may_discard_state(
@@ -110,13 +112,13 @@ static bool may_discard_state(
 {
     return !has_cut_to_lose(c, log) &&
            (c->roster.history == 0 || state->history < c->roster.history ||
-                   is_unshared(c, log, state->cut_epoch) || is_cut(c, state->accepted));
+                   is_cut_unshared(c, log, state->cut_epoch) || value_has_cut(c, state->accepted));
 }
 
 /* The node forgets what it has accepted, so it needs a new disk id. */
 static void discard_state(struct commit *c)
 {
-    commit_history_draw_disk(c);
+    commit_history_renew_disk_id(c);
     c->log.count = 0;
     c->cut_epoch = 0;
     commit_clear_places(c);
@@ -187,7 +189,7 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
 
         if (has_other_history(c, entry)) {
             commit_request_state(c, entry->facts.id);
-            c->histories.request_ms = now_ms + (published(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
+            c->histories.request_ms = now_ms + (published_history(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
         }
     }

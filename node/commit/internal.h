@@ -24,9 +24,9 @@ enum {
     COMMIT_FORGET_EPOCHS = 4,
 };
 
-static inline struct commit_term commit_term_of(const struct control_commit *r)
+static inline struct commit_term commit_term_of(const struct control_commit *msg)
 {
-    return (struct commit_term){.round = r->round, .leader = r->term_leader};
+    return (struct commit_term){.round = msg->round, .leader = msg->term_leader};
 }
 
 /* Returns a negative number if `a` is lower than `b`, 0 if they are equal, and otherwise a positive
@@ -40,10 +40,10 @@ static inline int commit_compare_terms(struct commit_term a, struct commit_term 
 }
 
 /* Returns whether the record's cut skips that stage. */
-static inline bool commit_skips_stage(const struct control_commit *r, struct bytes stage)
+static inline bool commit_skips_stage(const struct control_commit *msg, struct bytes stage)
 {
-    for (size_t i = 0; i < r->excluded_stages_count; i++) {
-        if (bytes_equal(r->excluded_stages[i].stage, stage)) {
+    for (size_t i = 0; i < msg->excluded_stages_count; i++) {
+        if (bytes_equal(msg->excluded_stages[i].stage, stage)) {
             return true;
         }
     }
@@ -74,7 +74,7 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
 /* --- commit.c: life cycle and timers --- */
 
 /* Sends WANT to the leader. */
-void commit_want_record(struct commit *c, uint64_t now_ms, const struct control_commit *want);
+void commit_send_want(struct commit *c, uint64_t now_ms, const struct control_commit *want);
 
 /* --- send.c: actions and records --- */
 
@@ -82,13 +82,13 @@ void commit_want_record(struct commit *c, uint64_t now_ms, const struct control_
 void commit_emit(struct commit *c, struct commit_action action);
 
 /* Sends a record, unless it is too long. */
-void commit_send(struct commit *c, uint64_t peer, const struct control_commit *r);
+void commit_send(struct commit *c, uint64_t peer, const struct control_commit *msg);
 
 /* Tells this node's streams which members take part in the next cut. */
-void commit_set_members(struct commit *c, const struct control_commit *r);
+void commit_emit_members(struct commit *c, const struct control_commit *msg);
 
 /* Encodes this node's state into `c->text`. Returns false if it is too long. */
-bool commit_write_state(
+bool commit_encode_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason);
 
 /* Sends this node's state in a STATE, PROMISE or REFUSE. */
@@ -99,10 +99,10 @@ void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, 
  * unless it has fewer epochs than this node. */
 void commit_request_state(struct commit *c, uint64_t peer);
 
-/* Replaces `value` with a copy of `r`. Returns false, and keeps the old value, if `r` is too
+/* Replaces `value` with a copy of `msg`. Returns false, and keeps the old value, if `msg` is too
  * long. */
 bool commit_copy_value(
-        struct commit *c, struct commit_value *value, const struct control_commit *r);
+        struct commit *c, struct commit_value *value, const struct control_commit *msg);
 
 void commit_free_value(struct commit_value *value);
 
@@ -112,7 +112,7 @@ struct control_commit commit_read_value(struct commit *c, const struct commit_va
 /* --- disk.c: storing the state --- */
 
 /* Notes that the state has changed, and stores it as soon as possible. */
-void commit_disk_save(struct commit *c, uint64_t now_ms);
+void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms);
 
 void commit_disk_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_disk_deadline_ms(const struct commit *c);
@@ -123,14 +123,14 @@ void commit_disk_answer_when_stored(
         struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer);
 
 /* Begins to write the state to disk, if it has changed and no write is running. */
-void commit_store_state(struct commit *c, uint64_t now_ms);
+void commit_disk_begin_write(struct commit *c, uint64_t now_ms);
 
 /* --- part.c: this node's part in a cut --- */
 
 /* Begins this node's part in the cut of a PREPARE_CUT. The cut must be for the next epoch, and this
  * node must have promised its term. */
 void commit_part_begin(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare);
 
 /* Tells the leader, when that is due, that this node is still writing its part. */
 void commit_part_keep_alive(struct commit *c, uint64_t now_ms);
@@ -158,19 +158,19 @@ void commit_send_blocked(struct commit *c, uint64_t to);
 void commit_confirm_places(struct commit *c);
 
 /* Replaces all placements with those of a stored or received state. */
-void commit_take_places(struct commit *c, const struct control_commit *r);
+void commit_replace_places(struct commit *c, const struct control_commit *state);
 
 /* Applies a decided value, which must be for the epoch after the latest one in the log. */
-void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r);
+void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value);
 
 /* Adopts another node's state if it contains epochs that this node lacks. */
-void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *r);
+void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state);
 
 /* --- leader.c: the leader's event handlers --- */
 
 /* Handles a message that members send to a leader. */
 void commit_lead_receive(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg);
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms);
 void commit_lead_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_lead_deadline_ms(const struct commit *c);
@@ -183,7 +183,7 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms);
 
 /* Handles a member's request for an epoch, a source name or the removal of voters. */
 void commit_proposal_on_want(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want);
 
 /* Returns whether there may be a reason for another epoch. */
 bool commit_proposal_is_due(const struct commit *c);
@@ -205,19 +205,19 @@ void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_m
 
 /* These count an answer, and end the phase when it is complete. Late answers are ignored. */
 void commit_phase_on_promise(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise);
 
 void commit_phase_on_written(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *written);
 
 void commit_phase_on_accepted(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *accepted);
 
 /* Resends ELECT or ACCEPT, or ends the phase if the missing answers are no longer needed. */
-void commit_phase_repeat(struct commit *c, uint64_t now_ms);
+void commit_phase_retransmit(struct commit *c, uint64_t now_ms);
 
 /* Resends PREPARE_CUT, or cancels the cut if a participant has become silent. */
-void commit_phase_repeat_cut(struct commit *c, uint64_t now_ms);
+void commit_phase_retransmit_cut(struct commit *c, uint64_t now_ms);
 
 /* Announces and applies `lead.value`. A quorum must have accepted it. */
 void commit_phase_decide(struct commit *c, uint64_t now_ms);
@@ -257,7 +257,7 @@ size_t commit_count_participants(const struct commit *c, bool only_active);
 bool commit_can_skip_stages(const struct commit *c);
 
 /* Returns a participant whose release lacks that feature (node/control/compat.h), or 0. */
-uint64_t commit_find_lacking(
+uint64_t commit_find_node_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
 
 /* Lists the participants of the next phase in `c->lead`, and clears their answers. */
@@ -280,7 +280,7 @@ bool commit_quorum_holds_without_force(const struct commit *c);
 bool commit_quorum_needs_all(const struct commit *c);
 
 /* Returns whether that participant is asked to accept a value. */
-bool commit_quorum_asks(const struct commit *c, uint64_t id);
+bool commit_quorum_must_ask(const struct commit *c, uint64_t id);
 
 /* Counts the voters that have answered with their listed disk id. */
 size_t commit_quorum_count_votes(const struct commit *c);
@@ -305,7 +305,7 @@ bool commit_voters_need_node(const struct commit *c);
 /* --- history.c: joining a history, and keeping two of them apart --- */
 
 /* Gives this node a new disk id. */
-void commit_history_draw_disk(struct commit *c);
+void commit_history_renew_disk_id(struct commit *c);
 
 /* Notes that a forced recovery is replacing this node's history. */
 void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
@@ -397,18 +397,18 @@ void commit_blocked_clear_silent(struct commit *c);
 void commit_blocked_note_connected(struct commit *c);
 
 /* Notes that the member has answered this leader, and so is no longer silent. */
-void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from);
+void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from);
 
 /* Marks the participants as silent that have neither answered nor sent a keepalive for a second,
  * and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so they are
- * marked only if `is_all` is set. */
-bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all);
+ * marked only if `with_old_releases` is set. */
+bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool with_old_releases);
 bool commit_is_silent(const struct commit *c, uint64_t id);
 
 /* Notes the stages that a member reports as blocked. Returns whether the running cut includes one
  * of them, and must therefore be cancelled. */
-bool commit_blocked_report(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+bool commit_blocked_on_report(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg);
 
 /* Recomputes the stages that the next cut skips. */
 void commit_blocked_update(struct commit *c, uint64_t now_ms);
@@ -420,7 +420,7 @@ uint64_t commit_blocked_sink_timeout_ms(const struct commit *c);
 bool commit_blocked_has_stage_to_cut(const struct commit *c);
 
 /* Call this when a cut is decided. If the cut was quick, its stages no longer count as slow. */
-void commit_blocked_decided(struct commit *c, uint64_t now_ms);
+void commit_blocked_on_decided(struct commit *c, uint64_t now_ms);
 
 /* Reports the waiting stages to the members and probes the silent members, once a second. */
 void commit_blocked_tick(struct commit *c, uint64_t now_ms);
@@ -428,7 +428,7 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 /* --- name_requests.c: granting and removing source names --- */
 
 /* At the leader: notes the requests of a WANT from that node. */
-void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *r);
+void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *want);
 
 /* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
 struct shuffle_names commit_names_plan(struct commit *c);
@@ -443,20 +443,20 @@ const struct shuffle_name *commit_names_find(
 bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name);
 
 /* Lists in `c->part.names` the entries that this node's sources change in the running cut. */
-void commit_names_count(struct commit *c, const struct shuffle_names *present);
+void commit_names_list_changes(struct commit *c, const struct shuffle_names *present);
 
 /* At the leader: collects the changed names of a WRITTEN. */
-void commit_names_collect(struct commit *c, const struct control_commit *r);
+void commit_names_collect(struct commit *c, const struct control_commit *written);
 /* At the leader: adds the collected names to the value. Returns false if they do not fit, or if a
  * participant's release does not support names. */
-bool commit_names_complete(struct commit *c);
+bool commit_names_add_to_value(struct commit *c);
 
 /* Applies the changes of a decided epoch. */
-void commit_names_apply(struct commit *c, const struct control_commit *r);
+void commit_names_apply(struct commit *c, const struct control_commit *value);
 
 /* Replaces the table by the one of a stored or received state. `head` is the latest epoch that
  * this node knew before. */
-void commit_names_replace(struct commit *c, const struct control_commit *r, uint64_t head);
+void commit_names_replace(struct commit *c, const struct control_commit *state, uint64_t head);
 
 /* Empties the table, because this node leaves its history. */
 void commit_names_discard(struct commit *c);
@@ -490,7 +490,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms);
 void commit_waiting_tick(struct commit *c, uint64_t now_ms);
 
 /* Notes the waiting stages that the leader has listed in a BLOCKED. */
-void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *r);
+void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *msg);
 
 /* Writes why no stage can commit. Returns false if this node knows of no such reason. */
 bool commit_waiting_explain(
@@ -534,4 +534,4 @@ size_t commit_list_stages(const struct commit *c, struct bytes names[static COMM
 bool commit_lacks_places(const struct commit *c);
 
 /* Returns a live, active node that cannot take part in commits, or 0. */
-uint64_t commit_find_unable(const struct commit *c);
+uint64_t commit_find_node_unable_to_commit(const struct commit *c);

@@ -20,7 +20,7 @@
 
 /* Without `expect`, a live node may know a keeper that this one does not. Nodes of Weft 0.2 do not
  * publish what they know, so their answers are needed even if they are silent. */
-static bool has_heard_unpublished(const struct commit *c)
+static bool have_old_nodes_answered(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
@@ -70,7 +70,7 @@ bool commit_keeper_agrees(const struct commit *c)
         return true;
     }
     if (c->lead.state == COMMIT_ELECTING) {
-        return has_heard_unpublished(c) &&
+        return have_old_nodes_answered(c) &&
                (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
     }
     return c->keeper != 0 || c->lead.value.keeper == COMMIT_KEEPER_FENCE || all_know_keeper(c);
@@ -158,7 +158,7 @@ void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle
     }
     c->keeper = known->keeper;
     c->keeper_epoch = known->epoch;
-    commit_disk_save(c, now_ms);
+    commit_disk_mark_dirty(c, now_ms);
 }
 
 /* The published keeper is the one on disk, or the next one if this node has accepted it. A failing

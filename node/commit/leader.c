@@ -5,44 +5,44 @@
 
 /* Returns whether the sender of a refusal could learn something from this node's state. A refusal
  * without an attempt is a request for it. */
-static bool lacks_state(const struct commit *c, const struct control_commit *r)
+static bool lacks_state(const struct commit *c, const struct control_commit *refusal)
 {
     uint64_t head = commit_log_head(&c->log);
 
-    return (c->roster.history != 0 && r->history != c->roster.history) || r->epoch < head ||
-           (r->epoch == head && r->attempt == 0);
+    return (c->roster.history != 0 && refusal->history != c->roster.history) ||
+           refusal->epoch < head || (refusal->epoch == head && refusal->attempt == 0);
 }
 
 /* A member refuses if it has promised a higher term, has more or fewer epochs, belongs to another
  * history, or could not write its part of the cut. */
 static void on_refuse(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *refusal)
 {
     uint64_t head = commit_log_head(&c->log);
-    bool is_same_history = r->history == c->roster.history;
+    bool is_same_history = refusal->history == c->roster.history;
     const struct shuffle_member_entry *entry = commit_find_node(c, from);
 
-    if (lacks_state(c, r)) {
+    if (lacks_state(c, refusal)) {
         commit_send_state(c, from, CONTROL_STATE, 0, "");
     }
     if (c->lead.state == COMMIT_FOLLOWING) {
         return;
     }
-    if (c->lead.state == COMMIT_CUTTING && r->attempt == c->lead.attempts) {
+    if (c->lead.state == COMMIT_CUTTING && refusal->attempt == c->lead.attempts) {
         if (!commit_can_skip_stages(c)) {
             /* The cut may have failed for lack of a silent member, so include them again. */
             commit_blocked_clear_silent(c);
         }
         commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
     }
-    if (commit_is_foreign_state(c, r)) {
-        commit_catch_up(c, now_ms, r);
-    } else if ((is_same_history && r->epoch > head) ||
-               commit_compare_terms(commit_term_of(r), c->lead.term) > 0) {
-        commit_lead_yield(c, r->round);
-        commit_catch_up(c, now_ms, r);
-    } else if (c->lead.state == COMMIT_ACCEPTING && r->epoch < head && entry != NULL &&
-               commit_is_participant(c, entry) && commit_quorum_asks(c, from)) {
+    if (commit_is_foreign_state(c, refusal)) {
+        commit_catch_up(c, now_ms, refusal);
+    } else if ((is_same_history && refusal->epoch > head) ||
+               commit_compare_terms(commit_term_of(refusal), c->lead.term) > 0) {
+        commit_lead_yield(c, refusal->round);
+        commit_catch_up(c, now_ms, refusal);
+    } else if (c->lead.state == COMMIT_ACCEPTING && refusal->epoch < head && entry != NULL &&
+               commit_is_participant(c, entry) && commit_quorum_must_ask(c, from)) {
         /* The member lacked epochs. It can accept the value now that the state is on its way. */
         const struct control_commit value = commit_read_value(c, &c->lead.value);
 
@@ -52,37 +52,37 @@ static void on_refuse(
 
 /* If the report affects the running cut, the cut is retried at once without the blocked stages. */
 static void on_blocked(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
-    if (commit_blocked_report(c, now_ms, from, r)) {
+    if (commit_blocked_on_report(c, now_ms, from, msg)) {
         commit_phase_cancel_cut(c, now_ms, 0);
     }
 }
 
 void commit_lead_receive(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
-    switch (r->step) {
+    switch (msg->step) {
     case CONTROL_PROMISE:
-        if (commit_compare_terms(commit_term_of(r), c->lead.term) == 0) {
-            commit_blocked_answered(c, now_ms, from);
-            commit_phase_on_promise(c, now_ms, from, r);
+        if (commit_compare_terms(commit_term_of(msg), c->lead.term) == 0) {
+            commit_blocked_on_answer(c, now_ms, from);
+            commit_phase_on_promise(c, now_ms, from, msg);
         }
         break;
     case CONTROL_WRITTEN:
-        commit_phase_on_written(c, now_ms, from, r);
+        commit_phase_on_written(c, now_ms, from, msg);
         break;
     case CONTROL_ACCEPTED:
-        commit_phase_on_accepted(c, now_ms, from, r);
+        commit_phase_on_accepted(c, now_ms, from, msg);
         break;
     case CONTROL_REFUSE:
-        on_refuse(c, now_ms, from, r);
+        on_refuse(c, now_ms, from, msg);
         break;
     case CONTROL_BLOCKED:
-        on_blocked(c, now_ms, from, r);
+        on_blocked(c, now_ms, from, msg);
         break;
     case CONTROL_WANT:
-        commit_proposal_on_want(c, now_ms, from, r);
+        commit_proposal_on_want(c, now_ms, from, msg);
         break;
     case CONTROL_ELECT:
     case CONTROL_PREPARE_CUT:
@@ -143,8 +143,8 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
     case COMMIT_ACCEPTING:
         if (!lead->is_forced && commit_forget_needs_force(c)) {
             commit_phase_begin_election(c, now_ms);
-        } else if (now_ms >= lead->repeat_ms) {
-            commit_phase_repeat(c, now_ms);
+        } else if (now_ms >= lead->retransmit_ms) {
+            commit_phase_retransmit(c, now_ms);
         }
         break;
     case COMMIT_FOLLOWING:
@@ -157,8 +157,8 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
         if (now_ms >= lead->deadline_ms) {
             (void)commit_blocked_find_silent(c, now_ms, true);
             commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
-        } else if (now_ms >= lead->repeat_ms) {
-            commit_phase_repeat_cut(c, now_ms);
+        } else if (now_ms >= lead->retransmit_ms) {
+            commit_phase_retransmit_cut(c, now_ms);
         }
         break;
     }
@@ -171,16 +171,16 @@ static uint64_t next_step_ms(const struct commit *c)
         break;
     case COMMIT_ELECTING:
     case COMMIT_ACCEPTING:
-        return c->lead.repeat_ms;
+        return c->lead.retransmit_ms;
     case COMMIT_LEADING:
         return commit_proposal_is_due(c) ? c->lead.next_proposal_ms : DEADLINE_NEVER;
     case COMMIT_CUTTING:
-        return deadline_earlier(c->lead.repeat_ms, c->lead.deadline_ms);
+        return deadline_earlier(c->lead.retransmit_ms, c->lead.deadline_ms);
     }
     return DEADLINE_NEVER;
 }
 
 uint64_t commit_lead_deadline_ms(const struct commit *c)
 {
-    return deadline_earlier(c->exclusions.watch_ms, next_step_ms(c));
+    return deadline_earlier(c->exclusions.next_check_ms, next_step_ms(c));
 }

@@ -101,10 +101,12 @@ static bool is_outdated(const struct shuffle_name *wanted, const struct shuffle_
     return known != NULL && shuffle_name_has_same_source(known, wanted);
 }
 
-void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *r)
+void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *want)
 {
-    for (size_t i = 0; i < r->names_count && commit_find_lacking(c, compat_knows_names) == 0; i++) {
-        const struct shuffle_name *wanted = &r->names[i];
+    for (size_t i = 0;
+            i < want->names_count && commit_find_node_without_feature(c, compat_knows_names) == 0;
+            i++) {
+        const struct shuffle_name *wanted = &want->names[i];
         const struct shuffle_name *known = commit_names_find(c, wanted);
 
         if (is_outdated(wanted, known)) {
@@ -156,7 +158,7 @@ static void plan_request(const struct commit *c, struct shuffle_names *changes, 
         return;
     }
     if (wanted->is_removed) {
-        if (commit_find_lacking(c, compat_removes_names) == 0) {
+        if (commit_find_node_without_feature(c, compat_removes_names) == 0) {
             plan_removal(changes, o, known, 0);
         }
         return;
@@ -193,7 +195,7 @@ struct shuffle_names commit_names_plan(struct commit *c)
 
 static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
 {
-    commit_want_record(c, now_ms,
+    commit_send_want(c, now_ms,
             &(struct control_commit){.step = CONTROL_WANT, .names = wanted, .names_count = 1});
 }
 
@@ -201,7 +203,7 @@ void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_na
         char why[static SHUFFLE_WAIT_BYTES])
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
-    uint64_t outdated = commit_find_lacking(c, compat_knows_names);
+    uint64_t outdated = commit_find_node_without_feature(c, compat_knows_names);
     int size = (int)wanted->name.size;
     const char *name = (const char *)wanted->name.data;
 
@@ -231,7 +233,7 @@ int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_n
         uint64_t since, struct error *err)
 {
     const struct shuffle_name *known = commit_names_find(c, name);
-    uint64_t outdated = commit_find_lacking(c, compat_removes_names);
+    uint64_t outdated = commit_find_node_without_feature(c, compat_removes_names);
     struct shuffle_name wanted;
 
     if (outdated != 0) {

@@ -49,7 +49,7 @@ static void count_source(struct commit *c, struct shuffle_name name)
     }
 }
 
-void commit_names_count(struct commit *c, const struct shuffle_names *present)
+void commit_names_list_changes(struct commit *c, const struct shuffle_names *present)
 {
     shuffle_names_clear(&c->part.names);
     for (size_t i = 0; i < present->count; i++) {
@@ -66,25 +66,25 @@ void commit_names_count(struct commit *c, const struct shuffle_names *present)
     }
 }
 
-void commit_names_collect(struct commit *c, const struct control_commit *r)
+void commit_names_collect(struct commit *c, const struct control_commit *written)
 {
-    for (size_t i = 0; i < r->names_count; i++) {
-        shuffle_names_set(&c->lead.names, &r->names[i]);
+    for (size_t i = 0; i < written->names_count; i++) {
+        shuffle_names_set(&c->lead.names, &written->names[i]);
     }
 }
 
-bool commit_names_complete(struct commit *c)
+bool commit_names_add_to_value(struct commit *c)
 {
-    struct control_commit r;
+    struct control_commit msg;
 
     if (c->lead.names.count == 0) {
         return true;
     }
-    r = commit_read_value(c, &c->lead.value);
-    r.names = c->lead.names.items;
-    r.names_count = c->lead.names.count;
-    return r.names_count <= CONTROL_NAMES_MAX && commit_can_skip_stages(c) &&
-           commit_copy_value(c, &c->lead.value, &r);
+    msg = commit_read_value(c, &c->lead.value);
+    msg.names = c->lead.names.items;
+    msg.names_count = c->lead.names.count;
+    return msg.names_count <= CONTROL_NAMES_MAX && commit_can_skip_stages(c) &&
+           commit_copy_value(c, &c->lead.value, &msg);
 }
 
 /* --- decided epochs --- */
@@ -153,51 +153,51 @@ static void set_name(struct commit *c, const struct shuffle_name *name)
     shuffle_names_set(&c->names, &next);
 }
 
-void commit_names_apply(struct commit *c, const struct control_commit *r)
+void commit_names_apply(struct commit *c, const struct control_commit *value)
 {
-    for (size_t i = 0; i < r->names_count; i++) {
-        const struct shuffle_name *name = &r->names[i];
+    for (size_t i = 0; i < value->names_count; i++) {
+        const struct shuffle_name *name = &value->names[i];
 
         if (name->is_removed) {
             remove_name(c, commit_names_find(c, name),
                     name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
-            c->removal_epoch = r->epoch;
+            c->removal_epoch = value->epoch;
         } else {
             set_name(c, name);
         }
     }
 }
 
-void commit_names_replace(struct commit *c, const struct control_commit *r, uint64_t head)
+void commit_names_replace(struct commit *c, const struct control_commit *state, uint64_t head)
 {
     struct shuffle_names names = {.items = NULL};
 
     /* The state of a Weft 0.2 node has no names at all, which does not remove ours. */
-    if (r->names_count == 0 && r->removal_epoch <= head) {
+    if (state->names_count == 0 && state->removal_epoch <= head) {
         return;
     }
-    for (size_t i = 0; i < r->names_count; i++) {
-        report_holder(c, &r->names[i]);
-        shuffle_names_set(&names, &r->names[i]);
+    for (size_t i = 0; i < state->names_count; i++) {
+        report_holder(c, &state->names[i]);
+        shuffle_names_set(&names, &state->names[i]);
     }
     for (size_t i = c->names.count; i > 0; i--) {
         const struct shuffle_name *known = &c->names.items[i - 1];
 
         if (shuffle_names_find(&names, known->stage, known->name) == NULL) {
-            remove_name(c, known, COMMIT_REMOVED_MEANWHILE);
+            remove_name(c, known, COMMIT_REMOVED_IN_MISSED_EPOCH);
         }
     }
     shuffle_names_clear(&c->names);
     c->names = names;
-    if (c->removal_epoch < r->removal_epoch) {
-        c->removal_epoch = r->removal_epoch;
+    if (c->removal_epoch < state->removal_epoch) {
+        c->removal_epoch = state->removal_epoch;
     }
 }
 
 void commit_names_discard(struct commit *c)
 {
     while (c->names.count > 0) {
-        remove_name(c, &c->names.items[c->names.count - 1], COMMIT_REMOVED_MEANWHILE);
+        remove_name(c, &c->names.items[c->names.count - 1], COMMIT_REMOVED_IN_MISSED_EPOCH);
     }
     c->removal_epoch = 0;
 }

@@ -30,12 +30,12 @@ void commit_part_cancel(struct commit *c, enum shuffle_outcome_code outcome)
 }
 
 /* Returns whether the cut includes a placed stage that has a sink on this node. */
-static bool has_sinks(const struct commit *c, const struct control_commit *r)
+static bool has_sinks(const struct commit *c, const struct control_commit *prepare)
 {
     const struct shuffle_member *self = commit_self(c);
 
     for (size_t i = 0; i < self->sinks_count; i++) {
-        if (!commit_skips_stage(r, self->sinks[i].stage) &&
+        if (!commit_skips_stage(prepare, self->sinks[i].stage) &&
                 commit_find_place(c, self->sinks[i].stage) != NULL) {
             return true;
         }
@@ -44,21 +44,21 @@ static bool has_sinks(const struct commit *c, const struct control_commit *r)
 }
 
 void commit_part_begin(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare)
 {
-    assert(r->epoch == commit_log_head(&c->log) + 1);
-    assert(commit_compare_terms(commit_term_of(r), c->acceptor.promised) == 0);
+    assert(prepare->epoch == commit_log_head(&c->log) + 1);
+    assert(commit_compare_terms(commit_term_of(prepare), c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
     commit_part_cancel(c, SHUFFLE_OUTCOME_ABORTED);
-    c->part.cut_id = commit_cut_id(r->proposer, r->generation, r->attempt);
+    c->part.cut_id = commit_cut_id(prepare->proposer, prepare->generation, prepare->attempt);
     c->part.is_written = false;
-    c->part.epoch = r->epoch;
-    c->part.attempt = r->attempt;
+    c->part.epoch = prepare->epoch;
+    c->part.attempt = prepare->attempt;
     c->part.leader = from;
-    c->part.has_sinks = has_sinks(c, r);
-    c->part.can_skip_stages = r->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
+    c->part.has_sinks = has_sinks(c, prepare);
+    c->part.can_skip_stages = prepare->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
     c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
-    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
+    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = prepare});
 }
 
 void commit_part_send_written(struct commit *c)
@@ -110,7 +110,7 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t
     }
     c->part.is_written = true;
     c->part.stream_checksum = stream_checksum;
-    commit_names_count(c, names);
+    commit_names_list_changes(c, names);
     if (c->part.has_sinks && !commit_is_durable(c)) {
         commit_disk_answer_when_stored(c, now_ms, c->part.leader, CONTROL_WRITTEN);
     } else {

@@ -81,7 +81,7 @@ uint64_t commit_leader(const struct commit *c)
     return leader != 0 ? leader : find_leader(c, is_active);
 }
 
-uint64_t commit_find_lacking(
+uint64_t commit_find_node_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *))
 {
     for (size_t i = 0; i < c->members->count; i++) {
@@ -96,7 +96,7 @@ uint64_t commit_find_lacking(
 
 bool commit_can_skip_stages(const struct commit *c)
 {
-    return commit_find_lacking(c, compat_knows_blocked) == 0;
+    return commit_find_node_without_feature(c, compat_knows_blocked) == 0;
 }
 
 /* --- participants --- */

@@ -10,7 +10,7 @@ enum {
 };
 
 /* Begins a phase with a fresh list of participants. */
-static void enter_state(
+static void begin_phase(
         struct commit *c, uint64_t now_ms, enum commit_state state, bool with_silent)
 {
     commit_list_participants(c, now_ms, with_silent);
@@ -29,14 +29,14 @@ void commit_lead_close(struct commit_lead *lead)
 
 /* Sends to the participants that have not answered. The message, or its answer, may be lost with
  * a connection, so it is repeated. */
-static void ask_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (!c->lead.participants[i].has_answered) {
-            commit_send(c, c->lead.participants[i].id, r);
+            commit_send(c, c->lead.participants[i].id, msg);
         }
     }
-    c->lead.repeat_ms = now_ms + COMMIT_REPEAT_MS;
+    c->lead.retransmit_ms = now_ms + COMMIT_REPEAT_MS;
 }
 
 void commit_lead_step_down(struct commit *c)
@@ -51,8 +51,8 @@ void commit_lead_step_down(struct commit *c)
 
 void commit_lead_yield(struct commit *c, uint64_t round)
 {
-    if (c->seen_round < round) {
-        c->seen_round = round;
+    if (c->highest_round < round) {
+        c->highest_round = round;
     }
     if (c->lead.state != COMMIT_FOLLOWING) {
         commit_lead_step_down(c);
@@ -74,7 +74,7 @@ static void send_elect(struct commit *c, uint64_t now_ms)
 {
     const struct control_commit elect = commit_lead_elect_record(c);
 
-    ask_unanswered(c, now_ms, &elect);
+    send_to_unanswered(c, now_ms, &elect);
 }
 
 /* A node that has lost its disk does not know which rounds it has used. The random low bits keep
@@ -82,8 +82,8 @@ static void send_elect(struct commit *c, uint64_t now_ms)
 static uint64_t next_round(const struct commit *c)
 {
     const uint64_t random_bits = (UINT64_C(1) << ROUND_RANDOM_BITS) - 1;
-    uint64_t highest =
-            c->seen_round > c->acceptor.promised.round ? c->seen_round : c->acceptor.promised.round;
+    uint64_t highest = c->highest_round > c->acceptor.promised.round ? c->highest_round
+                                                                     : c->acceptor.promised.round;
 
     return (highest | random_bits) + 1 + (c->options.seed & random_bits);
 }
@@ -92,10 +92,10 @@ void commit_phase_begin_election(struct commit *c, uint64_t now_ms)
 {
     commit_lead_step_down(c);
     commit_agenda_remove(c, COMMIT_DUE_ROSTER); /* The end of the election reviews the roster. */
-    c->seen_round = next_round(c);
-    c->lead.term = (struct commit_term){c->seen_round, c->options.id};
+    c->highest_round = next_round(c);
+    c->lead.term = (struct commit_term){c->highest_round, c->options.id};
     c->lead.is_forced = commit_forget_needs_force(c);
-    enter_state(c, now_ms, COMMIT_ELECTING, true);
+    begin_phase(c, now_ms, COMMIT_ELECTING, true);
     send_elect(c, now_ms);
 }
 
@@ -113,16 +113,16 @@ static void end_election(struct commit *c, uint64_t now_ms)
     c->lead.state = COMMIT_LEADING;
     c->lead.tenure = COMMIT_ELECTED;
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
-        struct control_commit r = commit_read_value(c, value);
+        struct control_commit msg = commit_read_value(c, value);
 
         /* A forced recovery only rescues records. Completing a change of the voters could restore
          * a majority, and continue a history that the absent voters may have continued too. */
-        if (c->lead.is_forced && !r.has_cut) {
+        if (c->lead.is_forced && !msg.has_cut) {
             return;
         }
-        r.round = c->lead.term.round;
-        r.term_leader = c->lead.term.leader;
-        (void)commit_copy_value(c, value, &r);
+        msg.round = c->lead.term.round;
+        msg.term_leader = c->lead.term.leader;
+        (void)commit_copy_value(c, value, &msg);
         commit_phase_begin_accepting(c, now_ms);
     }
 }
@@ -132,32 +132,33 @@ static void end_election(struct commit *c, uint64_t now_ms)
 static void note_accepted(struct commit *c, struct bytes text)
 {
     struct commit_value *best = &c->lead.value;
-    struct control_commit r;
+    struct control_commit msg;
 
-    if (text.size == 0 || !control_read_commit(&c->memory, text, &r) || r.step != CONTROL_ACCEPT ||
-            commit_history_of_proposer(&r) != c->roster.history) {
+    if (text.size == 0 || !control_read_commit(&c->memory, text, &msg) ||
+            msg.step != CONTROL_ACCEPT || commit_history_of_proposer(&msg) != c->roster.history) {
         return;
     }
-    if (best->text == NULL || r.epoch > best->epoch ||
-            (r.epoch == best->epoch && commit_compare_terms(commit_term_of(&r), best->term) > 0)) {
-        (void)commit_copy_value(c, best, &r);
+    if (best->text == NULL || msg.epoch > best->epoch ||
+            (msg.epoch == best->epoch &&
+                    commit_compare_terms(commit_term_of(&msg), best->term) > 0)) {
+        (void)commit_copy_value(c, best, &msg);
     }
 }
 
 void commit_phase_on_promise(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise)
 {
     /* The sender may have changed to another history while it was storing its promise. */
-    if (c->lead.state != COMMIT_ELECTING || commit_is_foreign_state(c, r) ||
-            !commit_count_answer(&c->lead, from, r->disk)) {
+    if (c->lead.state != COMMIT_ELECTING || commit_is_foreign_state(c, promise) ||
+            !commit_count_answer(&c->lead, from, promise->disk)) {
         return;
     }
-    commit_catch_up(c, now_ms, r);
+    commit_catch_up(c, now_ms, promise);
     if (c->lead.state != COMMIT_ELECTING) {
         /* The promise contained a new roster or keeper, which has ended this term. */
         return;
     }
-    note_accepted(c, r->accepted);
+    note_accepted(c, promise->accepted);
     if (commit_quorum_is_reached(c)) {
         end_election(c, now_ms);
     }
@@ -168,12 +169,12 @@ void commit_phase_on_promise(
 /* The next attempt begins after `pause_ms`. */
 void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 {
-    struct control_commit r = commit_read_value(c, &c->lead.value);
+    struct control_commit msg = commit_read_value(c, &c->lead.value);
 
     assert(c->lead.state == COMMIT_CUTTING);
-    r.step = CONTROL_CANCEL;
+    msg.step = CONTROL_CANCEL;
     for (size_t i = 0; i < c->lead.participants_count; i++) {
-        commit_send(c, c->lead.participants[i].id, &r);
+        commit_send(c, c->lead.participants[i].id, &msg);
     }
     c->lead.state = COMMIT_LEADING;
     c->lead.next_proposal_ms = now_ms + pause_ms;
@@ -182,26 +183,26 @@ void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_m
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit r = commit_read_value(c, &c->lead.value);
+    struct control_commit prepare = commit_read_value(c, &c->lead.value);
     size_t count = c->lead.participants_count;
     uint64_t *ids = xcalloc(count, sizeof(*ids));
 
     for (size_t i = 0; i < count; i++) {
         ids[i] = c->lead.participants[i].id;
     }
-    r.step = CONTROL_PREPARE_CUT;
-    r.members = ids;
-    r.members_count = count;
-    r.sink_timeout_ms =
+    prepare.step = CONTROL_PREPARE_CUT;
+    prepare.members = ids;
+    prepare.members_count = count;
+    prepare.sink_timeout_ms =
             commit_can_skip_stages(c) ? c->lead.sink_timeout_ms : COMPAT_NO_SINK_TIMEOUT;
-    ask_unanswered(c, now_ms, &r);
+    send_to_unanswered(c, now_ms, &prepare);
     free(ids);
 }
 
 void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
 {
     assert(c->lead.state == COMMIT_LEADING && c->lead.tenure == COMMIT_ESTABLISHED);
-    enter_state(c, now_ms, COMMIT_CUTTING, false);
+    begin_phase(c, now_ms, COMMIT_CUTTING, false);
     c->lead.sink_timeout_ms = commit_blocked_sink_timeout_ms(c);
     c->lead.stream_checksum = 0;
     shuffle_names_clear(&c->lead.names);
@@ -212,30 +213,30 @@ void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
 }
 
 /* Returns whether the answer is for this term and for the epoch that is being decided. */
-static bool is_current(const struct commit *c, const struct control_commit *r)
+static bool is_current(const struct commit *c, const struct control_commit *msg)
 {
-    return commit_compare_terms(commit_term_of(r), c->lead.term) == 0 &&
-           r->epoch == commit_log_head(&c->log) + 1;
+    return commit_compare_terms(commit_term_of(msg), c->lead.term) == 0 &&
+           msg->epoch == commit_log_head(&c->log) + 1;
 }
 
 /* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
  * are still in transit, or were lost with their sink. The cut is also retried if the new counts of
  * the named sources do not fit into the epoch. */
 void commit_phase_on_written(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *written)
 {
     struct commit_lead *lead = &c->lead;
 
-    if (lead->state != COMMIT_CUTTING || !is_current(c, r) || r->attempt != lead->attempts ||
-            !commit_count_answer(lead, from, 0)) {
+    if (lead->state != COMMIT_CUTTING || !is_current(c, written) ||
+            written->attempt != lead->attempts || !commit_count_answer(lead, from, 0)) {
         return;
     }
-    lead->stream_checksum += r->stream_checksum;
-    commit_names_collect(c, r);
+    lead->stream_checksum += written->stream_checksum;
+    commit_names_collect(c, written);
     if (lead->answers < lead->participants_count) {
         return;
     }
-    if (lead->stream_checksum == 0 && commit_names_complete(c)) {
+    if (lead->stream_checksum == 0 && commit_names_add_to_value(c)) {
         commit_phase_begin_accepting(c, now_ms);
     } else {
         commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
@@ -246,40 +247,40 @@ void commit_phase_on_written(
 
 void commit_phase_decide(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit r = commit_read_value(c, &c->lead.value);
+    struct control_commit value = commit_read_value(c, &c->lead.value);
 
     assert(c->lead.state == COMMIT_ACCEPTING && commit_quorum_is_reached(c));
-    r.step = CONTROL_DECIDED;
+    value.step = CONTROL_DECIDED;
     if (c->lead.tenure == COMMIT_OPENING) {
         c->lead.tenure = COMMIT_ESTABLISHED;
     }
     c->lead.state = COMMIT_LEADING;
     c->lead.next_proposal_ms = now_ms;
-    if (r.has_cut) {
-        commit_blocked_decided(c, now_ms);
+    if (value.has_cut) {
+        commit_blocked_on_decided(c, now_ms);
         commit_remove_lost(c, now_ms);
     }
     commit_list_participants(c, now_ms, true);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (c->lead.participants[i].id != c->options.id) {
-            commit_send(c, c->lead.participants[i].id, &r);
+            commit_send(c, c->lead.participants[i].id, &value);
         }
     }
-    commit_apply(c, now_ms, &r);
+    commit_apply(c, now_ms, &value);
 }
 
 static void send_accept(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit r = commit_read_value(c, &c->lead.value);
+    const struct control_commit value = commit_read_value(c, &c->lead.value);
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
 
-        if (!participant->has_answered && commit_quorum_asks(c, participant->id)) {
-            commit_send(c, participant->id, &r);
+        if (!participant->has_answered && commit_quorum_must_ask(c, participant->id)) {
+            commit_send(c, participant->id, &value);
         }
     }
-    c->lead.repeat_ms = now_ms + COMMIT_REPEAT_MS;
+    c->lead.retransmit_ms = now_ms + COMMIT_REPEAT_MS;
 }
 
 void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms)
@@ -287,15 +288,15 @@ void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms)
     assert(c->lead.state == COMMIT_LEADING ||
             (c->lead.state == COMMIT_CUTTING && c->lead.answers == c->lead.participants_count &&
                     c->lead.stream_checksum == 0));
-    enter_state(c, now_ms, COMMIT_ACCEPTING, true);
+    begin_phase(c, now_ms, COMMIT_ACCEPTING, true);
     send_accept(c, now_ms);
 }
 
 void commit_phase_on_accepted(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *accepted)
 {
-    if (c->lead.state == COMMIT_ACCEPTING && is_current(c, r) &&
-            commit_count_answer(&c->lead, from, r->disk) && commit_quorum_is_reached(c)) {
+    if (c->lead.state == COMMIT_ACCEPTING && is_current(c, accepted) &&
+            commit_count_answer(&c->lead, from, accepted->disk) && commit_quorum_is_reached(c)) {
         commit_phase_decide(c, now_ms);
     }
 }
@@ -304,7 +305,7 @@ void commit_phase_on_accepted(
 
 /* The list of participants is rebuilt, to include nodes that have returned. Earlier answers remain
  * valid, because what they report is on disk. */
-void commit_phase_repeat(struct commit *c, uint64_t now_ms)
+void commit_phase_retransmit(struct commit *c, uint64_t now_ms)
 {
     struct commit_participant *before = c->lead.participants;
     size_t count = c->lead.participants_count;
@@ -339,7 +340,7 @@ void commit_phase_repeat(struct commit *c, uint64_t now_ms)
 }
 
 /* The cut is retried at once without the members that do not answer. */
-void commit_phase_repeat_cut(struct commit *c, uint64_t now_ms)
+void commit_phase_retransmit_cut(struct commit *c, uint64_t now_ms)
 {
     if (commit_blocked_find_silent(c, now_ms, false)) {
         commit_blocked_update(c, now_ms);

@@ -218,7 +218,7 @@ static struct bytes intersect(struct writer *w, struct bytes a, struct bytes b)
 
 /* --- the next placements --- */
 
-uint64_t commit_find_unable(const struct commit *c)
+uint64_t commit_find_node_unable_to_commit(const struct commit *c)
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
@@ -252,7 +252,7 @@ static struct bytes choose_sinks(
     if (left.size > 0 && left.size == current.size) {
         return has_cut && !bytes_equal(staying, current) ? staying : none;
     }
-    if (has_cut || (left.size == 0 && commit_find_unable(c) != 0)) {
+    if (has_cut || (left.size == 0 && commit_find_node_unable_to_commit(c) != 0)) {
         return none;
     }
     return left.size > 0 ? left : staying;

@@ -71,7 +71,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     bool has_cut = names.count == 0 && must_cut(c, plan);
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
                      names.count > 0 || is_outcome_wanted(c);
-    const struct control_commit r = {.step = CONTROL_ACCEPT,
+    const struct control_commit value = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .term_leader = c->lead.term.leader,
             .epoch = commit_log_head(&c->log) + 1,
@@ -87,7 +87,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             .excluded_stages_count = has_cut ? c->exclusions.stages.count : 0,
             .names = names.items,
             .names_count = names.count};
-    bool has_value = is_useful && set_value(c, plan, r);
+    bool has_value = is_useful && set_value(c, plan, value);
 
     shuffle_names_clear(&names);
     if (!is_useful) {
@@ -109,7 +109,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
         commit_phase_begin_cut(c, now_ms);
     } else {
         /* A wanted cut stays due if this epoch had to precede it. */
-        if (!commit_term_is_new(c) && r.names_count == 0) {
+        if (!commit_term_is_new(c) && value.names_count == 0) {
             commit_agenda_remove(c, COMMIT_DUE_CUT);
         }
         commit_phase_begin_accepting(c, now_ms);
@@ -118,7 +118,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
 
 /* The roster changes only in the first epoch of a term. A change that the last election has chosen
  * is proposed before the roster is reviewed again. */
-static bool review_roster(struct commit *c)
+static bool roster_needs_election(struct commit *c)
 {
     if (!commit_agenda_has(c, COMMIT_DUE_ROSTER) || c->lead.change != COMMIT_KEEPS_ROSTER) {
         return false;
@@ -134,7 +134,7 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
     struct commit_plan plan;
 
     commit_blocked_update(c, now_ms);
-    if (review_roster(c)) {
+    if (roster_needs_election(c)) {
         commit_phase_begin_election(c, now_ms);
         return;
     }
@@ -159,25 +159,25 @@ static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 }
 
 void commit_proposal_on_want(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
-    if (r->forgets_voters) {
-        commit_forget_request(c, now_ms, from, r);
+    if (want->forgets_voters) {
+        commit_forget_request(c, now_ms, from, want);
         return;
     }
-    commit_names_request(c, from, r);
-    if (r->places_count == 0 && r->names_count == 0 && !is_served_by_running_cut(c, from)) {
+    commit_names_request(c, from, want);
+    if (want->places_count == 0 && want->names_count == 0 && !is_served_by_running_cut(c, from)) {
         commit_agenda_add(c, COMMIT_DUE_CUT);
     }
-    if (r->epoch > c->agenda.wanted_epoch) {
-        c->agenda.wanted_epoch = r->epoch;
+    if (want->epoch > c->agenda.wanted_epoch) {
+        c->agenda.wanted_epoch = want->epoch;
     }
-    if (r->epoch != 0 && r->epoch <= commit_log_head(&c->log)) {
+    if (want->epoch != 0 && want->epoch <= commit_log_head(&c->log)) {
         /* The requested epoch is decided already, and the sender has missed it. */
         commit_send_state(c, from, CONTROL_STATE, 0, "");
     }
-    for (size_t i = 0; i < r->places_count; i++) {
-        const struct shuffle_cut_placement *lost = &r->places[i];
+    for (size_t i = 0; i < want->places_count; i++) {
+        const struct shuffle_cut_placement *lost = &want->places[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&lost->sinks); k++) {
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&lost->sinks, k);

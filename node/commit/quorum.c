@@ -57,7 +57,7 @@ bool commit_quorum_needs_all(const struct commit *c)
            (c->lead.value.keeper == COMMIT_KEEPER_FENCE && commit_keeper_is_vacant(c));
 }
 
-bool commit_quorum_asks(const struct commit *c, uint64_t id)
+bool commit_quorum_must_ask(const struct commit *c, uint64_t id)
 {
     if (id == c->options.id || c->lead.is_forced) {
         return true;

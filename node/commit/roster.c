@@ -20,28 +20,28 @@ static const struct control_node *find_node(
     return NULL;
 }
 
-void commit_roster_read(struct commit_roster *roster, const struct control_commit *r)
+void commit_roster_read(struct commit_roster *roster, const struct control_commit *msg)
 {
-    assert(r->voters_count <= CONTROL_VOTERS_MAX);
-    assert(r->leaving_count <= CONTROL_LEAVING_MAX);
-    roster->history = r->history;
-    roster->former_history = r->former_history;
-    roster->epoch = r->roster_epoch;
-    roster->voters_count = r->voters_count;
-    roster->leaving_count = r->leaving_count;
-    copy_nodes(roster->voters, r->voters, r->voters_count);
-    copy_nodes(roster->leaving, r->leaving, r->leaving_count);
+    assert(msg->voters_count <= CONTROL_VOTERS_MAX);
+    assert(msg->leaving_count <= CONTROL_LEAVING_MAX);
+    roster->history = msg->history;
+    roster->former_history = msg->former_history;
+    roster->epoch = msg->roster_epoch;
+    roster->voters_count = msg->voters_count;
+    roster->leaving_count = msg->leaving_count;
+    copy_nodes(roster->voters, msg->voters, msg->voters_count);
+    copy_nodes(roster->leaving, msg->leaving, msg->leaving_count);
 }
 
-void commit_roster_write(const struct commit_roster *roster, struct control_commit *r)
+void commit_roster_write(const struct commit_roster *roster, struct control_commit *msg)
 {
-    r->history = roster->history;
-    r->former_history = roster->former_history;
-    r->roster_epoch = roster->epoch;
-    r->voters = roster->voters;
-    r->voters_count = roster->voters_count;
-    r->leaving = roster->leaving;
-    r->leaving_count = roster->leaving_count;
+    msg->history = roster->history;
+    msg->former_history = roster->former_history;
+    msg->roster_epoch = roster->epoch;
+    msg->voters = roster->voters;
+    msg->voters_count = roster->voters_count;
+    msg->leaving = roster->leaving;
+    msg->leaving_count = roster->leaving_count;
 }
 
 const struct control_node *commit_roster_find_voter(const struct commit_roster *roster, uint64_t id)

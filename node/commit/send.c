@@ -42,20 +42,21 @@ static const struct shuffle_name *copy_names(
     return copy;
 }
 
-static const struct control_commit *copy_record(struct commit *c, const struct control_commit *r)
+static const struct control_commit *copy_record(struct commit *c, const struct control_commit *msg)
 {
-    struct control_commit copy = *r;
+    struct control_commit copy = *msg;
     struct shuffle_cut_placement *places =
-            actions_copy(&c->actions, r->places, r->places_count * sizeof(*places));
+            actions_copy(&c->actions, msg->places, msg->places_count * sizeof(*places));
 
-    for (size_t i = 0; i < r->places_count; i++) {
+    for (size_t i = 0; i < msg->places_count; i++) {
         places[i].stage = copy_bytes(c, places[i].stage);
         places[i].sinks.packed = copy_bytes(c, places[i].sinks.packed);
     }
     copy.places = places;
-    copy.names = copy_names(c, r->names, r->names_count);
-    copy.excluded_stages = copy_waits(c, r->excluded_stages, r->excluded_stages_count);
-    copy.members = actions_copy(&c->actions, r->members, r->members_count * sizeof(*r->members));
+    copy.names = copy_names(c, msg->names, msg->names_count);
+    copy.excluded_stages = copy_waits(c, msg->excluded_stages, msg->excluded_stages_count);
+    copy.members =
+            actions_copy(&c->actions, msg->members, msg->members_count * sizeof(*msg->members));
     copy.lagging_count = 0;
     copy.voters_count = 0;
     copy.leaving_count = 0;
@@ -85,30 +86,30 @@ void commit_emit(struct commit *c, struct commit_action action)
     *(struct commit_action *)actions_push(&c->actions) = action;
 }
 
-static bool write_record(struct commit *c, const struct control_commit *r)
+static bool encode_record(struct commit *c, const struct control_commit *msg)
 {
-    return control_write_commit(r, c->text, COMMIT_TEXT_BYTES) == 0;
+    return control_write_commit(msg, c->text, COMMIT_TEXT_BYTES) == 0;
 }
 
-void commit_send(struct commit *c, uint64_t peer, const struct control_commit *r)
+void commit_send(struct commit *c, uint64_t peer, const struct control_commit *msg)
 {
-    if (write_record(c, r)) {
+    if (encode_record(c, msg)) {
         commit_emit(c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }
 }
 
-void commit_set_members(struct commit *c, const struct control_commit *r)
+void commit_emit_members(struct commit *c, const struct control_commit *msg)
 {
-    commit_emit(c, (struct commit_action){.type = COMMIT_MEMBERS, .record = r});
+    commit_emit(c, (struct commit_action){.type = COMMIT_MEMBERS, .record = msg});
 }
 
-bool commit_write_state(
+bool commit_encode_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
     struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
-    struct control_commit r = {.step = step,
+    struct control_commit state = {.step = step,
             .round = c->acceptor.promised.round,
             .term_leader = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
@@ -133,19 +134,19 @@ bool commit_write_state(
 
         places[i] = (struct shuffle_cut_placement){stage, place->sinks};
         if (place->cut_epoch < c->cut_epoch) {
-            lagging[r.lagging_count++] = (struct control_stage_epoch){stage, place->cut_epoch};
+            lagging[state.lagging_count++] = (struct control_stage_epoch){stage, place->cut_epoch};
         }
     }
-    commit_roster_write(&c->roster, &r);
+    commit_roster_write(&c->roster, &state);
     commit_log_write(&c->log, &log);
-    r.log = writer_bytes(&log);
-    return write_record(c, &r);
+    state.log = writer_bytes(&log);
+    return encode_record(c, &state);
 }
 
 void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
         const char *reason)
 {
-    if (commit_write_state(c, step, attempt, reason)) {
+    if (commit_encode_state(c, step, attempt, reason)) {
         commit_emit(c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }
 }
@@ -155,28 +156,29 @@ void commit_request_state(struct commit *c, uint64_t peer)
     commit_send_state(c, peer, CONTROL_REFUSE, 0, "");
 }
 
-bool commit_copy_value(struct commit *c, struct commit_value *value, const struct control_commit *r)
+bool commit_copy_value(
+        struct commit *c, struct commit_value *value, const struct control_commit *msg)
 {
-    struct control_commit accept = *r;
+    struct control_commit accept = *msg;
 
     accept.step = CONTROL_ACCEPT;
-    if (!write_record(c, &accept)) {
+    if (!encode_record(c, &accept)) {
         return false;
     }
     commit_free_value(value);
     value->text = strcpy(xmalloc(strlen(c->text) + 1), c->text);
-    value->epoch = r->epoch;
-    value->keeper = r->keeper;
-    value->term = commit_term_of(r);
+    value->epoch = msg->epoch;
+    value->keeper = msg->keeper;
+    value->term = commit_term_of(msg);
     return true;
 }
 
 struct control_commit commit_read_value(struct commit *c, const struct commit_value *value)
 {
-    struct control_commit r;
-    bool ok = control_read_commit(&c->memory, bytes_text(value->text), &r);
+    struct control_commit msg;
+    bool ok = control_read_commit(&c->memory, bytes_text(value->text), &msg);
 
     assert(ok);
     (void)ok;
-    return r;
+    return msg;
 }

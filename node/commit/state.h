@@ -196,7 +196,7 @@ struct commit_lead {
     /* When the running cut is cancelled. */
     uint64_t deadline_ms;
     /* When unanswered messages are sent again. */
-    uint64_t repeat_ms;
+    uint64_t retransmit_ms;
     /* The earliest time for the next proposal. */
     uint64_t next_proposal_ms;
 };
@@ -242,9 +242,9 @@ struct commit_exclusions {
     struct commit_silent *silent;
     size_t silent_count;
     /* Most members are silent, so this node is probably isolated and another should lead. */
-    bool is_cut_off;
+    bool is_isolated;
     /* When the exclusions are checked again, or DEADLINE_NEVER. */
-    uint64_t watch_ms;
+    uint64_t next_check_ms;
     /* When a member that was silent is considered as a voter again, or DEADLINE_NEVER. */
     uint64_t review_ms;
 };
@@ -298,7 +298,7 @@ struct commit_part {
     bool is_written;
     /* This node's share of the checksum in struct commit_lead. Valid if is_written is set. */
     uint64_t stream_checksum;
-    /* The local source names whose entries the cut changes. commit_names_count fills it. */
+    /* The local source names whose entries the cut changes. commit_names_list_changes fills it. */
     struct shuffle_names names;
     /* When the leader is next told that this node is still writing, or DEADLINE_NEVER. */
     uint64_t keepalive_ms;
@@ -376,7 +376,7 @@ struct commit {
     struct commit_startup startup;
     struct commit_histories histories;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
-    uint64_t unanswered_ms;
+    uint64_t unanswered_since_ms;
 
     /* --- The leader --- */
 
@@ -385,7 +385,7 @@ struct commit {
     struct commit_exclusions exclusions;
     struct commit_forget_order forgetting;
     /* The highest round of any term that this node has begun or has yielded to. */
-    uint64_t seen_round;
+    uint64_t highest_round;
     /* The source names that the next epoch should grant or remove (name_requests.c). */
     struct shuffle_names requested_names;
     /* Sinks that must not be placed again (placement.c). A node that does not lead also learns of

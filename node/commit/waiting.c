@@ -53,7 +53,7 @@ static uint64_t find_unanswered(const struct commit *c)
         const struct commit_participant *participant = &c->lead.participants[i];
 
         if (!participant->has_answered && participant->id != c->options.id &&
-                (c->lead.state == COMMIT_ELECTING || commit_quorum_asks(c, participant->id))) {
+                (c->lead.state == COMMIT_ELECTING || commit_quorum_must_ask(c, participant->id))) {
             return participant->id;
         }
     }
@@ -67,7 +67,7 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
                     now_ms >= c->lead.phase_started_ms + WAIT_MIN_MS;
     uint64_t unanswered = find_unanswered(c);
 
-    if (c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS) {
+    if (c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS) {
         return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_leader(c)};
     }
     if (is_stuck && c->disk.is_failing) {
@@ -120,7 +120,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     struct shuffle_waits found = {.items = NULL};
     struct bytes names[COMMIT_STAGES_MAX];
     size_t count = commit_list_stages(c, names);
-    uint64_t unable = commit_find_unable(c);
+    uint64_t unable = commit_find_node_unable_to_commit(c);
     char text[SHUFFLE_WAIT_BYTES];
 
     commit_stages_add_refused(c, names, count, &found);
@@ -157,8 +157,8 @@ void commit_waiting_tick(struct commit *c, uint64_t now_ms)
     }
 }
 
-void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
 {
-    shuffle_waits_set(&c->diagnosis.reported, r->excluded_stages, r->excluded_stages_count);
+    shuffle_waits_set(&c->diagnosis.reported, msg->excluded_stages, msg->excluded_stages_count);
     c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
 }

@@ -83,7 +83,7 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_d
     add_nodes(l, nodes, COMMIT_STAGES_MAX);
     settle(&l->commit);
     assert_int_equal(l->commit.places_count, admitted);
-    assert_true(commit_write_state(&l->commit, CONTROL_STATE, 0, ""));
+    assert_true(commit_encode_state(&l->commit, CONTROL_STATE, 0, ""));
     commit_waiting_update(&l->commit, 1);
     assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
     wait = &l->commit.waiting.items[0];
@@ -120,7 +120,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
                         l->sinks[i].stage, {2, bytes_of(packed, SHUFFLE_SINK_BYTES)}},
                 1);
     }
-    commit_store_state(&l->commit, l->commit.disk.retry_ms);
+    commit_disk_begin_write(&l->commit, l->commit.disk.retry_ms);
     assert_true(l->commit.disk.is_storing);
 }
 
