@@ -72,25 +72,28 @@ void checkpoint_attempt_copy(
 }
 
 /* All lists share one allocation, which begins with `members`. */
-void checkpoint_attempt_close(struct control_announcement *a)
+void checkpoint_attempt_close(struct control_announcement *announcement)
 {
-    free((void *)(uintptr_t)a->members);
-    *a = (struct control_announcement){.epoch = 0};
+    free((void *)(uintptr_t)announcement->members);
+    *announcement = (struct control_announcement){.epoch = 0};
 }
 
-size_t checkpoint_attempt_find(const struct control_announcement *a, uint64_t id)
+size_t checkpoint_attempt_find(const struct control_announcement *announcement, uint64_t id)
 {
-    size_t at = sort_position(&id, a->members, a->members_count, sizeof(id), sort_compare_id);
+    size_t at = sort_position(
+            &id, announcement->members, announcement->members_count, sizeof(id), sort_compare_id);
 
-    return at < a->members_count && a->members[at] == id ? at : a->members_count;
+    return at < announcement->members_count && announcement->members[at] == id
+                   ? at
+                   : announcement->members_count;
 }
 
 bool checkpoint_attempt_lists(
-        const struct control_announcement *a, uint64_t id, uint64_t generation)
+        const struct control_announcement *announcement, uint64_t id, uint64_t generation)
 {
-    size_t at = checkpoint_attempt_find(a, id);
+    size_t at = checkpoint_attempt_find(announcement, id);
 
-    return at < a->members_count && a->generations[at] == generation;
+    return at < announcement->members_count && announcement->generations[at] == generation;
 }
 
 /* --- stages --- */

@@ -19,12 +19,12 @@ uint64_t checkpoint_attempt_cut_id(
 /* Replaces `to`, which owns its lists, with a copy of the Prepare. */
 void checkpoint_attempt_copy(
         struct control_announcement *to, const struct control_announcement *prepare);
-void checkpoint_attempt_close(struct control_announcement *a);
+void checkpoint_attempt_close(struct control_announcement *announcement);
 
 /* Returns the member's index in the attempt, or `members_count` if it is not listed. */
-size_t checkpoint_attempt_find(const struct control_announcement *a, uint64_t id);
+size_t checkpoint_attempt_find(const struct control_announcement *announcement, uint64_t id);
 bool checkpoint_attempt_lists(
-        const struct control_announcement *a, uint64_t id, uint64_t generation);
+        const struct control_announcement *announcement, uint64_t id, uint64_t generation);
 
 /* A sorted set of at most CHECKPOINT_STAGES_MAX stage names; further names are ignored. It must not
  * be copied, because `list` points into `names`. */

@@ -29,7 +29,7 @@ void checkpoint_init(
     c->begun_us = now_us;
     c->leaderless_us = now_us;
     c->epoch = options->epoch_floor;
-    c->held.epoch = options->epoch_floor;
+    c->highest_acked.epoch = options->epoch_floor;
     c->reservation.stored = options->has_disk ? options->epoch_floor : UINT64_MAX;
     actions_init(&c->actions, sizeof(struct checkpoint_action));
 }
@@ -51,7 +51,7 @@ void checkpoint_close(struct checkpoint *c)
 
 /* --- this node --- */
 
-void checkpoint_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation)
+void checkpoint_set_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation)
 {
     assert(generation > c->options.generation);
     if (c->lead.state == LEADER_WAITING) {
@@ -79,14 +79,14 @@ void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *
     if (decision->epoch > c->epoch) {
         c->epoch = decision->epoch;
     }
-    if (decision->epoch > c->held.epoch) {
+    if (decision->epoch > c->highest_acked.epoch) {
         /* The decision may have been stored without a reservation that covers it. */
-        c->held.epoch = decision->epoch;
+        c->highest_acked.epoch = decision->epoch;
     }
     checkpoint_outcome_apply(c, 0, decision->leader, &outcome);
 }
 
-void checkpoint_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining)
+void checkpoint_set_node_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining)
 {
     assert(!(active && draining));
     c->active = active;
@@ -94,7 +94,7 @@ void checkpoint_state(struct checkpoint *c, uint64_t now_us, bool active, bool d
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_rotate(
+void checkpoint_set_stages_to_rotate(
         struct checkpoint *c, uint64_t now_us, const struct bytes *stages, size_t count)
 {
     c->rotate.count = 0;
@@ -102,7 +102,8 @@ void checkpoint_rotate(
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_sinks(struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count)
+void checkpoint_set_sinks(
+        struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count)
 {
     c->sinks.count = 0;
     for (size_t i = 0; i < count && i < CHECKPOINT_SINKS_MAX; i++) {
@@ -117,19 +118,21 @@ void checkpoint_sinks(struct checkpoint *c, const struct shuffle_member_sink *si
 
 /* --- other members --- */
 
-void checkpoint_epoch_floor(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch)
+void checkpoint_report_epoch_floor(
+        struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch)
 {
     (void)checkpoint_note_epoch(c, epoch, from, false);
     checkpoint_tick(c, now_us);
 }
 
 void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_announcement *a)
+        const struct control_announcement *announcement)
 {
-    bool may_approach = a->phase == CONTROL_PREPARE && from == c->leader;
+    bool may_raise_partly = announcement->phase == CONTROL_PREPARE && from == c->leader;
 
-    if (checkpoint_note_epoch(c, a->epoch, from, may_approach) && from != c->options.id) {
-        checkpoint_receive(c, now_us, from, version, a);
+    if (checkpoint_note_epoch(c, announcement->epoch, from, may_raise_partly) &&
+            from != c->options.id) {
+        checkpoint_receive(c, now_us, from, version, announcement);
     }
     checkpoint_tick(c, now_us);
 }
@@ -153,13 +156,13 @@ static bool is_about_our_attempt(const struct checkpoint *c, const struct checkp
 void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_ack *ack)
 {
-    struct checkpoint_peer *peer = checkpoint_find(c, from);
+    struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
     const struct control_announcement *ours = &c->lead.attempt;
     bool is_member = checkpoint_attempt_find(ours, from) < ours->members_count;
 
     if (checkpoint_note_epoch(c, ack->epoch, from, is_member) && peer != NULL) {
         if (is_about_our_attempt(c, peer, version, ack)) {
-            checkpoint_leader_reply(c, now_us, from, ack);
+            checkpoint_leader_on_reply(c, now_us, from, ack);
         } else if (!ack->is_weft && ack->ok && ack->epoch == ours->epoch) {
             /* A suspended LaminarDB member that acks our epoch has recovered. */
             checkpoint_readmit(c, peer);
@@ -173,7 +176,7 @@ void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint
 
 void checkpoint_disconnected(struct checkpoint *c, uint64_t peer)
 {
-    struct checkpoint_peer *known = checkpoint_find(c, peer);
+    struct checkpoint_peer *known = checkpoint_find_peer(c, peer);
 
     if (known != NULL) {
         known->is_disconnected = true;
@@ -182,7 +185,7 @@ void checkpoint_disconnected(struct checkpoint *c, uint64_t peer)
 
 void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer)
 {
-    struct checkpoint_peer *known = checkpoint_find(c, peer);
+    struct checkpoint_peer *known = checkpoint_find_peer(c, peer);
 
     if (peer == c->unreached.leader) {
         c->unreached.leader = 0;
@@ -273,8 +276,8 @@ void checkpoint_tick(struct checkpoint *c, uint64_t now_us)
     if (checkpoint_has_suspended(c) && now_us >= c->probe_due_us) {
         checkpoint_probe(c, now_us);
     }
-    if (checkpoint_has_unknown(c) && now_us >= c->inquiry.due_us) {
-        checkpoint_outcome_ask(c, now_us);
+    if (checkpoint_has_unknown_outcome(c) && now_us >= c->inquiry.due_us) {
+        checkpoint_request_unknown_outcomes(c, now_us);
     }
     if (may_begin(c) && (checkpoint_is_wanted(c, now_us) || now_us >= checkpoint_rotation_due(c))) {
         checkpoint_leader_begin(c, now_us);
@@ -297,7 +300,7 @@ uint64_t checkpoint_deadline_us(const struct checkpoint *c)
             has_interval ? c->begun_us + checkpoint_us(c->options.interval_ms) : UINT64_MAX,
             may_begin(c) ? checkpoint_rotation_due(c) : UINT64_MAX,
             checkpoint_has_suspended(c) ? c->probe_due_us : UINT64_MAX,
-            checkpoint_has_unknown(c) ? c->inquiry.due_us : UINT64_MAX,
+            checkpoint_has_unknown_outcome(c) ? c->inquiry.due_us : UINT64_MAX,
             c->is_fenced ? c->pause.ask_due_us : UINT64_MAX,
     };
     uint64_t first_us = UINT64_MAX;
@@ -369,9 +372,10 @@ static void check_participant(const struct checkpoint *c)
     assert(!p->needs_blockers || p->state == PARTICIPANT_CUTTING);
     if (p->state == PARTICIPANT_ACKED && p->attempt.is_weft) {
         assert(checkpoint_reservation_covers(c, p->attempt.epoch));
-        assert(c->held.epoch > p->attempt.epoch ||
-                (c->held.epoch == p->attempt.epoch && c->held.leader == p->attempt.leader &&
-                        c->held.generation == p->attempt.generation));
+        assert(c->highest_acked.epoch > p->attempt.epoch ||
+                (c->highest_acked.epoch == p->attempt.epoch &&
+                        c->highest_acked.leader == p->attempt.leader &&
+                        c->highest_acked.generation == p->attempt.generation));
     }
 }
 

@@ -128,7 +128,7 @@ void checkpoint_init(
 void checkpoint_close(struct checkpoint *c);
 
 /* The node continues under a higher generation, which ends all its attempts. */
-void checkpoint_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation);
+void checkpoint_set_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation);
 
 /* Restores a stored decision. Call it in the order in which the decisions were stored. */
 void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *decision);
@@ -136,7 +136,7 @@ void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *
 /* --- events that the node reports --- */
 
 /* Reports this node's state. Only an active node leads, but a draining one still takes part. */
-void checkpoint_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining);
+void checkpoint_set_node_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining);
 
 /* These report that another member has changed or was removed. */
 void checkpoint_member_changed(
@@ -145,10 +145,11 @@ void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id);
 
 /* Reports that a member will ack no epoch up to `epoch`, because its earlier generations may
  * have. */
-void checkpoint_epoch_floor(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch);
+void checkpoint_report_epoch_floor(
+        struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch);
 
 /* Replaces the list of stages that the next attempt gives a new placement. */
-void checkpoint_rotate(
+void checkpoint_set_stages_to_rotate(
         struct checkpoint *c, uint64_t now_us, const struct bytes *stages, size_t count);
 
 /* Asks the leader to start a checkpoint for sinks that are in no placement yet. `due` identifies
@@ -159,12 +160,13 @@ void checkpoint_rotate(
 void checkpoint_rotate_soon(struct checkpoint *c, uint64_t now_us, uint64_t due);
 
 /* Replaces the list of this node's sinks: one per stage, numbered from 1. */
-void checkpoint_sinks(struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count);
+void checkpoint_set_sinks(
+        struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count);
 
 /* These handle a member's record. `version` is that of the KV entry that contained the record, or 0
  * if it arrived in a CONTROL frame. Repeated records change nothing. */
 void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_announcement *a);
+        const struct control_announcement *announcement);
 void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_ack *ack);
 void checkpoint_requested(struct checkpoint *c, uint64_t now_us, uint64_t from,
@@ -178,13 +180,13 @@ void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer);
 
 /* Reports the progress of the cut. For SHUFFLE_CUT_FAILED, `text` is the reason, and `peer` is the
  * node that caused the failure, or 0. */
-void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
+void checkpoint_report_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
 
 /* Returns whether the cut is late. Check this after every call. If it is, pass what the cut is
- * waiting for to checkpoint_blockers, which refuses the attempt with that reason. */
+ * waiting for to checkpoint_report_blockers, which refuses the attempt with that reason. */
 bool checkpoint_needs_blockers(const struct checkpoint *c);
-void checkpoint_blockers(
+void checkpoint_report_blockers(
         struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers);
 
 /* These complete STORE_DECISION and RESERVE_EPOCHS. `error` is NULL, or the system's description of

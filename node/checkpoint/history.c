@@ -77,7 +77,8 @@ bool checkpoint_entry_is_decided(const struct checkpoint_entry *e)
     return e != NULL && !e->is_running && e->outcome != SHUFFLE_OUTCOME_UNKNOWN;
 }
 
-void checkpoint_entry_step(struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us)
+void checkpoint_entry_record_step(
+        struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us)
 {
     if (!e->has_step[step]) {
         e->has_step[step] = true;

@@ -107,7 +107,8 @@ struct checkpoint_entry *checkpoint_history_find(struct checkpoint_history *h, u
 bool checkpoint_entry_is_decided(const struct checkpoint_entry *e);
 
 /* Records the time of a step, once. */
-void checkpoint_entry_step(struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us);
+void checkpoint_entry_record_step(
+        struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us);
 
 /* --- reasons: "node 2 is not done: barrier of node 3; no answer from node 4".
  * A text that does not fit ends with "...". --- */

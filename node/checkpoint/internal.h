@@ -26,8 +26,9 @@ void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, .
         __attribute__((format(printf, 3, 4)));
 
 /* These encode a record into `c->text`. The record must fit. */
-void checkpoint_write_announcement(struct checkpoint *c, const struct control_announcement *a);
-void checkpoint_write_ack(struct checkpoint *c, const struct control_ack *ack);
+void checkpoint_encode_announcement(
+        struct checkpoint *c, const struct control_announcement *announcement);
+void checkpoint_encode_ack(struct checkpoint *c, const struct control_ack *ack);
 
 /* Sends a CONTROL frame. */
 void checkpoint_send(
@@ -42,13 +43,14 @@ void checkpoint_announce(struct checkpoint *c);
 
 /* Frees `*copy`, and replaces it with a copy of `text`. */
 void checkpoint_copy_text(char **copy, const char *text);
-void checkpoint_keep_record(
-        struct checkpoint_record *record, const char *text, const struct control_announcement *a);
+void checkpoint_keep_record(struct checkpoint_record *record, const char *text,
+        const struct control_announcement *announcement);
 
 /* Raises the highest known epoch to `epoch`, or returns false if that is invalid (see
- * checkpoint.h). If `may_approach` is set, an invalid epoch still raises it as far as one record
+ * checkpoint.h). If `may_raise_partly` is set, an invalid epoch still raises it as far as one record
  * may. */
-bool checkpoint_note_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_approach);
+bool checkpoint_note_epoch(
+        struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_raise_partly);
 
 void checkpoint_raise_watermark(struct checkpoint *c, const struct control_watermark *watermark);
 
@@ -59,7 +61,7 @@ struct checkpoint_entry *checkpoint_entry_of(
 /* --- members.c: members, leader election, suspension --- */
 
 /* Returns the member with that id, or NULL. */
-struct checkpoint_peer *checkpoint_find(const struct checkpoint *c, uint64_t id);
+struct checkpoint_peer *checkpoint_find_peer(const struct checkpoint *c, uint64_t id);
 
 /* Returns whether the next attempt lists the member. */
 bool checkpoint_is_eligible(const struct checkpoint_peer *peer);
@@ -94,7 +96,7 @@ void checkpoint_probe(struct checkpoint *c, uint64_t now_us);
 
 /* Describes how that generation of the member has ended, for example "is dead". Returns NULL while
  * it is live. */
-const char *checkpoint_change_of(const struct checkpoint *c, uint64_t id, uint64_t generation);
+const char *checkpoint_describe_loss(const struct checkpoint *c, uint64_t id, uint64_t generation);
 
 /* --- leader.c: the leader's side of an attempt --- */
 
@@ -106,7 +108,7 @@ void checkpoint_leader_resend(struct checkpoint *c, const struct checkpoint_peer
 
 /* Counts a member's reply to our attempt, which must be waiting and must list that member. Only the
  * first reply counts. The attempt commits when all members have acked. */
-void checkpoint_leader_reply(
+void checkpoint_leader_on_reply(
         struct checkpoint *c, uint64_t now_us, uint64_t id, const struct control_ack *ack);
 void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id);
 void checkpoint_leader_tick(struct checkpoint *c, uint64_t now_us);
@@ -119,16 +121,16 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
 /* --- receive.c: Prepare, Commit and Abort of other leaders, and outcomes --- */
 
 void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_announcement *a);
+        const struct control_announcement *announcement);
 
 /* Records an outcome. One that contradicts a known outcome is only counted and logged. */
-void checkpoint_outcome_apply(
-        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a);
+void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        const struct control_announcement *outcome);
 
 /* Asks all other nodes for unknown outcomes. */
-void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us);
-bool checkpoint_has_unknown(const struct checkpoint *c);
-void checkpoint_outcome_answer(
+void checkpoint_request_unknown_outcomes(struct checkpoint *c, uint64_t now_us);
+bool checkpoint_has_unknown_outcome(const struct checkpoint *c);
+void checkpoint_answer_outcome_request(
         struct checkpoint *c, uint64_t from, const struct control_request *request);
 
 /* --- participant.c: this node's part in an attempt --- */
@@ -138,16 +140,17 @@ void checkpoint_participant_begin(
         struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare);
 
 /* Copies the reason for an outcome, and the members that caused it, into the entry. */
-void checkpoint_entry_explain(struct checkpoint_entry *entry, const struct control_announcement *a);
+void checkpoint_entry_set_reason(
+        struct checkpoint_entry *entry, const struct control_announcement *announcement);
 
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
-        enum shuffle_outcome_code code, const struct control_announcement *a);
+        enum shuffle_outcome_code code, const struct control_announcement *announcement);
 
 /* Records the outcome of an attempt that had ended as unknown. `cut_id` is the number by which the
  * streams identify it. */
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
         struct checkpoint_entry *entry, uint64_t cut_id, enum shuffle_outcome_code code,
-        const struct control_announcement *a);
+        const struct control_announcement *announcement);
 
 /* Stops waiting for the outcome. `failed` is the member that caused it, or 0. */
 void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us, uint64_t failed,
@@ -188,8 +191,9 @@ bool checkpoint_is_wanted(const struct checkpoint *c, uint64_t now_us);
 void checkpoint_requests_refuse(struct checkpoint *c, const char *reason);
 
 /* Binds our requests up to `token` to the attempt that serves them. If this node has no part in
- * that attempt (`is_ours` is false), the requests are sent again instead. */
-void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours);
+ * that attempt (`is_joined` is false), the requests are sent again instead. */
+void checkpoint_requests_bind(
+        struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_joined);
 
 /* Answers the requests that were bound to the attempt that has just ended. */
 void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
@@ -213,7 +217,7 @@ uint64_t checkpoint_rotation_due(const struct checkpoint *c);
 
 /* Returns the time that members get for their part. `most` is the time in an ordinary
  * checkpoint. */
-uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t most);
+uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t usual_ms);
 
 /* Schedules the next try after an attempt has ended or could not begin. */
 void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_committed);
@@ -222,7 +226,7 @@ void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_co
 
 /* Handles the KV entry `control:barrier` of a LaminarDB server. */
 void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_announcement *a);
+        uint64_t version, const struct control_announcement *announcement);
 
 /* Deletes our published ack. */
 void checkpoint_laminar_withdraw(struct checkpoint *c);
@@ -240,8 +244,8 @@ void checkpoint_laminar_readmit(
 void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us);
 
 /* Handles a member's answer to the question whether it has declared this node dead. */
-void checkpoint_pause_answered(
+void checkpoint_pause_on_answer(
         struct checkpoint *c, uint64_t now_us, const struct control_request *request);
 /* Answers a member that was paused and asks whether this node has declared it dead. */
-void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer,
-        const struct control_request *request);
+void checkpoint_pause_on_question(struct checkpoint *c, uint64_t now_us,
+        struct checkpoint_peer *peer, const struct control_request *request);

@@ -18,11 +18,11 @@ static bool is_active(const struct checkpoint_peer *peer)
  * active. */
 static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_peer *leader, uint64_t version,
-        const struct control_announcement *a)
+        const struct control_announcement *announcement)
 {
     size_t max = c->peers_count + 1;
     uint64_t *ids = xcalloc(2 * max, sizeof(*ids));
-    struct control_announcement prepare = *a;
+    struct control_announcement prepare = *announcement;
 
     prepare.members = ids;
     prepare.generations = ids + max;
@@ -36,14 +36,14 @@ static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
 }
 
 static void end_laminar_attempt(
-        struct checkpoint *c, uint64_t now_us, const struct control_announcement *a)
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *announcement)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
-    bool is_commit = a->phase == CONTROL_COMMIT;
+    bool is_commit = announcement->phase == CONTROL_COMMIT;
     enum shuffle_outcome_code code =
             is_commit ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
-    struct control_announcement outcome = {
-            .epoch = a->epoch, .reason = bytes_text(is_commit ? "" : "its leader aborted it")};
+    struct control_announcement outcome = {.epoch = announcement->epoch,
+            .reason = bytes_text(is_commit ? "" : "its leader aborted it")};
     struct checkpoint_entry *entry = checkpoint_entry_of(c, attempt);
 
     if (checkpoint_is_running(c)) {
@@ -55,9 +55,9 @@ static void end_laminar_attempt(
 
 /* Only the current leader's KV entry is considered, and its version orders the records. */
 void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_announcement *a)
+        uint64_t version, const struct control_announcement *announcement)
 {
-    const struct checkpoint_peer *peer = checkpoint_find(c, from);
+    const struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
     const struct control_announcement *last = &c->participant.attempt;
     bool is_same_leader;
 
@@ -66,18 +66,18 @@ void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_
     }
     is_same_leader =
             !last->is_weft && last->leader == from && last->generation == peer->facts.generation;
-    if (a->phase == CONTROL_COMMIT) {
-        checkpoint_raise_watermark(c, &a->min_watermark);
+    if (announcement->phase == CONTROL_COMMIT) {
+        checkpoint_raise_watermark(c, &announcement->min_watermark);
     }
-    if (a->phase != CONTROL_PREPARE) {
-        if (is_same_leader && last->epoch == a->epoch && version > last->attempt) {
-            end_laminar_attempt(c, now_us, a);
+    if (announcement->phase != CONTROL_PREPARE) {
+        if (is_same_leader && last->epoch == announcement->epoch && version > last->attempt) {
+            end_laminar_attempt(c, now_us, announcement);
         }
     } else if (checkpoint_takes_part(c) && c->lead.state == LEADER_IDLE &&
                !(is_same_leader && version <= last->attempt)) {
         checkpoint_participant_give_up(
                 c, now_us, 0, "node %" PRIu64 " has started another checkpoint", from);
-        begin_laminar_attempt(c, now_us, peer, version, a);
+        begin_laminar_attempt(c, now_us, peer, version, announcement);
     }
 }
 

@@ -121,10 +121,11 @@ static void start_attempt(
     lead->state = LEADER_WAITING;
     lead->acks = 0;
     lead->replied = 0;
-    lead->gather_us = now_us + checkpoint_us(prepare->left_ms);
+    lead->collect_refusals_us = now_us + checkpoint_us(prepare->left_ms);
     lead->deadline_us = now_us + checkpoint_us(c->options.align_timeout_ms);
-    if (lead->is_automatic && lead->gather_us + checkpoint_us(ANSWER_MS) < lead->deadline_us) {
-        lead->deadline_us = lead->gather_us + checkpoint_us(ANSWER_MS);
+    if (lead->is_automatic &&
+            lead->collect_refusals_us + checkpoint_us(ANSWER_MS) < lead->deadline_us) {
+        lead->deadline_us = lead->collect_refusals_us + checkpoint_us(ANSWER_MS);
     }
     lead->watermark = (struct control_watermark){.is_set = false};
     lead->reason[0] = '\0';
@@ -156,10 +157,10 @@ static void update_peers(struct checkpoint *c)
 
         if (peer->has_requested) {
             peer->has_requested = false;
-            peer->answered_epoch = c->lead.attempt.epoch;
+            peer->served_epoch = c->lead.attempt.epoch;
         }
-        if (peer->excluded_for > 0) {
-            peer->excluded_for--;
+        if (peer->checkpoints_to_skip > 0) {
+            peer->checkpoints_to_skip--;
         }
         if (peer->is_disconnected && checkpoint_is_eligible(peer) && peer->facts.speaks_weft) {
             resend_outcomes(c, peer->facts.id);
@@ -183,7 +184,7 @@ void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us)
         c->epoch = prepare.epoch;
         c->epoch_from = 0;
         c->lead.is_automatic = is_automatic;
-        c->lead.previous_us = c->begun_us;
+        c->lead.previous_begun_us = c->begun_us;
         c->rotation.begun_us = now_us;
         start_attempt(c, now_us, &prepare);
         checkpoint_copy_text(&c->lead.prepare_text, c->text);
@@ -285,7 +286,7 @@ static struct control_announcement record_of(
 
 static void announce_outcome(struct checkpoint *c, const struct control_announcement *record)
 {
-    checkpoint_write_announcement(c, record);
+    checkpoint_encode_announcement(c, record);
     checkpoint_keep_record(&c->lead.outcome, c->text, record);
     checkpoint_announce(c);
 }
@@ -355,7 +356,7 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
 
     assert(c->lead.state == LEADER_WAITING);
     c->lead.places_max = count_places_that_fit(c);
-    checkpoint_entry_step(checkpoint_entry_of(c, attempt), CHECKPOINT_DECIDED, now_us);
+    checkpoint_entry_record_step(checkpoint_entry_of(c, attempt), CHECKPOINT_DECIDED, now_us);
     if (!c->options.has_disk) {
         commit(c, now_us);
         return;
@@ -377,7 +378,7 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
 static bool is_failure(const struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
-    const struct checkpoint_peer *peer = checkpoint_find(c, id);
+    const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
     size_t at = checkpoint_attempt_find(attempt, id);
 
     if (peer == NULL || !peer->facts.live ||
@@ -396,7 +397,7 @@ static bool has_timed_out(const struct checkpoint *c, uint64_t now_us, uint64_t 
     const struct checkpoint_lead *lead = &c->lead;
     size_t at = checkpoint_attempt_find(&lead->attempt, id);
 
-    return checkpoint_find(c, id)->facts.speaks_weft && lead->replies[at] == REPLY_NONE &&
+    return checkpoint_find_peer(c, id)->facts.speaks_weft && lead->replies[at] == REPLY_NONE &&
            (now_us >= lead->deadline_us || !has_id(lead->failed_members, lead->failed_count, id));
 }
 
@@ -448,14 +449,15 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
     record.missing = failed;
     record.missing_count = failed_count;
     lead->state = LEADER_IDLE;
-    checkpoint_entry_step(checkpoint_entry_of(c, &lead->attempt), CHECKPOINT_DECIDED, now_us);
+    checkpoint_entry_record_step(
+            checkpoint_entry_of(c, &lead->attempt), CHECKPOINT_DECIDED, now_us);
     announce_outcome(c, &record);
     checkpoint_log(c, true, "checkpoint of epoch %" PRIu64 " aborted: %s", record.epoch, reason);
     c->lead.aborts_in_a_row++;
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_ABORTED, &record);
     checkpoint_rotation_ended(c, now_us, false);
     if (lead->is_automatic) {
-        c->begun_us = lead->previous_us;
+        c->begun_us = lead->previous_begun_us;
     }
     if (lead->is_drain) {
         checkpoint_drain_ended(c, false);
@@ -508,7 +510,7 @@ static void note_ack(struct checkpoint_lead *lead, size_t at, const struct contr
     note_sinks(lead, at, ack);
 }
 
-void checkpoint_leader_reply(
+void checkpoint_leader_on_reply(
         struct checkpoint *c, uint64_t now_us, uint64_t id, const struct control_ack *ack)
 {
     struct checkpoint_lead *lead = &c->lead;
@@ -529,7 +531,7 @@ void checkpoint_leader_reply(
     }
     if (lead->acks == members) {
         decide_commit(c, now_us);
-    } else if (lead->replied == members || (!ack->ok && now_us < lead->gather_us)) {
+    } else if (lead->replied == members || (!ack->ok && now_us < lead->collect_refusals_us)) {
         checkpoint_leader_abort(
                 c, now_us, lead->failed_members, lead->failed_count, "%s", lead->reason);
     }
@@ -538,14 +540,14 @@ void checkpoint_leader_reply(
 void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
-    const struct checkpoint_peer *peer = checkpoint_find(c, id);
+    const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
     size_t at = checkpoint_attempt_find(attempt, id);
     const char *change;
 
     if (c->lead.state != LEADER_WAITING || at == attempt->members_count) {
         return;
     }
-    change = checkpoint_change_of(c, id, attempt->generations[at]);
+    change = checkpoint_describe_loss(c, id, attempt->generations[at]);
     if (change == NULL && !peer->facts.active && !peer->facts.draining) {
         change = "has left";
     }

@@ -13,7 +13,7 @@ static size_t index_of(const struct checkpoint *c, uint64_t id)
     return sort_position(&id, c->peers, c->peers_count, sizeof(*c->peers), sort_compare_id);
 }
 
-struct checkpoint_peer *checkpoint_find(const struct checkpoint *c, uint64_t id)
+struct checkpoint_peer *checkpoint_find_peer(const struct checkpoint *c, uint64_t id)
 {
     size_t at = index_of(c, id);
 
@@ -50,7 +50,7 @@ static void reset_peer(struct checkpoint *c, struct checkpoint_peer *peer)
 void checkpoint_member_changed(
         struct checkpoint *c, uint64_t now_us, const struct checkpoint_member *member)
 {
-    struct checkpoint_peer *peer = checkpoint_find(c, member->id);
+    struct checkpoint_peer *peer = checkpoint_find_peer(c, member->id);
 
     assert(member->id != c->options.id);
     if (member->id == 0) {
@@ -73,7 +73,7 @@ void checkpoint_member_changed(
 
 void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
-    struct checkpoint_peer *peer = checkpoint_find(c, id);
+    struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
 
     if (peer == NULL) {
         return;
@@ -86,9 +86,9 @@ void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id)
     checkpoint_tick(c, now_us);
 }
 
-const char *checkpoint_change_of(const struct checkpoint *c, uint64_t id, uint64_t generation)
+const char *checkpoint_describe_loss(const struct checkpoint *c, uint64_t id, uint64_t generation)
 {
-    const struct checkpoint_peer *peer = checkpoint_find(c, id);
+    const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
 
     if (peer == NULL || peer->facts.generation == 0) {
         return "was removed";
@@ -205,7 +205,7 @@ void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us)
         c->peers[i].has_requested = false;
     }
     c->leaving.count = 0;
-    peer = checkpoint_find(c, c->leader);
+    peer = checkpoint_find_peer(c, c->leader);
     if (c->leader == 0) {
         c->leaderless_us = now_us;
     } else if (!peer->facts.speaks_weft) {
@@ -224,7 +224,7 @@ static void suspend(
     if (peer->suspensions < CHECKPOINT_EXCLUDED_MAX) {
         peer->suspensions++;
     }
-    peer->excluded_for = has_timed_out ? 0 : peer->suspensions;
+    peer->checkpoints_to_skip = has_timed_out ? 0 : peer->suspensions;
     c->probe_due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
     set_suspended(c, peer, true);
 }
@@ -232,7 +232,7 @@ static void suspend(
 bool checkpoint_count_failure(
         struct checkpoint *c, uint64_t now_us, uint64_t id, uint64_t epoch, bool has_timed_out)
 {
-    struct checkpoint_peer *peer = checkpoint_find(c, id);
+    struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
 
     assert(peer != NULL);
     if (peer->failed_count == CHECKPOINT_FAILED_MAX) {
@@ -251,7 +251,7 @@ bool checkpoint_count_failure(
 
 void checkpoint_reset_failures(struct checkpoint *c, uint64_t id)
 {
-    struct checkpoint_peer *peer = checkpoint_find(c, id);
+    struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
 
     if (peer != NULL) {
         peer->failures = 0;
@@ -262,7 +262,7 @@ void checkpoint_reset_failures(struct checkpoint *c, uint64_t id)
 
 void checkpoint_readmit(struct checkpoint *c, struct checkpoint_peer *peer)
 {
-    if (peer->is_suspended && peer->excluded_for == 0) {
+    if (peer->is_suspended && peer->checkpoints_to_skip == 0) {
         /* One more failure suspends the member again. */
         peer->failures = c->options.patience - 1;
         set_suspended(c, peer, false);
@@ -300,7 +300,7 @@ void checkpoint_probe(struct checkpoint *c, uint64_t now_us)
 
 struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id)
 {
-    const struct checkpoint_peer *peer = checkpoint_find(c, id);
+    const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
 
     if (peer == NULL) {
         return (struct checkpoint_health){.id = id};

@@ -9,7 +9,7 @@
 
 enum {
     /* A Prepare can give a member at most this multiple of the member's own `align_timeout`. */
-    LEFT_MAX = 8,
+    TIMEOUT_FACTOR_MAX = 8,
 };
 
 bool checkpoint_is_running(const struct checkpoint *c)
@@ -64,7 +64,7 @@ static void start_cut(
         struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare)
 {
     struct checkpoint_participant *p = &c->participant;
-    uint64_t left_max_ms = LEFT_MAX * c->options.align_timeout_ms;
+    uint64_t left_max_ms = TIMEOUT_FACTOR_MAX * c->options.align_timeout_ms;
     uint64_t outcome_ms;
 
     assert(!checkpoint_is_running(c));
@@ -98,7 +98,7 @@ static bool is_listed(const struct checkpoint *c, uint64_t peer)
 
 static void update_unlisted(struct checkpoint *c)
 {
-    const struct checkpoint_peer *peer = checkpoint_find(c, c->unlisted.peer);
+    const struct checkpoint_peer *peer = checkpoint_find_peer(c, c->unlisted.peer);
 
     if (is_listed(c, c->unlisted.peer) ||
             (peer != NULL && peer->facts.declared_dead && !peer->facts.live)) {
@@ -124,7 +124,7 @@ static void begin_cut(struct checkpoint *c, uint64_t now_us)
 
     for (size_t i = 0; i < attempt->members_count; i++) {
         uint64_t id = attempt->members[i];
-        const struct checkpoint_peer *peer = checkpoint_find(c, id);
+        const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
 
         if (id != c->options.id) {
             members[count++] = (struct shuffle_cut_member){
@@ -163,18 +163,19 @@ void checkpoint_participant_begin(
 
 /* Records the attempt as the highest that this node has acked. Attempts of Weft leaders must be
  * acked in ascending order. LaminarDB leaders are exempt, because they reuse epochs. */
-static void hold(struct checkpoint *c)
+static void note_highest_acked(struct checkpoint *c)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
-    struct control_announcement *held = &c->held;
+    struct control_announcement *highest_acked = &c->highest_acked;
     bool is_above =
-            attempt->epoch > held->epoch ||
-            (attempt->epoch == held->epoch && attempt->leader == held->leader &&
-                    attempt->generation == held->generation && attempt->attempt > held->attempt);
+            attempt->epoch > highest_acked->epoch ||
+            (attempt->epoch == highest_acked->epoch && attempt->leader == highest_acked->leader &&
+                    attempt->generation == highest_acked->generation &&
+                    attempt->attempt > highest_acked->attempt);
 
     assert(is_above || !attempt->is_weft);
     if (is_above) {
-        *held = (struct control_announcement){
+        *highest_acked = (struct control_announcement){
                 .leader = attempt->leader,
                 .generation = attempt->generation,
                 .epoch = attempt->epoch,
@@ -209,9 +210,9 @@ static size_t list_sinks(
  * leaders are not published, because it would mistake them for its own. */
 static void publish_ack(struct checkpoint *c, const struct control_ack *ack)
 {
-    const struct checkpoint_peer *leader = checkpoint_find(c, c->leader);
+    const struct checkpoint_peer *leader = checkpoint_find_peer(c, c->leader);
 
-    checkpoint_write_ack(c, ack);
+    checkpoint_encode_ack(c, ack);
     if (!ack->is_weft || leader == NULL || leader->facts.speaks_weft) {
         checkpoint_emit(
                 c, (struct checkpoint_action){.type = CHECKPOINT_PUBLISH_ACK, .text = c->text});
@@ -230,7 +231,7 @@ static void send_reply(struct checkpoint *c, uint64_t now_us, struct control_ack
     ack.leader = p->attempt.leader;
     ack.attempt = p->attempt.attempt;
     if (is_led_here(c)) {
-        checkpoint_leader_reply(c, now_us, c->options.id, &ack);
+        checkpoint_leader_on_reply(c, now_us, c->options.id, &ack);
         return;
     }
     publish_ack(c, &ack);
@@ -273,8 +274,8 @@ void checkpoint_participant_reply(struct checkpoint *c, uint64_t now_us)
     }
     if (!p->attempt.is_weft || checkpoint_reservation_covers(c, p->attempt.epoch)) {
         p->state = PARTICIPANT_ACKED;
-        hold(c);
-        checkpoint_entry_step(entry_of(c), CHECKPOINT_ACKED, now_us);
+        note_highest_acked(c);
+        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_ACKED, now_us);
         send_reply(c, now_us,
                 (struct control_ack){
                         .ok = true, .sinks = sinks, .sinks_count = list_sinks(c, sinks)});
@@ -316,13 +317,13 @@ static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_e
     switch (event) {
     case SHUFFLE_CUT_MARKED:
         c->unlisted.since_us = 0;
-        checkpoint_entry_step(entry_of(c), CHECKPOINT_MARKED, now_us);
+        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_MARKED, now_us);
         break;
     case SHUFFLE_CUT_ALIGNED:
-        checkpoint_entry_step(entry_of(c), CHECKPOINT_ALIGNED, now_us);
+        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_ALIGNED, now_us);
         break;
     case SHUFFLE_CUT_WRITTEN:
-        checkpoint_entry_step(entry_of(c), CHECKPOINT_WRITTEN, now_us);
+        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_WRITTEN, now_us);
         if (p->state == PARTICIPANT_CUTTING) {
             p->state = PARTICIPANT_READY;
             p->needs_blockers = false;
@@ -337,7 +338,7 @@ static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_e
     }
 }
 
-void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
+void checkpoint_report_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
 {
     if (checkpoint_is_running(c) && c->participant.state != PARTICIPANT_WATCHING &&
@@ -357,7 +358,7 @@ bool checkpoint_needs_blockers(const struct checkpoint *c)
     return c->participant.needs_blockers;
 }
 
-void checkpoint_blockers(
+void checkpoint_report_blockers(
         struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers)
 {
     char error[CHECKPOINT_REASON_BYTES] = "";
@@ -372,41 +373,44 @@ void checkpoint_blockers(
 
 /* --- the end --- */
 
-void checkpoint_entry_explain(struct checkpoint_entry *entry, const struct control_announcement *a)
+void checkpoint_entry_set_reason(
+        struct checkpoint_entry *entry, const struct control_announcement *announcement)
 {
-    checkpoint_reason_copy(entry->reason, a->reason);
-    entry->missing_count = copy_ids(entry->missing, a->missing, a->missing_count);
+    checkpoint_reason_copy(entry->reason, announcement->reason);
+    entry->missing_count =
+            copy_ids(entry->missing, announcement->missing, announcement->missing_count);
 }
 
 static void end_entry(struct checkpoint_entry *entry, uint64_t now_us,
-        enum shuffle_outcome_code code, const struct control_announcement *a)
+        enum shuffle_outcome_code code, const struct control_announcement *announcement)
 {
     entry->is_running = false;
     entry->outcome = code;
     if (code != SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_entry_step(entry, CHECKPOINT_KNOWN, now_us);
+        checkpoint_entry_record_step(entry, CHECKPOINT_KNOWN, now_us);
     }
-    checkpoint_entry_explain(entry, a);
+    checkpoint_entry_set_reason(entry, announcement);
 }
 
 static void notify_streams(struct checkpoint *c, uint64_t cut_id,
-        const struct checkpoint_entry *entry, const struct control_announcement *a)
+        const struct checkpoint_entry *entry, const struct control_announcement *announcement)
 {
     /* Other nodes may ask for the placements later. */
-    if (a->places_count > 0 && control_write_announcement(a, c->text, CHECKPOINT_TEXT_BYTES) == 0) {
-        checkpoint_keep_record(&c->placement, c->text, a);
+    if (announcement->places_count > 0 &&
+            control_write_announcement(announcement, c->text, CHECKPOINT_TEXT_BYTES) == 0) {
+        checkpoint_keep_record(&c->placement, c->text, announcement);
     }
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_OUTCOME,
                                .outcome = {.cut_id = cut_id,
-                                       .epoch = a->epoch,
+                                       .epoch = announcement->epoch,
                                        .code = entry->outcome,
                                        .text = entry->reason,
-                                       .places = a->places,
-                                       .places_count = a->places_count}});
+                                       .places = announcement->places,
+                                       .places_count = announcement->places_count}});
 }
 
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
-        enum shuffle_outcome_code code, const struct control_announcement *a)
+        enum shuffle_outcome_code code, const struct control_announcement *announcement)
 {
     struct checkpoint_participant *p = &c->participant;
     struct checkpoint_entry *entry = entry_of(c);
@@ -415,27 +419,27 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
     assert(checkpoint_is_running(c));
     p->state = PARTICIPANT_ENDED;
     p->needs_blockers = false;
-    end_entry(entry, now_us, code, a);
+    end_entry(entry, now_us, code, announcement);
     if (was_cut) {
-        notify_streams(c, p->cut_id, entry, a);
+        notify_streams(c, p->cut_id, entry, announcement);
     }
     if (!p->attempt.is_weft && p->ack_text != NULL) {
         checkpoint_laminar_withdraw(c);
     }
-    checkpoint_requests_answer(c, now_us, entry, a);
+    checkpoint_requests_answer(c, now_us, entry, announcement);
 }
 
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
         struct checkpoint_entry *entry, uint64_t cut_id, enum shuffle_outcome_code code,
-        const struct control_announcement *a)
+        const struct control_announcement *announcement)
 {
     assert(!entry->is_running && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN);
-    end_entry(entry, now_us, code, a);
+    end_entry(entry, now_us, code, announcement);
     checkpoint_log(c, false,
             "checkpoint of epoch %" PRIu64 " led by node %" PRIu64
             ", whose outcome was unknown, was %s",
             entry->epoch, entry->leader, shuffle_outcome_name(code));
-    notify_streams(c, cut_id, entry, a);
+    notify_streams(c, cut_id, entry, announcement);
 }
 
 void checkpoint_participant_give_up(
@@ -469,7 +473,7 @@ void checkpoint_participant_give_up(
             p->attempt.epoch, p->attempt.leader, reason);
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_UNKNOWN, &end);
     if (was_acked) {
-        checkpoint_outcome_ask(c, now_us);
+        checkpoint_request_unknown_outcomes(c, now_us);
     }
 }
 
@@ -478,7 +482,7 @@ void checkpoint_participant_give_up(
 void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
-    const char *change = checkpoint_change_of(c, id, attempt->generation);
+    const char *change = checkpoint_describe_loss(c, id, attempt->generation);
 
     if (checkpoint_is_running(c) && attempt->leader == id && change != NULL) {
         checkpoint_participant_give_up(c, now_us, id, "node %" PRIu64 " %s", id, change);

@@ -57,7 +57,7 @@ void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us)
     }
 }
 
-void checkpoint_pause_answered(
+void checkpoint_pause_on_answer(
         struct checkpoint *c, uint64_t now_us, const struct control_request *request)
 {
     if (!c->is_fenced || c->pause.is_declared_dead ||
@@ -77,8 +77,8 @@ void checkpoint_pause_answered(
  * if this node started or was paused in that time, and so cannot vouch for the member. There is no
  * answer while this node is fenced or does not see the member as live; the member will ask
  * again. */
-void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer,
-        const struct control_request *request)
+void checkpoint_pause_on_question(struct checkpoint *c, uint64_t now_us,
+        struct checkpoint_peer *peer, const struct control_request *request)
 {
     const struct checkpoint_member *known = &peer->facts;
     bool is_current = request->generation == known->generation;

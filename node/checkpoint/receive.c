@@ -6,101 +6,103 @@ enum {
     OLDER_OUTCOMES_PER_ROUND = 3,
 };
 
-static enum shuffle_outcome_code code_of(const struct control_announcement *a)
+static enum shuffle_outcome_code outcome_code(const struct control_announcement *outcome)
 {
-    return a->phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
+    return outcome->phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
 }
 
 /* --- outcomes from other nodes --- */
 
-static void add_outcome(struct checkpoint *c, const struct control_announcement *a)
+static void add_outcome(struct checkpoint *c, const struct control_announcement *outcome)
 {
     struct checkpoint_entry *entry = checkpoint_history_add(&c->history, false);
 
-    entry->leader = a->leader;
-    entry->generation = a->generation;
-    entry->epoch = a->epoch;
+    entry->leader = outcome->leader;
+    entry->generation = outcome->generation;
+    entry->epoch = outcome->epoch;
     entry->is_running = false;
-    entry->outcome = code_of(a);
-    checkpoint_reason_copy(entry->reason, a->reason);
+    entry->outcome = outcome_code(outcome);
+    checkpoint_reason_copy(entry->reason, outcome->reason);
 }
 
-void checkpoint_outcome_apply(
-        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a)
+void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        const struct control_announcement *outcome)
 {
-    enum shuffle_outcome_code code = code_of(a);
-    struct checkpoint_entry *entry =
-            checkpoint_history_find(&c->history, a->leader, a->generation, a->epoch, 0);
+    enum shuffle_outcome_code code = outcome_code(outcome);
+    struct checkpoint_entry *entry = checkpoint_history_find(
+            &c->history, outcome->leader, outcome->generation, outcome->epoch, 0);
 
     if (entry == NULL) {
-        add_outcome(c, a);
+        add_outcome(c, outcome);
     } else if (entry->is_running) {
-        checkpoint_participant_end(c, now_us, code, a);
+        checkpoint_participant_end(c, now_us, code, outcome);
     } else if (entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(c, now_us, entry, entry->checkpoint_id, code, a);
+        checkpoint_participant_end_late(c, now_us, entry, entry->checkpoint_id, code, outcome);
     } else if (entry->outcome != code) {
         c->contradictions++;
         checkpoint_log(c, true,
                 "ignored a message from node %" PRIu64 ": it reports that epoch %" PRIu64
                 " of leader %" PRIu64 " was %s, but it was %s",
-                from, a->epoch, a->leader, shuffle_outcome_name(code),
+                from, outcome->epoch, outcome->leader, shuffle_outcome_name(code),
                 shuffle_outcome_name(entry->outcome));
-    } else if (from == a->leader && a->reason.size > 0) {
+    } else if (from == outcome->leader && outcome->reason.size > 0) {
         /* The leader's reason replaces the one that this node has recorded itself. */
-        checkpoint_entry_explain(entry, a);
+        checkpoint_entry_set_reason(entry, outcome);
     }
 }
 
 /* Only this node decides its own attempts, until the decision is stored. */
 static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoint_entry *entry,
-        const struct control_announcement *a)
+        const struct control_announcement *outcome)
 {
-    return a->leader == c->options.id &&
-           (a->generation == c->options.generation || c->store.is_running) &&
+    return outcome->leader == c->options.id &&
+           (outcome->generation == c->options.generation || c->store.is_running) &&
            !checkpoint_entry_is_decided(entry);
 }
 
 /* Another node may know of a Commit without knowing its placements. This node then waits for the
  * leader's own record, until the leader is lost. */
-static bool lacks_placements(
-        const struct checkpoint *c, uint64_t from, const struct control_announcement *a)
+static bool is_forwarded_without_placements(
+        const struct checkpoint *c, uint64_t from, const struct control_announcement *outcome)
 {
-    return a->phase == CONTROL_COMMIT && a->places_count == 0 && from != a->leader &&
-           c->participant.attempt.rotate_count > 0 && c->participant.state == PARTICIPANT_ACKED;
+    return outcome->phase == CONTROL_COMMIT && outcome->places_count == 0 &&
+           from != outcome->leader && c->participant.attempt.rotate_count > 0 &&
+           c->participant.state == PARTICIPANT_ACKED;
 }
 
 /* Returns whether the record commits an attempt that this node has not acked, or contains
  * placements from a later epoch than its own, which would override all future ones. */
-static bool is_impossible(
-        const struct checkpoint *c, bool is_running, const struct control_announcement *a)
+static bool is_invalid_outcome(
+        const struct checkpoint *c, bool is_running, const struct control_announcement *outcome)
 {
     enum checkpoint_participant_state state = c->participant.state;
 
-    for (size_t i = 0; i < a->places_count; i++) {
-        if (a->places[i].sinks.epoch > a->epoch) {
+    for (size_t i = 0; i < outcome->places_count; i++) {
+        if (outcome->places[i].sinks.epoch > outcome->epoch) {
             return true;
         }
     }
-    return is_running && a->phase == CONTROL_COMMIT &&
+    return is_running && outcome->phase == CONTROL_COMMIT &&
            (state == PARTICIPANT_CUTTING || state == PARTICIPANT_READY ||
                    state == PARTICIPANT_REFUSED);
 }
 
 /* Handles a Commit or Abort of a Weft leader, which any node may have forwarded. */
-static void receive_outcome(
-        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a)
+static void receive_outcome(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        const struct control_announcement *outcome)
 {
-    const struct checkpoint_entry *entry =
-            checkpoint_history_find(&c->history, a->leader, a->generation, a->epoch, 0);
+    const struct checkpoint_entry *entry = checkpoint_history_find(
+            &c->history, outcome->leader, outcome->generation, outcome->epoch, 0);
     bool is_running = entry != NULL && entry->is_running;
 
-    if (is_ours_to_decide(c, entry, a) || (is_running && lacks_placements(c, from, a))) {
+    if (is_ours_to_decide(c, entry, outcome) ||
+            (is_running && is_forwarded_without_placements(c, from, outcome))) {
         return;
     }
-    if (is_impossible(c, is_running, a)) {
+    if (is_invalid_outcome(c, is_running, outcome)) {
         c->contradictions++;
     } else {
-        checkpoint_outcome_apply(c, now_us, from, a);
+        checkpoint_outcome_apply(c, now_us, from, outcome);
     }
 }
 
@@ -112,7 +114,7 @@ static bool is_unknown(const struct checkpoint_entry *entry)
     return !entry->is_running && !entry->is_laminar && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN;
 }
 
-bool checkpoint_has_unknown(const struct checkpoint *c)
+bool checkpoint_has_unknown_outcome(const struct checkpoint *c)
 {
     for (size_t i = 0; i < c->history.used; i++) {
         if (is_unknown(&c->history.entries[i])) {
@@ -123,9 +125,9 @@ bool checkpoint_has_unknown(const struct checkpoint *c)
 }
 
 /* Requests the latest unknown outcome in every round, and a few of the older ones in turn. */
-void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
+void checkpoint_request_unknown_outcomes(struct checkpoint *c, uint64_t now_us)
 {
-    size_t unknown = 0;
+    size_t unknown_count = 0;
 
     for (size_t age = 0; age < c->history.count; age++) {
         const struct checkpoint_entry *entry = checkpoint_history_at(&c->history, age);
@@ -133,17 +135,18 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
         if (!is_unknown(entry)) {
             continue;
         }
-        if (unknown == 0 || (unknown > c->inquiry.offset &&
-                                    unknown <= c->inquiry.offset + OLDER_OUTCOMES_PER_ROUND)) {
+        if (unknown_count == 0 ||
+                (unknown_count > c->inquiry.offset &&
+                        unknown_count <= c->inquiry.offset + OLDER_OUTCOMES_PER_ROUND)) {
             checkpoint_send_all(c, &(struct control_request){.why = CONTROL_WHY_OUTCOME,
                                            .leader = entry->leader,
                                            .generation = entry->generation,
                                            .epoch = entry->epoch});
         }
-        unknown++;
+        unknown_count++;
     }
     c->inquiry.offset += OLDER_OUTCOMES_PER_ROUND;
-    if (c->inquiry.offset + 1 >= unknown) {
+    if (c->inquiry.offset + 1 >= unknown_count) {
         c->inquiry.offset = 0;
     }
     c->inquiry.due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
@@ -160,23 +163,23 @@ static bool is_presumed_aborted(const struct checkpoint *c, const struct control
         return false;
     }
     for (size_t i = 0; i < c->history.used; i++) {
-        const struct checkpoint_entry *e = &c->history.entries[i];
+        const struct checkpoint_entry *entry = &c->history.entries[i];
 
-        if (e->leader == c->options.id && !e->is_running && e->epoch < request->epoch) {
+        if (entry->leader == c->options.id && !entry->is_running && entry->epoch < request->epoch) {
             return true;
         }
     }
     return c->history.used < CHECKPOINT_HISTORY_MAX;
 }
 
-static bool is_record_of(
+static bool record_answers_request(
         const struct checkpoint_record *record, const struct control_request *request)
 {
     return record->text != NULL && record->leader == request->leader &&
            record->generation == request->generation && record->epoch == request->epoch;
 }
 
-void checkpoint_outcome_answer(
+void checkpoint_answer_outcome_request(
         struct checkpoint *c, uint64_t from, const struct control_request *request)
 {
     const struct checkpoint_entry *entry = checkpoint_history_find(
@@ -199,7 +202,7 @@ void checkpoint_outcome_answer(
         return;
     }
     for (size_t i = 0; i < 2; i++) {
-        if (is_record_of(kept[i], request)) {
+        if (record_answers_request(kept[i], request)) {
             checkpoint_send(c, from, SHUFFLE_CONTROL_ANNOUNCEMENT, kept[i]->text);
             return;
         }
@@ -209,7 +212,7 @@ void checkpoint_outcome_answer(
                 entry->outcome == SHUFFLE_OUTCOME_COMMITTED ? CONTROL_COMMIT : CONTROL_ABORT;
         outcome.reason = bytes_text(entry->reason);
     }
-    checkpoint_write_announcement(c, &outcome);
+    checkpoint_encode_announcement(c, &outcome);
     checkpoint_send(c, from, SHUFFLE_CONTROL_ANNOUNCEMENT, c->text);
 }
 
@@ -218,96 +221,97 @@ void checkpoint_outcome_answer(
 /* Returns whether this node has acked new placements whose outcome another leader has not announced
  * yet. If they were committed, joining a different attempt now would make the local sources
  * fail. */
-static bool awaits_placement(const struct checkpoint *c, const struct control_announcement *a)
+static bool awaits_placement(const struct checkpoint *c, const struct control_announcement *prepare)
 {
     const struct checkpoint_participant *p = &c->participant;
 
     return p->state == PARTICIPANT_ACKED && p->attempt.rotate_count > 0 &&
-           p->attempt.leader != a->leader;
+           p->attempt.leader != prepare->leader;
 }
 
 /* If the Prepare conflicts with a running or acked attempt, returns the epoch that the leader has
  * to exceed, and writes the reason. Otherwise returns 0. */
-static uint64_t find_conflict(const struct checkpoint *c, const struct control_announcement *a,
-        char reason[static CHECKPOINT_REASON_BYTES])
+static uint64_t find_conflict(const struct checkpoint *c,
+        const struct control_announcement *prepare, char reason[static CHECKPOINT_REASON_BYTES])
 {
-    const struct control_announcement *held = &c->held;
+    const struct control_announcement *highest_acked = &c->highest_acked;
     const struct control_announcement *running = &c->participant.attempt;
 
     if (checkpoint_is_running(c) && running->is_weft &&
-            (running->epoch >= a->epoch || awaits_placement(c, a))) {
+            (running->epoch >= prepare->epoch || awaits_placement(c, prepare))) {
         checkpoint_reason_add(reason,
                 "node %" PRIu64 " is already working on epoch %" PRIu64 " of leader %" PRIu64,
                 c->options.id, running->epoch, running->leader);
         return running->epoch;
     }
-    if (a->epoch > held->epoch ||
-            (a->epoch == held->epoch && a->attempt > held->attempt && a->leader == held->leader &&
-                    a->generation == held->generation)) {
+    if (prepare->epoch > highest_acked->epoch ||
+            (prepare->epoch == highest_acked->epoch && prepare->attempt > highest_acked->attempt &&
+                    prepare->leader == highest_acked->leader &&
+                    prepare->generation == highest_acked->generation)) {
         return 0;
     }
-    if (held->leader == 0) {
+    if (highest_acked->leader == 0) {
         checkpoint_reason_add(reason,
                 "node %" PRIu64 " has already reserved epoch %" PRIu64 " on its disk",
-                c->options.id, held->epoch);
+                c->options.id, highest_acked->epoch);
     } else {
         checkpoint_reason_add(reason,
                 "node %" PRIu64 " has already acknowledged epoch %" PRIu64 " of leader %" PRIu64,
-                c->options.id, held->epoch, held->leader);
+                c->options.id, highest_acked->epoch, highest_acked->leader);
     }
-    return held->epoch;
+    return highest_acked->epoch;
 }
 
 static void send_ack(struct checkpoint *c, uint64_t to, const struct control_ack *ack)
 {
-    checkpoint_write_ack(c, ack);
+    checkpoint_encode_ack(c, ack);
     checkpoint_send(c, to, SHUFFLE_CONTROL_ACK, c->text);
 }
 
 /* Refuses an attempt without taking part in it, and leaves the published ack unchanged. A
  * conflicting epoch is sent first, so that the leader's next attempt uses a higher one. */
-static void reject_announcement(struct checkpoint *c, const struct control_announcement *a,
-        const char *reason, uint64_t conflict)
+static void reject_prepare(struct checkpoint *c, const struct control_announcement *prepare,
+        const char *reason, uint64_t conflicting_epoch)
 {
     struct control_ack ack = {
-            .epoch = conflict,
+            .epoch = conflicting_epoch,
             .has_error = true,
             .error = bytes_text(reason),
     };
 
-    if (conflict != 0) {
-        send_ack(c, a->leader, &ack);
+    if (conflicting_epoch != 0) {
+        send_ack(c, prepare->leader, &ack);
     }
-    ack.epoch = a->epoch;
+    ack.epoch = prepare->epoch;
     ack.is_weft = true;
-    ack.checkpoint_id = a->checkpoint_id;
-    ack.leader = a->leader;
-    ack.attempt = a->attempt;
-    send_ack(c, a->leader, &ack);
+    ack.checkpoint_id = prepare->checkpoint_id;
+    ack.leader = prepare->leader;
+    ack.attempt = prepare->attempt;
+    send_ack(c, prepare->leader, &ack);
 }
 
 /* While this node leads an attempt, only a leader with a lower id replaces it. */
 static bool refuse_if_needed(struct checkpoint *c, const struct checkpoint_peer *leader,
-        const struct control_announcement *a)
+        const struct control_announcement *prepare)
 {
     char reason[CHECKPOINT_REASON_BYTES] = "";
-    uint64_t conflict = 0;
+    uint64_t conflicting_epoch = 0;
 
     if (!checkpoint_takes_part(c)) {
         checkpoint_reason_add(reason, "node %" PRIu64 " is not active", c->options.id);
-    } else if (!leader->facts.live && leader->facts.generation == a->generation) {
+    } else if (!leader->facts.live && leader->facts.generation == prepare->generation) {
         checkpoint_reason_add(reason, "node %" PRIu64 " has declared node %" PRIu64 " dead",
-                c->options.id, a->leader);
+                c->options.id, prepare->leader);
     } else if (c->lead.state == LEADER_STORING ||
-               (c->lead.state == LEADER_WAITING && a->leader > c->options.id)) {
+               (c->lead.state == LEADER_WAITING && prepare->leader > c->options.id)) {
         checkpoint_reason_add(reason, "node %" PRIu64 " is leading epoch %" PRIu64 " itself",
                 c->options.id, c->lead.attempt.epoch);
-        conflict = c->lead.attempt.epoch;
+        conflicting_epoch = c->lead.attempt.epoch;
     } else {
-        conflict = find_conflict(c, a, reason);
+        conflicting_epoch = find_conflict(c, prepare, reason);
     }
     if (reason[0] != '\0') {
-        reject_announcement(c, a, reason, conflict);
+        reject_prepare(c, prepare, reason, conflicting_epoch);
     }
     return reason[0] != '\0';
 }
@@ -315,24 +319,25 @@ static bool refuse_if_needed(struct checkpoint *c, const struct checkpoint_peer 
 /* --- Prepare --- */
 
 /* Ends the attempt that is running on this node, in favour of a later one. */
-static void end_running(struct checkpoint *c, uint64_t now_us, const struct control_announcement *a)
+static void supersede_running_attempt(
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare)
 {
     if (c->lead.state == LEADER_WAITING) {
         checkpoint_leader_abort(
-                c, now_us, NULL, 0, "node %" PRIu64 " has become the leader", a->leader);
+                c, now_us, NULL, 0, "node %" PRIu64 " has become the leader", prepare->leader);
     } else {
         checkpoint_participant_give_up(c, now_us, 0,
                 "node %" PRIu64 " has moved on to epoch %" PRIu64 " of leader %" PRIu64,
-                c->options.id, a->epoch, a->leader);
+                c->options.id, prepare->epoch, prepare->leader);
     }
 }
 
 /* Returns the token of this node's latest request that the attempt serves, or 0. */
-static uint64_t answered_token(const struct checkpoint *c, const struct control_announcement *a)
+static uint64_t served_token(const struct checkpoint *c, const struct control_announcement *prepare)
 {
-    for (size_t i = 0; i < a->asked_count; i++) {
-        if (a->asked[i].node == c->options.id) {
-            return a->asked[i].token;
+    for (size_t i = 0; i < prepare->asked_count; i++) {
+        if (prepare->asked[i].node == c->options.id) {
+            return prepare->asked[i].token;
         }
     }
     return 0;
@@ -342,67 +347,67 @@ static uint64_t answered_token(const struct checkpoint *c, const struct control_
  * this node still ends the same leader's previous attempt, and is watched if a local program
  * requested it. */
 static bool join_attempt(struct checkpoint *c, uint64_t now_us,
-        const struct checkpoint_peer *leader, const struct control_announcement *a)
+        const struct checkpoint_peer *leader, const struct control_announcement *prepare)
 {
-    if (checkpoint_attempt_lists(a, c->options.id, c->options.generation)) {
-        if (refuse_if_needed(c, leader, a)) {
+    if (checkpoint_attempt_lists(prepare, c->options.id, c->options.generation)) {
+        if (refuse_if_needed(c, leader, prepare)) {
             return false;
         }
-        end_running(c, now_us, a);
-        checkpoint_participant_begin(c, now_us, a);
+        supersede_running_attempt(c, now_us, prepare);
+        checkpoint_participant_begin(c, now_us, prepare);
         return true;
     }
-    if (checkpoint_is_running(c) && c->participant.attempt.leader == a->leader) {
-        end_running(c, now_us, a);
+    if (checkpoint_is_running(c) && c->participant.attempt.leader == prepare->leader) {
+        supersede_running_attempt(c, now_us, prepare);
     }
-    if (checkpoint_is_running(c) || answered_token(c, a) == 0) {
+    if (checkpoint_is_running(c) || served_token(c, prepare) == 0) {
         return false;
     }
-    checkpoint_participant_begin(c, now_us, a);
+    checkpoint_participant_begin(c, now_us, prepare);
     return true;
 }
 
 static void receive_prepare(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_announcement *a)
+        const struct control_announcement *prepare)
 {
-    const struct checkpoint_peer *peer = checkpoint_find(c, from);
+    const struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
     const struct control_announcement *last = &c->participant.attempt;
-    bool is_same_leader =
-            last->is_weft && last->leader == a->leader && last->generation == a->generation;
+    bool is_same_leader = last->is_weft && last->leader == prepare->leader &&
+                          last->generation == prepare->generation;
 
-    if (a->leader != from || peer == NULL || a->generation < peer->facts.generation) {
+    if (prepare->leader != from || peer == NULL || prepare->generation < peer->facts.generation) {
         /* Only the current generation of a leader may announce its attempts. */
         return;
     }
-    if (is_same_leader && last->epoch == a->epoch && last->attempt == a->attempt) {
+    if (is_same_leader && last->epoch == prepare->epoch && last->attempt == prepare->attempt) {
         /* The KV entry repeats a Prepare that arrived in a frame, or the leader has missed our
          * ack. */
-        checkpoint_participant_resend(c, a->leader);
-    } else if ((is_same_leader && last->epoch >= a->epoch) ||
+        checkpoint_participant_resend(c, prepare->leader);
+    } else if ((is_same_leader && last->epoch >= prepare->epoch) ||
                checkpoint_entry_is_decided(checkpoint_history_find(
-                       &c->history, a->leader, a->generation, a->epoch, 0))) {
-        checkpoint_requests_bind(c, now_us, answered_token(c, a), false);
+                       &c->history, prepare->leader, prepare->generation, prepare->epoch, 0))) {
+        checkpoint_requests_bind(c, now_us, served_token(c, prepare), false);
     } else if (version != 0 && is_same_leader && checkpoint_is_running(c)) {
         /* The KV entry has overtaken the frame with the previous outcome. */
         return;
     } else {
-        bool is_ours = join_attempt(c, now_us, peer, a);
+        bool is_joined = join_attempt(c, now_us, peer, prepare);
 
-        checkpoint_requests_bind(c, now_us, answered_token(c, a), is_ours);
+        checkpoint_requests_bind(c, now_us, served_token(c, prepare), is_joined);
     }
 }
 
 void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_announcement *a)
+        const struct control_announcement *announcement)
 {
-    if (!a->is_weft) {
-        checkpoint_laminar_announced(c, now_us, from, version, a);
-    } else if (a->phase == CONTROL_PREPARE) {
-        receive_prepare(c, now_us, from, version, a);
+    if (!announcement->is_weft) {
+        checkpoint_laminar_announced(c, now_us, from, version, announcement);
+    } else if (announcement->phase == CONTROL_PREPARE) {
+        receive_prepare(c, now_us, from, version, announcement);
     } else {
-        if (a->phase == CONTROL_COMMIT && from == a->leader) {
-            checkpoint_raise_watermark(c, &a->min_watermark);
+        if (announcement->phase == CONTROL_COMMIT && from == announcement->leader) {
+            checkpoint_raise_watermark(c, &announcement->min_watermark);
         }
-        receive_outcome(c, now_us, from, a);
+        receive_outcome(c, now_us, from, announcement);
     }
 }

@@ -153,7 +153,7 @@ static void delay_request(struct checkpoint *c, uint64_t now_us)
     c->requests.due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);
 }
 
-void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours)
+void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_joined)
 {
     bool is_repeated = false;
 
@@ -163,8 +163,8 @@ void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t to
         if (client->is_bound || client->token > token) {
             continue;
         }
-        client->is_bound = is_ours;
-        if (!is_ours) {
+        client->is_bound = is_joined;
+        if (!is_joined) {
             client->token = c->requests.token + 1;
             is_repeated = true;
         }
@@ -213,7 +213,7 @@ static void send_request(struct checkpoint *c, uint64_t now_us)
     size_t drain = find_client(c, DRAIN_CLIENT);
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
-    if (!checkpoint_find(c, c->leader)->facts.speaks_weft) {
+    if (!checkpoint_find_peer(c, c->leader)->facts.speaks_weft) {
         checkpoint_reason_add(reason,
                 "the leader, node %" PRIu64
                 ", is a LaminarDB server, which does not accept checkpoint requests",
@@ -423,7 +423,7 @@ void checkpoint_requested(
         struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_request *request)
 {
     const struct control_request well = {.why = CONTROL_WHY_WELL};
-    struct checkpoint_peer *peer = checkpoint_find(c, from);
+    struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
 
     if (peer == NULL) {
         checkpoint_tick(c, now_us);
@@ -435,7 +435,7 @@ void checkpoint_requested(
         take_request(c, peer, request);
         break;
     case CONTROL_WHY_OUTCOME:
-        checkpoint_outcome_answer(c, from, request);
+        checkpoint_answer_outcome_request(c, from, request);
         break;
     case CONTROL_WHY_PROBE:
         if (checkpoint_takes_part(c) && !c->is_fenced) {
@@ -446,11 +446,11 @@ void checkpoint_requested(
         checkpoint_readmit(c, peer);
         break;
     case CONTROL_WHY_AWAKE:
-        checkpoint_pause_answer(c, now_us, peer, request);
+        checkpoint_pause_on_question(c, now_us, peer, request);
         break;
     case CONTROL_WHY_ALIVE:
     case CONTROL_WHY_DECLARED_DEAD:
-        checkpoint_pause_answered(c, now_us, request);
+        checkpoint_pause_on_answer(c, now_us, request);
         break;
     }
     checkpoint_tick(c, now_us);

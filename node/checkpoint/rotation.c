@@ -41,16 +41,16 @@ uint64_t checkpoint_rotation_due(const struct checkpoint *c)
 }
 
 /* LaminarDB members answer after gossip rounds, and get the usual time. */
-uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t most)
+uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t usual_ms)
 {
     uint64_t left_ms = (uint64_t)FIRST_LEFT_MS << c->rotation.tries;
 
     for (size_t i = 0; i < c->peers_count; i++) {
         if (checkpoint_is_eligible(&c->peers[i]) && !c->peers[i].facts.speaks_weft) {
-            return most;
+            return usual_ms;
         }
     }
-    return left_ms < most ? left_ms : most;
+    return left_ms < usual_ms ? left_ms : usual_ms;
 }
 
 void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_committed)

@@ -78,12 +78,13 @@ static void must_fit(int code)
     (void)code;
 }
 
-void checkpoint_write_announcement(struct checkpoint *c, const struct control_announcement *a)
+void checkpoint_encode_announcement(
+        struct checkpoint *c, const struct control_announcement *announcement)
 {
-    must_fit(control_write_announcement(a, c->text, CHECKPOINT_TEXT_BYTES));
+    must_fit(control_write_announcement(announcement, c->text, CHECKPOINT_TEXT_BYTES));
 }
 
-void checkpoint_write_ack(struct checkpoint *c, const struct control_ack *ack)
+void checkpoint_encode_ack(struct checkpoint *c, const struct control_ack *ack)
 {
     must_fit(control_write_ack(ack, c->text, CHECKPOINT_TEXT_BYTES));
 }
@@ -131,7 +132,7 @@ void checkpoint_announce(struct checkpoint *c)
         const struct checkpoint_member *facts = &peer->facts;
 
         if (facts->live && facts->speaks_weft &&
-                (peer->answered_epoch == attempt->epoch ||
+                (peer->served_epoch == attempt->epoch ||
                         checkpoint_attempt_lists(attempt, facts->id, facts->generation))) {
             action.peer = facts->id;
             push(c, &action);
@@ -145,13 +146,13 @@ void checkpoint_copy_text(char **copy, const char *text)
     *copy = strcpy(xcalloc(strlen(text) + 1, 1), text);
 }
 
-void checkpoint_keep_record(
-        struct checkpoint_record *record, const char *text, const struct control_announcement *a)
+void checkpoint_keep_record(struct checkpoint_record *record, const char *text,
+        const struct control_announcement *announcement)
 {
     checkpoint_copy_text(&record->text, text);
-    record->leader = a->leader;
-    record->generation = a->generation;
-    record->epoch = a->epoch;
+    record->leader = announcement->leader;
+    record->generation = announcement->generation;
+    record->epoch = announcement->epoch;
 }
 
 /* --- what is known --- */
@@ -181,12 +182,13 @@ static void raise_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from)
     }
 }
 
-bool checkpoint_note_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_approach)
+bool checkpoint_note_epoch(
+        struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_raise_partly)
 {
-    struct checkpoint_peer *peer = checkpoint_find(c, from);
+    struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
     uint64_t highest = highest_valid(c);
 
-    if (may_approach && epoch > highest) {
+    if (may_raise_partly && epoch > highest) {
         raise_epoch(c, highest, from);
         highest = highest_valid(c);
     }
@@ -195,8 +197,8 @@ bool checkpoint_note_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from, 
         return true;
     }
     c->contradictions++;
-    if (peer != NULL && !peer->named_invalid_epoch) {
-        peer->named_invalid_epoch = true;
+    if (peer != NULL && !peer->has_logged_invalid_epoch) {
+        peer->has_logged_invalid_epoch = true;
         checkpoint_log(c, true,
                 "ignored a message from node %" PRIu64 ": its epoch %" PRIu64
                 " is too far above the highest known epoch",

@@ -94,18 +94,18 @@ struct checkpoint_peer {
     /* The number of suspensions since the member's last successful checkpoint. */
     unsigned suspensions;
     /* The number of checkpoints that must begin before the member can be readmitted. */
-    unsigned excluded_for;
+    unsigned checkpoints_to_skip;
     /* The member has requested a checkpoint that has not begun yet. */
     bool has_requested;
     /* The serial number of the member's latest request. */
     uint64_t token;
     /* The epoch of the attempt that served that request. */
-    uint64_t answered_epoch;
+    uint64_t served_epoch;
     /* A connection was lost, so the member may have missed our latest outcome. */
     bool is_disconnected;
 
     /* The member has sent an invalid epoch, and that has been logged. */
-    bool named_invalid_epoch;
+    bool has_logged_invalid_epoch;
     /* The member was paused too. Valid only while this node is fenced. */
     bool was_paused;
 };
@@ -151,7 +151,7 @@ struct checkpoint_lead {
     /* The number of acks and refusals together. */
     size_t replied;
     /* Until this time a refusal aborts at once. Later refusals are collected, for their reasons. */
-    uint64_t gather_us;
+    uint64_t collect_refusals_us;
     uint64_t deadline_us;
     /* The lowest watermark in the acks. */
     struct control_watermark watermark;
@@ -166,7 +166,7 @@ struct checkpoint_lead {
     /* The leader has begun the attempt only to place new sinks. */
     bool is_automatic;
     /* When the previous attempt began. */
-    uint64_t previous_us;
+    uint64_t previous_begun_us;
     char *prepare_text;
     /* This node's latest Commit or Abort. */
     struct checkpoint_record outcome;
@@ -315,7 +315,7 @@ struct checkpoint_pause {
     uint64_t begun_us;
     /* When the other nodes are next asked whether they have declared this node dead. */
     uint64_t ask_due_us;
-    /* One of them has. The node stays fenced until checkpoint_generation is called. */
+    /* One of them has. The node stays fenced until checkpoint_set_generation is called. */
     bool is_declared_dead;
 };
 
@@ -364,7 +364,7 @@ struct checkpoint {
 
     struct checkpoint_participant participant;
     /* The highest attempt that this node has acked, without the lists of its Prepare. */
-    struct control_announcement held;
+    struct control_announcement highest_acked;
     struct checkpoint_reservation reservation;
     struct checkpoint_unlisted unlisted;
 

@@ -284,7 +284,7 @@ void node_begin_draining(struct node *n)
     }
     set_state(n, NODE_DRAINING);
     node_act(n, &(struct node_action){.type = NODE_DRAINING_BEGAN});
-    checkpoint_state(&n->checkpoint, node_now_us(n), false, true);
+    checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, true);
     node_attach_waiting(n); /* they are rejected with a message */
     shuffle_streams_drain(&n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
 }
@@ -307,7 +307,7 @@ void node_return_to_joining(struct node *n)
 {
     set_state(n, NODE_JOINING);
     n->life.started_ms = n->now_ms;
-    checkpoint_state(&n->checkpoint, node_now_us(n), false, false);
+    checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, false);
 }
 
 static void become_active(struct node *n)
@@ -320,7 +320,7 @@ static void become_active(struct node *n)
     set_state(n, NODE_ACTIVE);
     n->life.active_ms = n->now_ms;
     node_act(n, &(struct node_action){.type = NODE_READY});
-    checkpoint_state(&n->checkpoint, node_now_us(n), true, false);
+    checkpoint_set_node_state(&n->checkpoint, node_now_us(n), true, false);
     node_attach_waiting(n);
 }
 
@@ -328,7 +328,7 @@ static void become_active(struct node *n)
 static void publish_left(struct node *n)
 {
     set_state(n, NODE_LEFT);
-    checkpoint_state(&n->checkpoint, node_now_us(n), false, false);
+    checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, false);
     n->life.left_round = n->gossip.counters.rounds;
     shuffle_pool_leave(&n->pool, n->now_ms);
 }

@@ -65,8 +65,8 @@ void node_publish_epoch_floor(struct node *n)
 {
     char number[24];
 
-    if (n->checkpoint.held.epoch != 0) {
-        (void)snprintf(number, sizeof(number), "%" PRIu64, n->checkpoint.held.epoch);
+    if (n->checkpoint.highest_acked.epoch != 0) {
+        (void)snprintf(number, sizeof(number), "%" PRIu64, n->checkpoint.highest_acked.epoch);
         node_publish(n, KEYS[EPOCH_FLOOR], number);
     }
 }
@@ -85,7 +85,7 @@ static void receive_record(
     uint64_t epoch;
 
     if (kind == EPOCH_FLOOR && bytes_to_u64(text, &epoch)) {
-        checkpoint_epoch_floor(c, now_us, from, epoch);
+        checkpoint_report_epoch_floor(c, now_us, from, epoch);
     } else if (kind == SHUFFLE_CONTROL_ANNOUNCEMENT &&
                control_read_announcement(&n->parse.control, text, &announcement)) {
         checkpoint_announced(c, now_us, from, version, &announcement);
@@ -182,7 +182,7 @@ void node_update_rotation(struct node *n)
         }
     }
     count = shuffle_rotate_stale_stages(&n->streams, &excluded, stages, STAGES_MAX, &due);
-    checkpoint_rotate(&n->checkpoint, node_now_us(n), stages, count);
+    checkpoint_set_stages_to_rotate(&n->checkpoint, node_now_us(n), stages, count);
     checkpoint_rotate_soon(&n->checkpoint, node_now_us(n), due);
 }
 
@@ -225,7 +225,7 @@ void node_report_blockers(struct node *n)
 
     shuffle_streams_cut_blockers(&n->streams, &blockers);
     add_unconnected(n, &blockers);
-    checkpoint_blockers(&n->checkpoint, node_now_us(n), &blockers);
+    checkpoint_report_blockers(&n->checkpoint, node_now_us(n), &blockers);
 }
 
 /* --- actions --- */

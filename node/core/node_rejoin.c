@@ -53,7 +53,7 @@ static void begin_session(struct node *n, uint64_t past)
     raise_generation(n, past);
     n->session = n->options.generation;
     shuffle_streams_generation(&n->streams, n->session);
-    checkpoint_generation(&n->checkpoint, node_now_us(n), n->session);
+    checkpoint_set_generation(&n->checkpoint, node_now_us(n), n->session);
     commit_set_generation(&n->commit, n->session);
     announce_generation(n);
 }

@@ -357,7 +357,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         want_commit(n, action);
         break;
     case SHUFFLE_STREAMS_CUT:
-        checkpoint_cut(&n->checkpoint, node_now_us(n), action->barrier.cut_id, action->event,
+        checkpoint_report_cut(&n->checkpoint, node_now_us(n), action->barrier.cut_id, action->event,
                 action->peer, (const char *)action->text.data,
                 shuffle_streams_parked_bytes(&n->streams));
         break;

@@ -54,7 +54,7 @@ void node_publish_sinks(struct node *n)
     uint64_t numbers[SHUFFLE_STAGES_MAX];
     size_t count = shuffle_streams_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
-    checkpoint_sinks(&n->checkpoint, sinks, count);
+    checkpoint_set_sinks(&n->checkpoint, sinks, count);
     node_note_placement_changed(n);
     for (size_t i = 0; i < count; i++) {
         numbers[i] = sinks[i].number;

@@ -61,7 +61,7 @@ static inline void disturb_stages(struct world *w, uint64_t id, struct choices c
             w, &(struct world_sink_options){.node = id, .stage = (const char *)stages[0].data});
     world_run(w, 1);
     if (is_running(w, id)) {
-        checkpoint_rotate(core(w, id), now_us(w, id), stages, choose(c, 3));
+        checkpoint_set_stages_to_rotate(core(w, id), now_us(w, id), stages, choose(c, 3));
         settle(w, id);
     }
 }

@@ -220,7 +220,7 @@ TAP_TEST(a_restarted_node_catches_up_with_high_epochs)
         for (int i = 0; i < times; i++) {
             epoch += UINT64_C(1) << 32;
             for (uint64_t id = 1; id <= 3; id++) {
-                checkpoint_epoch_floor(core(w, id), now_us(w, id), 99, epoch);
+                checkpoint_report_epoch_floor(core(w, id), now_us(w, id), 99, epoch);
             }
         }
         assert_true(expect_commit(w, 1, 100) == epoch + 1);

@@ -14,7 +14,8 @@ static void begin_rotation(struct world *w, uint64_t leader, const char *other)
 {
     const struct bytes stages[] = {bytes_text("words"), bytes_text(other == NULL ? "" : other)};
 
-    checkpoint_rotate(core(w, leader), now_us(w, leader), stages, other == NULL ? 1 : 2);
+    checkpoint_set_stages_to_rotate(
+            core(w, leader), now_us(w, leader), stages, other == NULL ? 1 : 2);
     (void)world_barrier(w, leader);
 }
 

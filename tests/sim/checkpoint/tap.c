@@ -3,14 +3,14 @@
 
 bool __real_checkpoint_next(struct checkpoint *c, struct checkpoint_action *action);
 void __real_node_take_control(struct node *n, const struct shuffle_pool_action *action);
-void __real_checkpoint_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
+void __real_checkpoint_report_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
-void __real_checkpoint_blockers(
+void __real_checkpoint_report_blockers(
         struct checkpoint *c, uint64_t at_us, const struct shuffle_cut_blockers *blockers);
 __typeof__(__real_checkpoint_next) __wrap_checkpoint_next;
 __typeof__(__real_node_take_control) __wrap_node_take_control;
-__typeof__(__real_checkpoint_cut) __wrap_checkpoint_cut;
-__typeof__(__real_checkpoint_blockers) __wrap_checkpoint_blockers;
+__typeof__(__real_checkpoint_report_cut) __wrap_checkpoint_report_cut;
+__typeof__(__real_checkpoint_report_blockers) __wrap_checkpoint_report_blockers;
 
 static struct world *tapped;
 static struct tap taps[TAP_NODES_MAX + 1]; /* by node; 0: of other worlds */
@@ -106,7 +106,7 @@ static void on_due(struct world *w, const struct world_event *event)
         __real_node_take_control(&n->core, &(struct shuffle_pool_action){.peer = frame->from,
                                                    .payload = bytes_of(frame->bytes, frame->size)});
     } else {
-        __real_checkpoint_cut(&n->core.checkpoint, n->loop_us, event->write.epoch,
+        __real_checkpoint_report_cut(&n->core.checkpoint, n->loop_us, event->write.epoch,
                 SHUFFLE_CUT_WRITTEN, 0, NULL, 0);
     }
     free(frame);
@@ -155,7 +155,7 @@ void __wrap_node_take_control(struct node *n, const struct shuffle_pool_action *
 
 /* --- cuts --- */
 
-void __wrap_checkpoint_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
+void __wrap_checkpoint_report_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
 {
     const struct tap *t = &taps[event == SHUFFLE_CUT_WRITTEN ? node_of(c) : 0];
@@ -164,19 +164,19 @@ void __wrap_checkpoint_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
         return;
     }
     if (t->cut_error != NULL) {
-        __real_checkpoint_cut(
+        __real_checkpoint_report_cut(
                 c, at_us, cut, SHUFFLE_CUT_FAILED, t->cut_error_peer, t->cut_error, parked_bytes);
     } else if (t->cut_ms > 0) {
         delay(node_of(c), t->cut_ms, NULL, cut);
     } else {
-        __real_checkpoint_cut(c, at_us, cut, event, peer, text, parked_bytes);
+        __real_checkpoint_report_cut(c, at_us, cut, event, peer, text, parked_bytes);
     }
 }
 
-void __wrap_checkpoint_blockers(
+void __wrap_checkpoint_report_blockers(
         struct checkpoint *c, uint64_t at_us, const struct shuffle_cut_blockers *blockers)
 {
     const struct shuffle_cut_blockers *chosen = &taps[node_of(c)].blockers;
 
-    __real_checkpoint_blockers(c, at_us, chosen->text[0] != '\0' ? chosen : blockers);
+    __real_checkpoint_report_blockers(c, at_us, chosen->text[0] != '\0' ? chosen : blockers);
 }

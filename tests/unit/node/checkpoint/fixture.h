@@ -62,7 +62,7 @@ static inline void f_check_outcome(struct fixture *f, const struct shuffle_cut_o
 /* The node continues as its next generation. */
 static inline void f_rejoin(struct fixture *f)
 {
-    checkpoint_generation(&f->cp, f->now_us, ++f->options.generation);
+    checkpoint_set_generation(&f->cp, f->now_us, ++f->options.generation);
 }
 
 static inline void f_perform(struct fixture *f, const struct checkpoint_action *action)
@@ -87,7 +87,7 @@ static inline void f_perform(struct fixture *f, const struct checkpoint_action *
         f->reserve_due_us = f->now_us + f->reserve_us;
         f->reserved = f->reserve_error == NULL ? action->epoch : f->reserved;
     } else if (action->type == CHECKPOINT_DRAINED) {
-        checkpoint_state(&f->cp, f->now_us, false, true);
+        checkpoint_set_node_state(&f->cp, f->now_us, false, true);
     } else if (action->type == CHECKPOINT_DECLARED_DEAD) {
         f_rejoin(f);
     }
@@ -106,7 +106,7 @@ static inline void f_drain(struct fixture *f)
 
     for (;;) {
         if (checkpoint_needs_blockers(&f->cp)) {
-            checkpoint_blockers(&f->cp, f->now_us, &f->blockers);
+            checkpoint_report_blockers(&f->cp, f->now_us, &f->blockers);
         }
         if (!checkpoint_next(&f->cp, &action)) {
             break;
@@ -143,7 +143,7 @@ static inline void f_end_cut(struct fixture *f)
 
     f->cut_due_us = UINT64_MAX;
     for (size_t i = 0; i < 3; i++) {
-        checkpoint_cut(&f->cp, f->now_us, cut, events[i], 0, f->cut_error, 4096);
+        checkpoint_report_cut(&f->cp, f->now_us, cut, events[i], 0, f->cut_error, 4096);
         f_drain(f);
     }
 }
@@ -367,7 +367,7 @@ static inline void f_boot(struct fixture *f)
 {
     control_memory_init(&f->memory);
     checkpoint_init(&f->cp, &f->options, f->now_us);
-    checkpoint_state(&f->cp, f->now_us, f->is_active, false);
+    checkpoint_set_node_state(&f->cp, f->now_us, f->is_active, false);
     f_drain(f);
 }
 

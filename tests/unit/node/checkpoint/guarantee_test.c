@@ -253,9 +253,9 @@ F_TEST(an_invalid_epoch_is_ignored)
         f_announce(f, 2, 0, prepare.a);
         f_decide(f, &prepare, CONTROL_COMMIT);
         f_ack(f, 2, 0, (struct control_ack){.epoch = NUMBERS[i], .has_error = true});
-        checkpoint_epoch_floor(&f->cp, f->now_us, 2, NUMBERS[i]);
+        checkpoint_report_epoch_floor(&f->cp, f->now_us, 2, NUMBERS[i]);
     }
-    checkpoint_epoch_floor(&f->cp, f->now_us, 77, UINT64_MAX); /* no member */
+    checkpoint_report_epoch_floor(&f->cp, f->now_us, 77, UINT64_MAX); /* no member */
     f_drain(f);
     assert_int_equal(f->cp.contradictions, 9);
     assert_int_equal(f->seen.warnings, 1);

@@ -30,8 +30,8 @@ TEST(a_step_is_timed_from_prepare_and_once)
 {
     struct checkpoint_entry entry = {.prepared_us = 1000};
 
-    checkpoint_entry_step(&entry, CHECKPOINT_ALIGNED, 1250);
-    checkpoint_entry_step(&entry, CHECKPOINT_ALIGNED, 9999);
+    checkpoint_entry_record_step(&entry, CHECKPOINT_ALIGNED, 1250);
+    checkpoint_entry_record_step(&entry, CHECKPOINT_ALIGNED, 9999);
     assert_true(entry.has_step[CHECKPOINT_ALIGNED]);
     assert_int_equal(entry.step_us[CHECKPOINT_ALIGNED], 250);
     assert_false(entry.has_step[CHECKPOINT_WRITTEN]);
@@ -74,9 +74,9 @@ TEST(an_older_unknown_outcome_is_found)
 
     add(&c.history, 1, 1)->outcome = SHUFFLE_OUTCOME_UNKNOWN;
     add(&c.history, 1, 2)->outcome = SHUFFLE_OUTCOME_COMMITTED;
-    assert_true(checkpoint_has_unknown(&c));
+    assert_true(checkpoint_has_unknown_outcome(&c));
     checkpoint_history_find(&c.history, 1, 0, 1, 0)->outcome = SHUFFLE_OUTCOME_ABORTED;
-    assert_false(checkpoint_has_unknown(&c));
+    assert_false(checkpoint_has_unknown_outcome(&c));
 }
 
 TEST(a_laminar_entry_is_found_only_by_its_attempt)
@@ -197,7 +197,7 @@ F_TEST(the_latest_unknown_outcome_is_requested_each_time)
         add(&c->history, 2, epoch)->outcome = SHUFFLE_OUTCOME_UNKNOWN;
     }
     for (int round = 0; round < 3; round++) {
-        checkpoint_outcome_ask(c, f->now_us);
+        checkpoint_request_unknown_outcomes(c, f->now_us);
         while (checkpoint_next(c, &action)) {
             const char *epoch = strstr(action.text, "\"epoch\":\"");
 
@@ -230,7 +230,7 @@ F_TEST(nothing_is_presumed_of_epochs_before_a_full_history)
         const struct control_request request = {
                 .why = CONTROL_WHY_OUTCOME, .leader = 1, .generation = 2, .epoch = epoch};
 
-        checkpoint_outcome_answer(c, 2, &request);
+        checkpoint_answer_outcome_request(c, 2, &request);
         assert_int_equal(checkpoint_next(c, &action), epoch == 2000);
     }
 }

@@ -352,7 +352,7 @@ F_TEST(unchanged_facts_do_nothing)
     f_start_beside(f, 1, f_member(2));
     for (int i = 0; i < 10; i++) {
         checkpoint_member_changed(&f->cp, f->now_us, &member);
-        checkpoint_state(&f->cp, f->now_us, true, false);
+        checkpoint_set_node_state(&f->cp, f->now_us, true, false);
         assert_false(checkpoint_next(&f->cp, &action));
     }
 }
@@ -459,7 +459,7 @@ F_TEST(leadership_lost_before_the_decision_aborts)
 
     f_start_leading(f, 3);
     f_run(f, 1);
-    checkpoint_state(&f->cp, f->now_us, false, true);
+    checkpoint_set_node_state(&f->cp, f->now_us, false, true);
     f_drain(f);
     assert_int_equal(f->seen.aborts, 1);
     assert_string_equal(f->seen.outcome_text, "node 2 has become the leader");
@@ -472,7 +472,7 @@ F_TEST(leadership_lost_without_a_successor_aborts)
 
     f_start(f, 1);
     f_begin(f);
-    checkpoint_state(&f->cp, f->now_us, false, false);
+    checkpoint_set_node_state(&f->cp, f->now_us, false, false);
     f_drain(f);
     assert_string_equal(f->seen.outcome_text, "node 1 is no longer the leader");
 }

@@ -23,9 +23,9 @@ F_TEST(a_request_to_a_node_that_is_not_active_is_dropped)
     const struct control_request ask = {.why = CONTROL_WHY_BARRIER, .asked = 5};
 
     f_start_beside(f, 1, f_member(2));
-    checkpoint_state(&f->cp, f->now_us, false, false);
+    checkpoint_set_node_state(&f->cp, f->now_us, false, false);
     f_requested(f, 2, &ask);
-    checkpoint_state(&f->cp, f->now_us, true, false);
+    checkpoint_set_node_state(&f->cp, f->now_us, true, false);
     f_run(f, 100);
     assert_int_equal(f->seen.cuts, 0);
 }

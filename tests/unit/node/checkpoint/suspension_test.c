@@ -111,7 +111,7 @@ static void attempt_with_unlisted_peer(struct fixture *f)
 {
     f_begin(f);
     assert_true(f->seen.order.is_exact);
-    checkpoint_cut(&f->cp, f->now_us, f->seen.order.cut_id, SHUFFLE_CUT_FAILED, 77,
+    checkpoint_report_cut(&f->cp, f->now_us, f->seen.order.cut_id, SHUFFLE_CUT_FAILED, 77,
             "node 77 is not listed yet", 0);
     f_drain(f);
     assert_int_equal(f_latest(f)->outcome, SHUFFLE_OUTCOME_ABORTED);
@@ -166,7 +166,7 @@ F_TEST(a_new_generation_or_a_new_leader_ends_suspensions)
         attempt(f);
     }
     assert_true(f_is_suspended(f, 2));
-    checkpoint_state(&f->cp, f->now_us, false, true);
+    checkpoint_set_node_state(&f->cp, f->now_us, false, true);
     f_drain(f);
     assert_false(f_is_suspended(f, 2));
 }
