@@ -69,7 +69,7 @@ static void perform_placement(struct node *n, const struct placement_action *act
     case PLACEMENT_PLACED:
         shuffle_streams_placed(&n->streams, n->now_ms, stage, &action->place.sinks);
         break;
-    case PLACEMENT_FREE:
+    case PLACEMENT_NO_AGREEMENT:
         shuffle_streams_placed(&n->streams, n->now_ms, stage, NULL);
         break;
     }
@@ -82,7 +82,7 @@ bool node_settle_placement(struct node *n)
     bool any = false;
 
     if (is_active != n->placement.is_active) {
-        placement_state(&n->placement, n->now_ms, is_active);
+        placement_set_active(&n->placement, n->now_ms, is_active);
     }
     while (placement_next(&n->placement, n->now_ms, &action)) {
         perform_placement(n, &action);

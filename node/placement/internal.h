@@ -5,35 +5,35 @@
 #include "node/control/leader.h"
 #include "node/placement/placement.h"
 
-/* A list waits this many gossip intervals for a member's answer. */
+/* A query waits this many gossip intervals for a member's answer. */
 enum {
     PLACEMENT_SILENT_INTERVALS = 3
 };
 
-/* Returns whether lists ask this member for its sink. */
-bool placement_is_asked(const struct shuffle_member_entry *entry);
+/* Returns whether queries ask this member for its sink. */
+bool placement_is_participant(const struct shuffle_member_entry *entry);
 
 bool placement_is_silent(const struct placement *p, uint64_t id);
 
 void placement_emit(struct placement *p, enum placement_action_type type, uint64_t peer,
         const struct control_placing *message);
 
-/* --- list.c --- */
+/* --- query.c --- */
 
-/* Begins a list for the stage unless one is running, and notes that `node` wants the result. */
-void placement_list_for(
+/* Begins a query for the stage unless one is running, and notes that `node` wants the result. */
+void placement_query_begin(
         struct placement *p, uint64_t now_ms, struct bytes stage, uint64_t node, uint64_t want);
 
 /* Notes a member's answer, which contains its sink and the placement in force there. */
-void placement_list_answer(
+void placement_query_on_answer(
         struct placement *p, uint64_t from, const struct control_placing *message);
 
-/* Retries a list that a member has rejected in favour of a higher ballot. */
-void placement_list_rejected(
+/* Retries a query that a member has rejected in favour of a higher ballot. */
+void placement_query_on_reject(
         struct placement *p, uint64_t now_ms, const struct control_placing *message);
 
-/* Sends the messages that are due, and finishes the lists that need no more answers. */
-void placement_lists_tick(struct placement *p, uint64_t now_ms);
+/* Sends the messages that are due, and finishes the queries that need no more answers. */
+void placement_queries_tick(struct placement *p, uint64_t now_ms);
 
-void placement_list_close(struct placement_list *list);
-void placement_kept_close(struct placement_kept *kept);
+void placement_query_close(struct placement_query *query);
+void placement_recent_close(struct placement_recent *recent);

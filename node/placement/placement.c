@@ -16,14 +16,14 @@ void placement_init(struct placement *p, const struct placement_options *options
 
 void placement_close(struct placement *p)
 {
-    for (size_t i = 0; i < p->lists_count; i++) {
-        placement_list_close(&p->lists[i]);
+    for (size_t i = 0; i < p->queries_count; i++) {
+        placement_query_close(&p->queries[i]);
     }
-    for (size_t i = 0; i < p->kept_count; i++) {
-        placement_kept_close(&p->kept[i]);
+    for (size_t i = 0; i < p->recent_count; i++) {
+        placement_recent_close(&p->recent[i]);
     }
-    free(p->kept);
-    free(p->lists);
+    free(p->recent);
+    free(p->queries);
     free(p->requests);
     free(p->silent);
     free(p->popped);
@@ -53,7 +53,7 @@ void placement_emit(struct placement *p, enum placement_action_type type, uint64
 }
 
 /* Copies the action's data out of the queue, whose memory the next call may reuse. */
-static void take_copies(struct placement *p, struct placement_action *action)
+static void copy_out_of_queue(struct placement *p, struct placement_action *action)
 {
     struct bytes *parts[] = {&action->message.stage, &action->place.sinks.packed};
     size_t size = parts[0]->size + parts[1]->size;
@@ -76,7 +76,7 @@ bool placement_next(struct placement *p, uint64_t now_ms, struct placement_actio
 
     while ((oldest = actions_pop(&p->actions)) != NULL) {
         *action = *oldest;
-        take_copies(p, action);
+        copy_out_of_queue(p, action);
         if (action->type != PLACEMENT_SEND || action->peer != p->options.id) {
             return true;
         }
@@ -87,7 +87,7 @@ bool placement_next(struct placement *p, uint64_t now_ms, struct placement_actio
 
 /* --- members --- */
 
-bool placement_is_asked(const struct shuffle_member_entry *entry)
+bool placement_is_participant(const struct shuffle_member_entry *entry)
 {
     const struct shuffle_member *facts = &entry->facts;
 
@@ -124,7 +124,7 @@ static bool can_lead(const void *member, const void *unused)
     const struct shuffle_member_entry *entry = member;
 
     (void)unused;
-    return placement_is_asked(entry) && entry->facts.active;
+    return placement_is_participant(entry) && entry->facts.active;
 }
 
 /* Returns the live, active node with the lowest id, or this node if there is none. */
@@ -138,7 +138,7 @@ static uint64_t find_leader(const struct placement *p)
 }
 
 /* Returns whether a usable member runs a release that cannot agree on placements. */
-static bool has_earlier(const struct placement *p)
+static bool has_old_release(const struct placement *p)
 {
     for (size_t i = 0; i < p->members->count; i++) {
         const struct shuffle_member_entry *entry = &p->members->items[i];
@@ -167,7 +167,7 @@ static void remove_request(struct placement *p, struct placement_request *reques
     *request = p->requests[--p->requests_count];
 }
 
-/* Asks the leader for the placement, or runs the list on this node. */
+/* Asks the leader for the placement, or runs the query on this node. */
 static void ask_for_placement(
         struct placement *p, uint64_t now_ms, struct placement_request *request)
 {
@@ -176,8 +176,9 @@ static void ask_for_placement(
     uint64_t leader = find_leader(p);
 
     request->due_ms = now_ms + PLACEMENT_REPEAT_MS;
-    if (leader == p->options.id || now_ms >= request->alone_ms || placement_is_silent(p, leader)) {
-        placement_list_for(p, now_ms, message.stage, p->options.id, request->want);
+    if (leader == p->options.id || now_ms >= request->takeover_ms ||
+            placement_is_silent(p, leader)) {
+        placement_query_begin(p, now_ms, message.stage, p->options.id, request->want);
     } else {
         placement_emit(p, PLACEMENT_SEND, leader, &message);
     }
@@ -185,13 +186,13 @@ static void ask_for_placement(
 
 static void requests_tick(struct placement *p, uint64_t now_ms)
 {
-    bool is_free = p->requests_count > 0 && has_earlier(p);
+    bool cannot_agree = p->requests_count > 0 && has_old_release(p);
 
     for (size_t i = 0; i < p->requests_count;) {
         struct placement_request *request = &p->requests[i];
 
-        if (is_free) {
-            placement_emit(p, PLACEMENT_FREE, 0,
+        if (cannot_agree) {
+            placement_emit(p, PLACEMENT_NO_AGREEMENT, 0,
                     &(struct control_placing){.stage = bytes_text(request->stage)});
             remove_request(p, request);
             continue;
@@ -211,7 +212,7 @@ void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage,
         p->requests = array_grow(p->requests, p->requests_count, sizeof(*p->requests));
         request = &p->requests[p->requests_count++];
         *request = (struct placement_request){
-                .due_ms = now_ms, .alone_ms = now_ms + p->options.interval_ms};
+                .due_ms = now_ms, .takeover_ms = now_ms + p->options.interval_ms};
         memcpy(request->stage, stage.data, stage.size);
     }
     request->want = want > request->want ? want : request->want;
@@ -220,7 +221,7 @@ void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage,
 
 /* --- messages --- */
 
-static void take_placed(struct placement *p, const struct control_placing *message)
+static void on_placed(struct placement *p, const struct control_placing *message)
 {
     struct placement_request *request = find_request(p, message->stage);
 
@@ -230,32 +231,32 @@ static void take_placed(struct placement *p, const struct control_placing *messa
     }
 }
 
-static bool is_below(uint64_t ballot, uint64_t by, uint64_t other_ballot, uint64_t other_by)
+static bool is_below(uint64_t ballot, uint64_t node, uint64_t other_ballot, uint64_t other_node)
 {
-    return ballot < other_ballot || (ballot == other_ballot && by < other_by);
+    return ballot < other_ballot || (ballot == other_ballot && node < other_node);
 }
 
 /* Promises that node's ballot. Returns false if this node has answered a higher ballot of another
  * node. */
-static bool promise(struct placement *p, uint64_t ballot, uint64_t by)
+static bool promise(struct placement *p, uint64_t ballot, uint64_t node)
 {
     struct placement_promise *last = &p->promise;
 
-    if (by == last->by) {
-        if (is_below(ballot, by, last->others_ballot, last->others_by)) {
+    if (node == last->node) {
+        if (is_below(ballot, node, last->other_ballot, last->other_node)) {
             return false;
         }
         last->ballot = ballot > last->ballot ? ballot : last->ballot;
         return true;
     }
-    if (is_below(ballot, by, last->ballot, last->by)) {
+    if (is_below(ballot, node, last->ballot, last->node)) {
         return false;
     }
-    *last = (struct placement_promise){ballot, by, last->ballot, last->by};
+    *last = (struct placement_promise){ballot, node, last->ballot, last->node};
     return true;
 }
 
-static void take_list(
+static void on_query(
         struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {
     struct placement_request *request = find_request(p, message->stage);
@@ -268,13 +269,13 @@ static void take_list(
         return;
     }
     placement_emit(p, PLACEMENT_REPORT, from, message);
-    /* Another node is already running the list, so give it time to finish. */
+    /* Another node is already running the query, so give it time to finish. */
     if (request != NULL && from != p->options.id) {
-        request->alone_ms = now_ms + (PLACEMENT_SILENT_INTERVALS + 1) * p->options.interval_ms;
+        request->takeover_ms = now_ms + (PLACEMENT_SILENT_INTERVALS + 1) * p->options.interval_ms;
     }
 }
 
-static void take_placing(
+static void on_message(
         struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {
     if (message->ballot > p->ballot) {
@@ -282,33 +283,33 @@ static void take_placing(
     }
     switch (message->step) {
     case CONTROL_ASK:
-        placement_list_for(p, now_ms, message->stage, from, message->number);
+        placement_query_begin(p, now_ms, message->stage, from, message->number);
         break;
     case CONTROL_LIST:
-        take_list(p, now_ms, from, message);
+        on_query(p, now_ms, from, message);
         break;
     case CONTROL_SINK:
-        placement_list_answer(p, from, message);
+        placement_query_on_answer(p, from, message);
         break;
     case CONTROL_REJECT:
-        placement_list_rejected(p, now_ms, message);
+        placement_query_on_reject(p, now_ms, message);
         break;
     case CONTROL_PLACED:
-        take_placed(p, message);
+        on_placed(p, message);
         break;
     }
 }
 
-/* A node that gossip does not know yet gets no answer, because a list would miss that node's own
+/* A node that gossip does not know yet gets no answer, because a query would miss that node's own
  * sinks. */
 void placement_receive(
         struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(p->members, from);
 
-    if (from == p->options.id || (entry != NULL && placement_is_asked(entry))) {
+    if (from == p->options.id || (entry != NULL && placement_is_participant(entry))) {
         note_answer(p, from);
-        take_placing(p, now_ms, from, message);
+        on_message(p, now_ms, from, message);
     }
     placement_tick(p, now_ms);
 }
@@ -333,12 +334,12 @@ void placement_unreachable(struct placement *p, uint64_t now_ms, uint64_t peer)
     bool is_leader = peer == find_leader(p);
 
     for (size_t i = 0; is_leader && i < p->requests_count; i++) {
-        p->requests[i].alone_ms = now_ms;
+        p->requests[i].takeover_ms = now_ms;
         p->requests[i].due_ms = now_ms;
     }
-    for (size_t i = 0; i < p->lists_count; i++) {
-        for (size_t k = 0; k < p->lists[i].members_count; k++) {
-            p->lists[i].members[k].is_silent |= p->lists[i].members[k].id == peer;
+    for (size_t i = 0; i < p->queries_count; i++) {
+        for (size_t k = 0; k < p->queries[i].members_count; k++) {
+            p->queries[i].members[k].is_silent |= p->queries[i].members[k].id == peer;
         }
     }
     placement_tick(p, now_ms);
@@ -346,7 +347,7 @@ void placement_unreachable(struct placement *p, uint64_t now_ms, uint64_t peer)
 
 /* --- state and time --- */
 
-void placement_state(struct placement *p, uint64_t now_ms, bool is_active)
+void placement_set_active(struct placement *p, uint64_t now_ms, bool is_active)
 {
     p->is_active = is_active;
     placement_tick(p, now_ms);
@@ -354,7 +355,7 @@ void placement_state(struct placement *p, uint64_t now_ms, bool is_active)
 
 void placement_member_changed(struct placement *p, uint64_t now_ms)
 {
-    if (p->requests_count + p->lists_count > 0) {
+    if (p->requests_count + p->queries_count > 0) {
         placement_tick(p, now_ms);
     }
 }
@@ -362,7 +363,7 @@ void placement_member_changed(struct placement *p, uint64_t now_ms)
 void placement_tick(struct placement *p, uint64_t now_ms)
 {
     requests_tick(p, now_ms);
-    placement_lists_tick(p, now_ms);
+    placement_queries_tick(p, now_ms);
 }
 
 uint64_t placement_deadline_ms(const struct placement *p)
@@ -374,9 +375,9 @@ uint64_t placement_deadline_ms(const struct placement *p)
             first_ms = p->requests[i].due_ms;
         }
     }
-    for (size_t i = 0; i < p->lists_count; i++) {
-        const struct placement_list *list = &p->lists[i];
-        uint64_t due_ms = list->due_ms < list->late_ms ? list->due_ms : list->late_ms;
+    for (size_t i = 0; i < p->queries_count; i++) {
+        const struct placement_query *query = &p->queries[i];
+        uint64_t due_ms = query->due_ms < query->deadline_ms ? query->due_ms : query->deadline_ms;
 
         first_ms = due_ms < first_ms ? due_ms : first_ms;
     }

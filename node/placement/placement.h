@@ -1,7 +1,7 @@
 /* Agreement on one placement for all sources of an at-most-once stage.
  *
  * The node of a source asks the leader, which is the live, active node with the lowest id. The
- * leader then runs a *list*: it asks every member for its sink of the stage.
+ * leader then runs a *query*: it asks every member for its sink of the stage.
  *
  *   source's node          leader                 every member
  *        ├──── ask ──────────►│                        │
@@ -16,16 +16,16 @@
  *
  * Why each key has one owner. A sink's node accepts the streams of only one placement at a time
  * (shuffle/endpoint/open_accept.h), so two placements can be in force together only if they share
- * no sink. Each list has a ballot, as in Paxos: a member that has answered a list rejects lower
- * ballots of other nodes, which then retry. All members therefore answer two lists in the same
- * order, and the later list contains every sink of the earlier one that still exists.
+ * no sink. Each query has a ballot, as in Paxos: a member that has answered a query rejects lower
+ * ballots of other nodes, which then retry. All members therefore answer two queries in the same
+ * order, and the later query contains every sink of the earlier one that still exists.
  *
- * This argument holds whichever node runs a list; the leader merely keeps nodes from competing.
- * A node runs the list itself if its leader cannot be reached or has not answered for a gossip
+ * This argument holds whichever node runs a query; the leader merely keeps nodes from competing.
+ * A node runs the query itself if its leader cannot be reached or has not answered for a gossip
  * interval.
  *
- * A list waits at most three gossip intervals for a member, and then uses the sink that the
- * member publishes in gossip. Later lists do not wait for that member until it has answered
+ * A query waits at most three gossip intervals for a member, and then uses the sink that the
+ * member publishes in gossip. Later queries do not wait for that member until it has answered
  * again.
  *
  * While a node of an earlier release is a member (node/control/compat.h), there is no agreement,
@@ -33,7 +33,7 @@
  *
  * This is a core: it takes time and messages, and returns actions. It keeps one request for each
  * stage that a local source has asked about, until the answer arrives. It runs at most
- * PLACEMENT_STAGES_MAX lists at a time; a further request is ignored, and its node repeats it. */
+ * PLACEMENT_STAGES_MAX queries at a time; a further request is ignored, and its node repeats it. */
 #pragma once
 
 #include "base/actions.h"
@@ -42,12 +42,12 @@
 
 enum {
     PLACEMENT_STAGES_MAX = 256,
-    /* The most distinct placements that are noted from the answers to one list. */
-    PLACEMENT_FORCES_MAX = 8,
+    /* The most distinct placements that are noted from the answers to one query. */
+    PLACEMENT_IN_FORCE_MAX = 8,
     /* The interval at which unanswered messages are resent. */
     PLACEMENT_REPEAT_MS = 100,
     /* How long a placement is reused for further sources. New sinks may have to wait that long. */
-    PLACEMENT_KEPT_MS = 1000,
+    PLACEMENT_REUSE_MS = 1000,
 };
 
 struct placement_options {
@@ -65,11 +65,11 @@ struct placement_request {
     uint32_t want;
     /* When the request is next sent to the leader. */
     uint64_t due_ms;
-    /* When this node stops waiting for the leader and runs the list itself. */
-    uint64_t alone_ms;
+    /* When this node stops waiting for the leader and runs the query itself. */
+    uint64_t takeover_ms;
 };
 
-/* A member's part in a list. */
+/* A member's part in a query. */
 struct placement_member {
     uint64_t id;
     /* The generation of the member's session. */
@@ -77,10 +77,10 @@ struct placement_member {
     /* The number of the member's sink, or 0 if it has none. */
     uint64_t number;
     bool has_answered;
-    /* The list does not wait for this member. */
+    /* The query does not wait for this member. */
     bool is_silent;
     /* The member has requested the placement, and is sent the result. */
-    bool has_asked;
+    bool wants_result;
 };
 
 /* A placement that members have reported as being in force. */
@@ -92,24 +92,24 @@ struct placement_in_force {
 };
 
 /* A running query for the sinks of one stage. */
-struct placement_list {
+struct placement_query {
     char stage[SHUFFLE_STAGE_MAX + 1];
     /* The highest number of sinks that any requesting source waits for. */
     uint64_t want;
     uint64_t ballot;
-    /* When the list stops waiting for answers. */
-    uint64_t late_ms;
+    /* When the query stops waiting for answers. */
+    uint64_t deadline_ms;
     /* When the members that have not answered are next asked. */
     uint64_t due_ms;
     /* In ascending order of id, including this node. */
     struct placement_member *members;
     size_t members_count;
-    struct placement_in_force in_force[PLACEMENT_FORCES_MAX];
+    struct placement_in_force in_force[PLACEMENT_IN_FORCE_MAX];
     size_t in_force_count;
 };
 
 /* A recent placement, which is reused until `until_ms`. */
-struct placement_kept {
+struct placement_recent {
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t until_ms;
     /* The packed sinks, which belong to this entry. */
@@ -120,9 +120,9 @@ struct placement_kept {
  * node. */
 struct placement_promise {
     uint64_t ballot;
-    uint64_t by;
-    uint64_t others_ballot;
-    uint64_t others_by;
+    uint64_t node;
+    uint64_t other_ballot;
+    uint64_t other_node;
 };
 
 enum placement_action_type {
@@ -134,7 +134,7 @@ enum placement_action_type {
      * now. */
     PLACEMENT_PLACED,
     /* No agreement is possible, so the sources of the stage in `message` choose their own sinks. */
-    PLACEMENT_FREE,
+    PLACEMENT_NO_AGREEMENT,
 };
 
 /* The memory that an action points to is valid until the next call of placement_next. */
@@ -156,11 +156,11 @@ struct placement {
     struct placement_promise promise;
     struct placement_request *requests;
     size_t requests_count;
-    struct placement_list *lists;
-    size_t lists_count;
-    struct placement_kept *kept; /* the oldest first */
-    size_t kept_count;
-    uint64_t *silent; /* members that did not answer the latest list in time */
+    struct placement_query *queries;
+    size_t queries_count;
+    struct placement_recent *recent; /* the oldest first */
+    size_t recent_count;
+    uint64_t *silent; /* members that did not answer the latest query in time */
     size_t silent_count;
     struct actions actions;
     /* The memory that the most recently returned action points to. */
@@ -172,7 +172,7 @@ void placement_init(struct placement *p, const struct placement_options *options
 void placement_close(struct placement *p);
 
 /* Reports whether this node is active, and may therefore lead. */
-void placement_state(struct placement *p, uint64_t now_ms, bool is_active);
+void placement_set_active(struct placement *p, uint64_t now_ms, bool is_active);
 
 /* A member has changed, or was removed. */
 void placement_member_changed(struct placement *p, uint64_t now_ms);

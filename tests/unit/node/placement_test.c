@@ -66,7 +66,7 @@ static int start(void **context)
         struct node_double *n = node_of(f, id);
 
         placement_init(&n->core, &options, &n->members);
-        placement_state(&n->core, f->now_ms, true);
+        placement_set_active(&n->core, f->now_ms, true);
         for (uint64_t other = 1; other <= NODES; other++) {
             if (other != id) {
                 know(f, id,
@@ -123,7 +123,7 @@ static void note_placed(struct node_double *n, const struct placement_action *ac
     const struct shuffle_wire_sinks *sinks = &action->place.sinks;
 
     n->placed++;
-    n->is_free = action->type == PLACEMENT_FREE;
+    n->is_free = action->type == PLACEMENT_NO_AGREEMENT;
     n->epoch = sinks->epoch;
     memset(n->place, 0, sizeof(n->place));
     for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
@@ -158,7 +158,7 @@ static void perform(struct fixture *f, uint64_t id)
             report(f, id, &action);
             break;
         case PLACEMENT_PLACED:
-        case PLACEMENT_FREE:
+        case PLACEMENT_NO_AGREEMENT:
             note_placed(node_of(f, id), &action);
             break;
         }
@@ -250,13 +250,13 @@ FIXTURE_TEST(new_sink_may_wait_for_a_second)
     node_of(f, 2)->sink = 7;
     expect_answer(f, 4, (uint64_t[NODES]){0, 7, 0, 0, 0});
     node_of(f, 3)->sink = 1;
-    f->now_ms += PLACEMENT_KEPT_MS - 1;
+    f->now_ms += PLACEMENT_REUSE_MS - 1;
     expect_answer(f, 5, (uint64_t[NODES]){0, 7, 0, 0, 0});
     placement_request(&node_of(f, 4)->core, f->now_ms, bytes_text("words"), 2);
     settle(f);
     expect_place(f, 4, (uint64_t[NODES]){0, 7, 1, 0, 0});
     node_of(f, 5)->sink = 1;
-    f->now_ms += PLACEMENT_KEPT_MS;
+    f->now_ms += PLACEMENT_REUSE_MS;
     expect_answer(f, 5, (uint64_t[NODES]){0, 7, 1, 0, 1});
 }
 

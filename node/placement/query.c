@@ -1,0 +1,418 @@
+/* Runs a query: asks every member for its sink of a stage, and derives the placement from the
+ * answers. */
+#include "node/placement/internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/xmalloc.h"
+
+enum {
+    /* The longest random delay before a rejected query is retried. */
+    REJECTED_MAX_MS = 50,
+};
+
+static struct placement_query *find_query(const struct placement *p, struct bytes stage)
+{
+    for (size_t i = 0; i < p->queries_count; i++) {
+        if (bytes_equal_text(stage, p->queries[i].stage)) {
+            return &p->queries[i];
+        }
+    }
+    return NULL;
+}
+
+static struct placement_member *find_member(const struct placement_query *query, uint64_t id)
+{
+    for (size_t i = 0; i < query->members_count; i++) {
+        if (query->members[i].id == id) {
+            return &query->members[i];
+        }
+    }
+    return NULL;
+}
+
+static void clear_in_force(struct placement_query *query)
+{
+    while (query->in_force_count > 0) {
+        free((void *)(uintptr_t)query->in_force[--query->in_force_count].sinks.packed.data);
+    }
+}
+
+void placement_query_close(struct placement_query *query)
+{
+    clear_in_force(query);
+    free(query->members);
+}
+
+/* --- beginning --- */
+
+/* Adds this node and all members that take part in placements. */
+static void add_members(const struct placement *p, struct placement_query *query)
+{
+    const struct shuffle_members *m = p->members;
+    bool has_added_self = false;
+
+    query->members = xcalloc(m->count + 1, sizeof(*query->members));
+    for (size_t i = 0; i <= m->count; i++) {
+        const struct shuffle_member_entry *entry = i < m->count ? &m->items[i] : NULL;
+
+        if (!has_added_self && (entry == NULL || entry->facts.id > p->options.id)) {
+            query->members[query->members_count++].id = p->options.id;
+            has_added_self = true;
+        }
+        if (entry != NULL && placement_is_participant(entry)) {
+            struct placement_member *member = &query->members[query->members_count++];
+
+            member->id = entry->facts.id;
+            member->is_silent = placement_is_silent(p, member->id);
+        }
+    }
+}
+
+/* Starts the query again with a new ballot, which every member has to answer. */
+static void restart(struct placement *p, struct placement_query *query, uint64_t begin_ms)
+{
+    query->ballot = ++p->ballot;
+    query->due_ms = begin_ms;
+    query->deadline_ms = begin_ms + PLACEMENT_SILENT_INTERVALS * p->options.interval_ms;
+    clear_in_force(query);
+    for (size_t i = 0; i < query->members_count; i++) {
+        query->members[i].has_answered = false;
+    }
+}
+
+void placement_query_begin(
+        struct placement *p, uint64_t now_ms, struct bytes stage, uint64_t node, uint64_t want)
+{
+    struct placement_query *query = find_query(p, stage);
+    struct placement_member *member;
+
+    if (query == NULL) {
+        if (p->queries_count == PLACEMENT_STAGES_MAX) {
+            /* The requesting node will ask again. */
+            return;
+        }
+        p->queries = array_grow(p->queries, p->queries_count, sizeof(*p->queries));
+        query = &p->queries[p->queries_count++];
+        *query = (struct placement_query){.ballot = 0};
+        memcpy(query->stage, stage.data, stage.size);
+        add_members(p, query);
+        restart(p, query, now_ms);
+    }
+    query->want = want > query->want ? want : query->want;
+    member = find_member(query, node);
+    /* A node that has joined since the query began is served by the next query. */
+    if (member != NULL) {
+        member->wants_result = true;
+    }
+}
+
+/* --- answers --- */
+
+static void note_in_force(struct placement_query *query, const struct shuffle_wire_sinks *sinks)
+{
+    uint8_t *copy;
+
+    for (size_t i = 0; i < query->in_force_count; i++) {
+        struct placement_in_force *known = &query->in_force[i];
+
+        if (known->sinks.epoch == sinks->epoch && bytes_equal(known->sinks.packed, sinks->packed)) {
+            known->reports++;
+            return;
+        }
+    }
+    if (query->in_force_count < PLACEMENT_IN_FORCE_MAX) {
+        copy = xmalloc(sinks->packed.size);
+        memcpy(copy, sinks->packed.data, sinks->packed.size);
+        query->in_force[query->in_force_count++] =
+                (struct placement_in_force){{sinks->epoch, bytes_of(copy, sinks->packed.size)}, 1};
+    }
+}
+
+void placement_query_on_answer(
+        struct placement *p, uint64_t from, const struct control_placing *message)
+{
+    struct placement_query *query = find_query(p, message->stage);
+    struct placement_member *member = query == NULL ? NULL : find_member(query, from);
+
+    if (member == NULL || member->has_answered || message->ballot != query->ballot) {
+        return;
+    }
+    member->has_answered = true;
+    member->generation = message->generation;
+    member->number = message->number;
+    if (message->places_count > 0) {
+        note_in_force(query, &message->places[0].sinks);
+    }
+}
+
+void placement_query_on_reject(
+        struct placement *p, uint64_t now_ms, const struct control_placing *message)
+{
+    struct placement_query *query = find_query(p, message->stage);
+
+    if (query != NULL && message->ballot >= query->ballot) {
+        restart(p, query, now_ms + prng_below(&p->prng, REJECTED_MAX_MS));
+    }
+}
+
+/* --- the result --- */
+
+/* The number of the sink that the member publishes, or 0. */
+static uint64_t published_number(const struct shuffle_member *facts, struct bytes stage)
+{
+    for (size_t i = 0; i < facts->sinks_count; i++) {
+        if (!facts->sinks[i].commits && bytes_equal(facts->sinks[i].stage, stage)) {
+            return facts->sinks[i].number;
+        }
+    }
+    return 0;
+}
+
+static struct shuffle_sink_id sink_of(const struct placement *p,
+        const struct placement_query *query, const struct placement_member *member)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(p->members, member->id);
+
+    if (member->id != p->options.id && (entry == NULL || !shuffle_members_is_usable(entry))) {
+        return (struct shuffle_sink_id){.node = member->id};
+    }
+    if (member->has_answered || entry == NULL) {
+        return (struct shuffle_sink_id){member->id, member->generation, member->number};
+    }
+    return (struct shuffle_sink_id){member->id, entry->facts.generation,
+            published_number(&entry->facts, bytes_text(query->stage))};
+}
+
+/* The present sinks, in the memory of `w`. */
+static struct shuffle_wire_sinks list_sinks(
+        const struct placement *p, const struct placement_query *query, struct writer *w)
+{
+    for (size_t i = 0; i < query->members_count; i++) {
+        struct shuffle_sink_id sink = sink_of(p, query, &query->members[i]);
+
+        if (sink.number != 0 && w->size < SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES) {
+            shuffle_wire_put_sink(w, &sink);
+        }
+    }
+    return (struct shuffle_wire_sinks){.packed = writer_bytes(w)};
+}
+
+/* Reduces `present` to the sinks that are also in the placement in force. If a sink of that
+ * placement is missing although its node is alive, the placement is about to end, and all present
+ * sinks form the next one. The sinks that are in both accept that next placement only after the old
+ * one has ended. If the two share no sink, nothing may be placed now. */
+static void restrict_to_in_force(const struct placement *p,
+        const struct shuffle_wire_sinks *in_force, struct shuffle_wire_sinks *present,
+        uint8_t *memory)
+{
+    struct writer w = writer_of(memory, in_force->packed.size);
+    bool is_ending = false;
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(in_force); i++) {
+        struct shuffle_sink_id sink = shuffle_wire_sink_at(in_force, i);
+
+        if (shuffle_wire_has_sink(present, &sink)) {
+            shuffle_wire_put_sink(&w, &sink);
+        } else if (sink.node == p->options.id ||
+                   !shuffle_members_is_dead(p->members, sink.node, sink.generation)) {
+            is_ending = true;
+        }
+    }
+    if (!is_ending || w.size == 0) {
+        *present = (struct shuffle_wire_sinks){in_force->epoch, writer_bytes(&w)};
+    }
+}
+
+/* Returns the latest placement in force. Among several of the same epoch it picks the one that most
+ * sinks report, because a source may be in the middle of trying another. */
+static const struct shuffle_wire_sinks *latest_in_force(const struct placement_query *query)
+{
+    const struct placement_in_force *best = NULL;
+
+    for (size_t i = 0; i < query->in_force_count; i++) {
+        const struct placement_in_force *other = &query->in_force[i];
+
+        if (best == NULL || other->sinks.epoch > best->sinks.epoch ||
+                (other->sinks.epoch == best->sinks.epoch && other->reports > best->reports)) {
+            best = other;
+        }
+    }
+    return best == NULL ? NULL : &best->sinks;
+}
+
+/* --- placements that are kept for a second --- */
+
+void placement_recent_close(struct placement_recent *recent)
+{
+    free((void *)(uintptr_t)recent->packed.data);
+}
+
+static void drop_expired(struct placement *p, uint64_t now_ms)
+{
+    size_t old = 0;
+
+    while (old < p->recent_count && now_ms >= p->recent[old].until_ms) {
+        placement_recent_close(&p->recent[old++]);
+    }
+    if (old > 0) {
+        p->recent_count -= old;
+        memmove(p->recent, p->recent + old, p->recent_count * sizeof(*p->recent));
+    }
+}
+
+static bool are_present(struct bytes packed, const struct shuffle_wire_sinks *present)
+{
+    const struct shuffle_wire_sinks sinks = {.packed = packed};
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
+        struct shuffle_sink_id sink = shuffle_wire_sink_at(&sinks, i);
+
+        if (!shuffle_wire_has_sink(present, &sink)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* If the stage was placed within the last second, replaces the present sinks with those of that
+ * placement. Otherwise remembers the present sinks for a second. */
+static void reuse_or_remember(struct placement *p, uint64_t now_ms,
+        const struct placement_query *query, struct shuffle_wire_sinks *sinks)
+{
+    struct placement_recent *recent;
+    uint8_t *copy;
+
+    drop_expired(p, now_ms);
+    for (size_t i = p->recent_count; i > 0; i--) {
+        recent = &p->recent[i - 1];
+        if (strcmp(recent->stage, query->stage) == 0 &&
+                recent->packed.size >= query->want * SHUFFLE_SINK_BYTES &&
+                are_present(recent->packed, sinks)) {
+            sinks->packed = recent->packed;
+            return;
+        }
+    }
+    if (sinks->packed.size == 0 || p->recent_count == PLACEMENT_STAGES_MAX) {
+        return;
+    }
+    p->recent = array_grow(p->recent, p->recent_count, sizeof(*p->recent));
+    recent = &p->recent[p->recent_count++];
+    copy = xmalloc(sinks->packed.size);
+    memcpy(copy, sinks->packed.data, sinks->packed.size);
+    *recent = (struct placement_recent){
+            .until_ms = now_ms + PLACEMENT_REUSE_MS, .packed = bytes_of(copy, sinks->packed.size)};
+    memcpy(recent->stage, query->stage, sizeof(recent->stage));
+}
+
+static void announce(struct placement *p, const struct placement_query *query,
+        const struct shuffle_wire_sinks *sinks)
+{
+    const struct shuffle_cut_placement place = {bytes_text(query->stage), *sinks};
+    const struct control_placing message = {.step = CONTROL_PLACED,
+            .stage = place.stage,
+            .places = &place,
+            .places_count = sinks->packed.size > 0 ? 1 : 0};
+
+    for (size_t i = 0; i < query->members_count; i++) {
+        if (query->members[i].wants_result) {
+            placement_emit(p, PLACEMENT_SEND, query->members[i].id, &message);
+        }
+    }
+}
+
+static void finish_query(struct placement *p, uint64_t now_ms, size_t at)
+{
+    struct placement_query query = p->queries[at];
+    const struct shuffle_wire_sinks *in_force = latest_in_force(&query);
+    size_t present_bytes = query.members_count * SHUFFLE_SINK_BYTES;
+    size_t in_force_bytes = in_force == NULL ? 0 : in_force->packed.size;
+    uint8_t *memory = xmalloc(present_bytes + in_force_bytes);
+    struct writer w = writer_of(memory, present_bytes);
+    struct shuffle_wire_sinks sinks = list_sinks(p, &query, &w);
+
+    p->queries[at] = p->queries[--p->queries_count];
+    p->queries[p->queries_count].members = NULL; /* The vacated slot owns nothing. */
+    if (in_force != NULL) {
+        restrict_to_in_force(p, in_force, &sinks, memory + present_bytes);
+    } else {
+        reuse_or_remember(p, now_ms, &query, &sinks);
+    }
+    announce(p, &query, &sinks);
+    free(memory);
+    placement_query_close(&query);
+}
+
+/* --- time --- */
+
+static void add_silent(struct placement *p, uint64_t id)
+{
+    if (!placement_is_silent(p, id)) {
+        p->silent = array_grow(p->silent, p->silent_count, sizeof(*p->silent));
+        p->silent[p->silent_count++] = id;
+    }
+}
+
+/* Returns whether the member still takes part and has not answered. */
+static bool is_missing(const struct placement *p, const struct placement_member *member)
+{
+    const struct shuffle_member_entry *entry;
+
+    if (member->has_answered) {
+        return false;
+    }
+    entry = shuffle_members_find(p->members, member->id);
+    return member->id == p->options.id || (entry != NULL && placement_is_participant(entry));
+}
+
+/* True if the query waits for no member. */
+static bool is_complete(const struct placement *p, const struct placement_query *query)
+{
+    for (size_t i = 0; i < query->members_count; i++) {
+        if (!query->members[i].is_silent && is_missing(p, &query->members[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Remembers the members that did not answer, so that later queries do not wait for them. */
+static void note_silent(struct placement *p, const struct placement_query *query)
+{
+    for (size_t i = 0; i < query->members_count; i++) {
+        if (is_missing(p, &query->members[i])) {
+            add_silent(p, query->members[i].id);
+        }
+    }
+}
+
+static void send(struct placement *p, uint64_t now_ms, size_t at)
+{
+    const struct placement_query *query = &p->queries[at];
+    const struct control_placing message = {
+            .step = CONTROL_LIST, .stage = bytes_text(query->stage), .ballot = query->ballot};
+
+    p->queries[at].due_ms = now_ms + PLACEMENT_REPEAT_MS;
+    for (size_t i = 0; i < query->members_count; i++) {
+        if (!query->members[i].has_answered) {
+            placement_emit(p, PLACEMENT_SEND, query->members[i].id, &message);
+        }
+    }
+}
+
+void placement_queries_tick(struct placement *p, uint64_t now_ms)
+{
+    for (size_t i = 0; i < p->queries_count;) {
+        if (now_ms >= p->queries[i].due_ms) {
+            send(p, now_ms, i);
+        }
+        if (now_ms >= p->queries[i].deadline_ms || is_complete(p, &p->queries[i])) {
+            note_silent(p, &p->queries[i]);
+            finish_query(p, now_ms, i);
+        } else {
+            i++;
+        }
+    }
+}
