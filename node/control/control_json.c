@@ -45,7 +45,7 @@ enum kind {
     BOOLEAN,
     WATERMARK, /* -5 or null */
     TEXT,
-    TEXT_OR_NULL, /* `count_at` is that of the flag */
+    TEXT_OR_NULL, /* `count_offset` is that of the flag */
     STAGE,
     POSITION, /* "AAE=", in base64 */
     PLACE, /* {"epoch":"5","sinks":[…]} */
@@ -77,8 +77,11 @@ static const char *const WORDS[][12] = {
 struct field {
     const char *name;
     enum kind kind;
-    size_t at; /* in the struct */
-    size_t count_at; /* of a list */
+    /* The offset of the value in the decoded struct. */
+    size_t offset;
+    /* For a list, the offset of its length. */
+    size_t count_offset;
+    /* The phases or steps that have this field, one bit each, and possibly OPTIONAL. */
     unsigned phases;
 };
 
@@ -656,7 +659,7 @@ static void put_list(struct writer *w, const struct list_type *t, const void *at
 struct value {
     struct bytes text;
     /* How often the field occurs in the object. */
-    unsigned times;
+    unsigned occurrences;
 };
 
 /* If one of LaminarDB's optional fields is absent, it is read as null. */
@@ -664,24 +667,25 @@ static bool read_field(
         struct control_memory *m, const struct field *f, const struct value *value, uint8_t *record)
 {
     bool is_optional = f->kind == WATERMARK || f->kind == TEXT_OR_NULL;
-    void *count = record + f->count_at;
+    void *count = record + f->count_offset;
 
-    if ((f->phases & OPTIONAL) != 0 && value->times == 0) {
+    if ((f->phases & OPTIONAL) != 0 && value->occurrences == 0) {
         return true;
     }
-    if (is_optional && (value->times == 0 || bytes_equal_text(value->text, "null"))) {
-        return value->times < 2;
+    if (is_optional && (value->occurrences == 0 || bytes_equal_text(value->text, "null"))) {
+        return value->occurrences < 2;
     }
     if (f->kind == TEXT_OR_NULL) {
         *(bool *)count = true;
     }
-    return value->times == 1 && read_value(m, f->kind, value->text, record + f->at, count);
+    return value->occurrences == 1 &&
+           read_value(m, f->kind, value->text, record + f->offset, count);
 }
 
 static void put_field(struct writer *w, const struct field *f, const uint8_t *record)
 {
-    const void *at = record + f->at;
-    const void *count = record + f->count_at;
+    const void *at = record + f->offset;
+    const void *count = record + f->count_offset;
 
     json_write(w, f->name);
     json_write(w, "\":");
@@ -712,7 +716,7 @@ static bool find_values(struct bytes object, const struct field *fields, size_t 
         for (size_t i = 0; i < count; i++) {
             if (bytes_equal_text(word, fields[i].name)) {
                 values[i].text = value;
-                values[i].times++;
+                values[i].occurrences++;
             }
         }
     }
@@ -750,7 +754,7 @@ static bool read_object(struct control_memory *m, struct bytes object, const str
 
 static bool is_absent(const struct field *f, const uint8_t *record)
 {
-    const void *at = record + f->at;
+    const void *at = record + f->offset;
 
     if ((f->phases & OPTIONAL) == 0) {
         return false;
@@ -761,7 +765,8 @@ static bool is_absent(const struct field *f, const uint8_t *record)
     if (f->kind == POSITION) {
         return ((const struct bytes *)at)->size == 0;
     }
-    return (f->kind >= IDS ? *(const size_t *)(record + f->count_at) : *(const uint64_t *)at) == 0;
+    return (f->kind >= IDS ? *(const size_t *)(record + f->count_offset) : *(const uint64_t *)at) ==
+           0;
 }
 
 static void put_object(struct writer *w, const struct field *fields, size_t count, unsigned phases,
