@@ -43,7 +43,8 @@ static struct writer allocate_lists(const struct control_announcement *prepare)
     }
     memory = malloc(size + 1);
     if (memory == NULL) {
-        abort(); /* without its attempt a node would lose a decision */
+        /* A node that continued without its copy of the attempt could lose a decision. */
+        abort();
     }
     return writer_of(memory, size);
 }

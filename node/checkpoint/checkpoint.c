@@ -244,7 +244,8 @@ static uint64_t disk_refuse_us(const struct checkpoint *c)
     return reservation_us < storing_us ? reservation_us : storing_us;
 }
 
-/* This is a loop because a drain requests a second attempt when its first one is refused. */
+/* Refuses the requests that have waited too long for the disk. It loops because a draining node
+ * immediately requests a second attempt when its first request is refused. */
 static void refuse_for_disk(struct checkpoint *c, uint64_t now_us)
 {
     while (now_us >= disk_refuse_us(c) && checkpoint_is_wanted(c, now_us)) {

@@ -48,8 +48,8 @@
  * further suspension, up to 8. LaminarDB members cannot be probed, and are readmitted after a
  * minute. A member that restarts is readmitted at once.
  *
- * New sinks. The leader starts a checkpoint by itself when a stage has sinks that its sources do
- * not use yet.
+ * New sinks. To *rotate* a stage is to give it a new placement at a checkpoint. The leader starts a
+ * checkpoint by itself when a stage has sinks that its sources do not use yet.
  *
  * Unlisted peers. A member refuses a Prepare that neither lists nor excludes a node with which
  * it has a stream. This does not count as a failure, and the next Prepare normally lists that
@@ -127,7 +127,7 @@ void checkpoint_init(
         struct checkpoint *c, const struct checkpoint_options *options, uint64_t now_us);
 void checkpoint_close(struct checkpoint *c);
 
-/* The node continues under a higher generation, which ends all its attempts. */
+/* Reports that the node has rejoined under a higher generation. This ends all its attempts. */
 void checkpoint_set_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation);
 
 /* Restores a stored decision. Call it in the order in which the decisions were stored. */
@@ -143,8 +143,8 @@ void checkpoint_member_changed(
         struct checkpoint *c, uint64_t now_us, const struct checkpoint_member *member);
 void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id);
 
-/* Reports that a member will ack no epoch up to `epoch`, because its earlier generations may
- * have. */
+/* Reports that a member will not ack any epoch up to `epoch`, because it may have acked those
+ * epochs before it restarted. */
 void checkpoint_report_epoch_floor(
         struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch);
 
@@ -216,11 +216,13 @@ bool checkpoint_next(struct checkpoint *c, struct checkpoint_action *action);
 /* Returns the leader's id, or 0 if there is none. */
 uint64_t checkpoint_leader(const struct checkpoint *c);
 
+/* Returns the outcomes of the latest attempts. */
 const struct checkpoint_history *checkpoint_history(const struct checkpoint *c);
 
 /* Returns whether this node takes part in, or watches, an attempt that has no outcome yet. */
 bool checkpoint_is_running(const struct checkpoint *c);
 
+/* A member's record of failed checkpoints, as the leader sees it. */
 struct checkpoint_health {
     uint64_t id;
     bool is_suspended;
@@ -230,6 +232,7 @@ struct checkpoint_health {
 };
 struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id);
 
+/* Returns the highest watermark that a Commit has announced. It never decreases. */
 struct control_watermark checkpoint_cluster_watermark(const struct checkpoint *c);
 
 /* Asserts the invariants. */

@@ -1,13 +1,13 @@
-/* Outcomes of the last 64 checkpoint attempts, and the time of each step.
+/* The history of the last 64 checkpoint attempts, with their outcomes and the time of each step.
  *
- * An entry is added when this node leads an attempt, takes part in it, or waits for
- * its outcome; `weft info --checkpoints` prints these. An outcome that the node
- * restored from disk or learned from another node has an entry too. It is not
- * printed, and answers requests about that attempt.
+ * An entry is added when this node leads an attempt, takes part in it, or waits for its outcome;
+ * `weft info --checkpoints` prints these entries. An outcome that the node has restored from disk
+ * or learned from another node also gets an entry. Such an entry is not printed, and serves only to
+ * answer other nodes' requests for that outcome.
  *
- * An attempt of a Weft leader is identified by (leader, generation, epoch) and has
- * one outcome: the first that is recorded. LaminarDB leaders reuse epochs, so theirs
- * are found by attempt number as well.
+ * An attempt of a Weft leader is identified by (leader, generation, epoch) and its outcome never
+ * changes once it is recorded. LaminarDB leaders reuse epochs, so their attempts are identified by
+ * the attempt number as well.
  *
  * A new entry replaces the oldest one that is not running. */
 #pragma once
@@ -21,7 +21,8 @@
 
 enum {
     CHECKPOINT_HISTORY_MAX = 64,
-    CHECKPOINT_REASON_BYTES = SHUFFLE_REASON_BYTES, /* with its NUL */
+    /* The size of the longest reason, including its NUL. */
+    CHECKPOINT_REASON_BYTES = SHUFFLE_REASON_BYTES,
     /* The most members that one list of an entry can name. */
     CHECKPOINT_NAMED_MAX = 64,
     /* The most failed epochs that are reported for one member. */
@@ -35,8 +36,10 @@ enum checkpoint_step {
     CHECKPOINT_ALIGNED,
     CHECKPOINT_WRITTEN,
     CHECKPOINT_ACKED,
-    CHECKPOINT_DECIDED, /* at the leader only */
-    CHECKPOINT_KNOWN, /* the outcome reached this node */
+    /* Only the leader records this step. */
+    CHECKPOINT_DECIDED,
+    /* The outcome has reached this node. */
+    CHECKPOINT_KNOWN,
     CHECKPOINT_STEPS,
 };
 
@@ -58,23 +61,30 @@ struct checkpoint_entry {
     uint64_t attempt;
     /* A LaminarDB server led the attempt, and `attempt` is the version of its KV entry. */
     bool is_laminar;
-    bool is_listed; /* `weft info --checkpoints` prints it */
+    /* `weft info --checkpoints` prints this entry. */
+    bool is_listed;
     uint64_t checkpoint_id;
-    bool is_running; /* `outcome` is not set yet */
+    /* The attempt has not ended, so `outcome` is not set yet. */
+    bool is_running;
     enum shuffle_outcome_code outcome;
-    char reason[CHECKPOINT_REASON_BYTES]; /* empty when committed */
-    uint64_t missing[CHECKPOINT_NAMED_MAX]; /* members that caused the abort */
+    /* Why the attempt did not commit. It is empty if the attempt did. */
+    char reason[CHECKPOINT_REASON_BYTES];
+    /* The members that caused the abort. */
+    uint64_t missing[CHECKPOINT_NAMED_MAX];
     size_t missing_count;
-    /* The first members of the attempt. `members_count` counts all, and may exceed the array. */
+    /* The first members of the attempt. `members_count` counts all members, so it may exceed the
+     * length of the array. */
     uint64_t members[CHECKPOINT_NAMED_MAX];
     size_t members_count;
-    uint64_t excluded[CHECKPOINT_NAMED_MAX]; /* suspended members */
+    /* The members that were suspended, and so took no part. */
+    uint64_t excluded[CHECKPOINT_NAMED_MAX];
     size_t excluded_count;
     /* The most bytes that this node had to hold back because they arrived after a MARK. */
     uint64_t parked_bytes;
     /* The member whose ack or refusal arrived last, or 0 if that is unknown. */
     uint64_t last;
-    uint64_t prepared_us; /* the caller's clock when Prepare was seen */
+    /* When this node saw the Prepare, on the caller's clock. */
+    uint64_t prepared_us;
     bool has_step[CHECKPOINT_STEPS];
     uint64_t step_us[CHECKPOINT_STEPS];
 };
@@ -106,14 +116,14 @@ struct checkpoint_entry *checkpoint_history_find(struct checkpoint_history *h, u
 /* Returns whether the attempt was committed or aborted. `e` may be NULL. */
 bool checkpoint_entry_is_decided(const struct checkpoint_entry *e);
 
-/* Records the time of a step, once. */
+/* Records the time of a step. Further calls for the same step are ignored. */
 void checkpoint_entry_record_step(
         struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us);
 
-/* --- reasons: "node 2 is not done: barrier of node 3; no answer from node 4".
- * A text that does not fit ends with "...". --- */
+/* --- reasons --- */
 
-/* Appends a clause. */
+/* Appends a clause to a reason such as "node 2 is not done: barrier of node 3; no answer from node
+ * 4". A reason that does not fit is truncated and ends with "...". */
 void checkpoint_reason_add(char reason[static CHECKPOINT_REASON_BYTES], const char *format, ...)
         __attribute__((format(printf, 2, 3)));
 void checkpoint_reason_add_list(

@@ -1,7 +1,7 @@
-/* Shared by the files of the checkpoint core.
+/* Declarations that the files of the checkpoint core share.
  *
- * Every public call changes the state and ends with checkpoint_tick, which does
- * all that is due. The functions below never call it. */
+ * Every public call changes the state and ends with checkpoint_tick, which performs all work that
+ * is due. The functions below never call checkpoint_tick. */
 #pragma once
 
 #include <inttypes.h>
@@ -47,8 +47,8 @@ void checkpoint_keep_record(struct checkpoint_record *record, const char *text,
         const struct control_announcement *announcement);
 
 /* Raises the highest known epoch to `epoch`, or returns false if that is invalid (see
- * checkpoint.h). If `may_raise_partly` is set, an invalid epoch still raises it as far as one record
- * may. */
+ * checkpoint.h). If `may_raise_partly` is set, an invalid epoch still raises the highest known
+ * epoch to the highest valid value. */
 bool checkpoint_note_epoch(
         struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_raise_partly);
 
@@ -120,6 +120,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
 
 /* --- receive.c: Prepare, Commit and Abort of other leaders, and outcomes --- */
 
+/* Handles an announcement of another node. checkpoint_announced describes `version`. */
 void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *announcement);
 
@@ -127,9 +128,11 @@ void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, ui
 void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us, uint64_t from,
         const struct control_announcement *outcome);
 
-/* Asks all other nodes for unknown outcomes. */
+/* Asks all other nodes for the outcomes that this node does not know. */
 void checkpoint_request_unknown_outcomes(struct checkpoint *c, uint64_t now_us);
 bool checkpoint_has_unknown_outcome(const struct checkpoint *c);
+
+/* Sends the requested outcome to `from`. Sends nothing if this node does not know it. */
 void checkpoint_answer_outcome_request(
         struct checkpoint *c, uint64_t from, const struct control_request *request);
 
@@ -143,6 +146,8 @@ void checkpoint_participant_begin(
 void checkpoint_entry_set_reason(
         struct checkpoint_entry *entry, const struct control_announcement *announcement);
 
+/* Ends this node's part in the running attempt, and reports the outcome to the streams and to the
+ * waiting programs. */
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         enum shuffle_outcome_code code, const struct control_announcement *announcement);
 
@@ -203,14 +208,15 @@ uint64_t checkpoint_requests_due(const struct checkpoint *c);
 
 /* Returns whether our next attempt has to move this node's stages to other nodes. */
 bool checkpoint_drain_is_wanted(const struct checkpoint *c);
-/* One checkpoint can move only so many stages, so a draining node moves them in batches, in the
- * order of their names. Call this when a checkpoint for the current batch is committed. It loads
- * the next batch, and returns false if no stage is left. */
+
+/* One checkpoint can move only a limited number of stages, so a draining node moves them in
+ * batches, in the order of their names. Call this when a checkpoint for the current batch is
+ * committed. It loads the next batch, and returns false if no stage is left. */
 bool checkpoint_drain_next_batch(struct checkpoint *c, const struct control_announcement *commit);
 void checkpoint_drain_ended(struct checkpoint *c, bool is_committed);
 void checkpoint_drain_tick(struct checkpoint *c, uint64_t now_us);
 
-/* --- rotation.c: checkpoints for later sinks --- */
+/* --- rotation.c: checkpoints that give new sinks their keys --- */
 
 /* Returns when the next checkpoint for new sinks is due, or UINT64_MAX. */
 uint64_t checkpoint_rotation_due(const struct checkpoint *c);
@@ -219,7 +225,7 @@ uint64_t checkpoint_rotation_due(const struct checkpoint *c);
  * checkpoint. */
 uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t usual_ms);
 
-/* Schedules the next try after an attempt has ended or could not begin. */
+/* Schedules the next attempt after an attempt has ended or could not begin. */
 void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_committed);
 
 /* --- laminar.c: LaminarDB servers as the leader, and as members --- */
@@ -246,6 +252,7 @@ void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us);
 /* Handles a member's answer to the question whether it has declared this node dead. */
 void checkpoint_pause_on_answer(
         struct checkpoint *c, uint64_t now_us, const struct control_request *request);
+
 /* Answers a member that was paused and asks whether this node has declared it dead. */
 void checkpoint_pause_on_question(struct checkpoint *c, uint64_t now_us,
         struct checkpoint_peer *peer, const struct control_request *request);

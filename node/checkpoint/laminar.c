@@ -14,8 +14,8 @@ static bool is_active(const struct checkpoint_peer *peer)
     return peer->facts.live && peer->facts.active;
 }
 
-/* A LaminarDB Prepare lists no members, so this node assumes all that it sees as live and
- * active. */
+/* A LaminarDB Prepare lists no members, so this node assumes that every live, active node is a
+ * member. */
 static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_peer *leader, uint64_t version,
         const struct control_announcement *announcement)

@@ -216,7 +216,7 @@ void checkpoint_leader_resend(struct checkpoint *c, const struct checkpoint_peer
 
 /* --- new placements of stages, from the sinks in the acks --- */
 
-/* Notes the sinks of the stages to rotate. */
+/* Notes which sinks the member at index `at` has of the stages that get a new placement. */
 static void note_sinks(struct checkpoint_lead *lead, size_t at, const struct control_ack *ack)
 {
     size_t stages = lead->attempt.rotate_count;
@@ -291,7 +291,7 @@ static void announce_outcome(struct checkpoint *c, const struct control_announce
     checkpoint_announce(c);
 }
 
-/* The caller frees the placements. */
+/* Builds the Commit of the attempt. The caller frees its placements with free_places. */
 static struct control_announcement commit_record(
         const struct checkpoint_lead *lead, size_t stages_max)
 {

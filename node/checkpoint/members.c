@@ -40,7 +40,8 @@ static void set_suspended(struct checkpoint *c, struct checkpoint_peer *peer, bo
     }
 }
 
-/* Nothing that is known of one generation applies to the next. */
+/* Clears the state of a member that has restarted, because that state described its previous
+ * generation. */
 static void reset_peer(struct checkpoint *c, struct checkpoint_peer *peer)
 {
     set_suspended(c, peer, false);
@@ -177,7 +178,7 @@ static void stop_leading(struct checkpoint *c, uint64_t now_us)
         checkpoint_leader_abort(
                 c, now_us, NULL, 0, "node %" PRIu64 " is no longer the leader", c->options.id);
     }
-    /* Suspensions are now up to the next leader. */
+    /* This node no longer leads, and the next leader decides on suspensions itself. */
     for (size_t i = 0; i < c->peers_count; i++) {
         set_suspended(c, &c->peers[i], false);
         checkpoint_reset_failures(c, c->peers[i].facts.id);

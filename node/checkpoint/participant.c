@@ -22,7 +22,8 @@ static bool is_led_here(const struct checkpoint *c)
     return c->participant.attempt.leader == c->options.id;
 }
 
-/* While the attempt runs, the history keeps its entry. */
+/* Returns the entry of the running attempt. It always exists, because the history never drops a
+ * running entry. */
 static struct checkpoint_entry *entry_of(struct checkpoint *c)
 {
     struct checkpoint_entry *entry = checkpoint_entry_of(c, &c->participant.attempt);
@@ -463,7 +464,7 @@ void checkpoint_participant_give_up(
         if (p->state != PARTICIPANT_REFUSED) {
             reject_attempt(c, now_us, reason, NULL, 0);
         }
-        /* Nothing was committed without our ack, and now never will be. */
+        /* The attempt cannot commit without this node's ack, which will now never be sent. */
         checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_ABORTED, &end);
         return;
     }
@@ -489,7 +490,8 @@ void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us
     }
 }
 
-/* The deadline of the cut applies only while the cut, or the disk, can be late. */
+/* Returns whether the deadline of the cut applies. It does only while this node is waiting for the
+ * cut or for its disk. */
 static bool has_deadline(const struct checkpoint *c)
 {
     const struct checkpoint_participant *p = &c->participant;

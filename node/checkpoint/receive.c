@@ -1,4 +1,9 @@
-/* Announcements from other nodes, and the recovery of unknown outcomes. */
+/* Handles the announcements of other leaders: Prepare, Commit and Abort.
+ *
+ * For a Prepare, this file decides whether the node joins the attempt, refuses it or ignores it;
+ * participant.c then runs the attempt. A Commit or Abort is checked and recorded in the history. A
+ * node that has missed an outcome requests it from all other nodes, and any node that knows the
+ * outcome answers. */
 #include "node/checkpoint/internal.h"
 
 enum {
@@ -13,6 +18,7 @@ static enum shuffle_outcome_code outcome_code(const struct control_announcement 
 
 /* --- outcomes from other nodes --- */
 
+/* Records the outcome of an attempt in which this node took no part. */
 static void add_outcome(struct checkpoint *c, const struct control_announcement *outcome)
 {
     struct checkpoint_entry *entry = checkpoint_history_add(&c->history, false);
@@ -51,7 +57,8 @@ void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us, uint64_t fr
     }
 }
 
-/* Only this node decides its own attempts, until the decision is stored. */
+/* Returns whether the outcome is for an attempt that this node has led and may still decide.
+ * Another node cannot know the outcome of such an attempt, so its report must be ignored. */
 static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoint_entry *entry,
         const struct control_announcement *outcome)
 {
@@ -60,8 +67,9 @@ static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoin
            !checkpoint_entry_is_decided(entry);
 }
 
-/* Another node may know of a Commit without knowing its placements. This node then waits for the
- * leader's own record, until the leader is lost. */
+/* Returns whether another node has forwarded a Commit without the placements that this node
+ * expects. The sender may know only that the attempt was committed. This node then keeps waiting
+ * for the leader's own record, for as long as the leader is live. */
 static bool is_forwarded_without_placements(
         const struct checkpoint *c, uint64_t from, const struct control_announcement *outcome)
 {
@@ -70,8 +78,9 @@ static bool is_forwarded_without_placements(
            c->participant.state == PARTICIPANT_ACKED;
 }
 
-/* Returns whether the record commits an attempt that this node has not acked, or contains
- * placements from a later epoch than its own, which would override all future ones. */
+/* Returns whether the outcome cannot be true. An attempt cannot have committed if this node is a
+ * member and has not acked it. A placement also cannot have a later epoch than the Commit that
+ * contains it; such a placement would override the placements of later checkpoints. */
 static bool is_invalid_outcome(
         const struct checkpoint *c, bool is_running, const struct control_announcement *outcome)
 {
@@ -108,7 +117,9 @@ static void receive_outcome(struct checkpoint *c, uint64_t now_us, uint64_t from
 
 /* --- requests for outcomes --- */
 
-/* LaminarDB leaders reuse epochs, so no other node can answer for theirs. */
+/* Returns whether this node should request the attempt's outcome. Attempts of LaminarDB leaders are
+ * never requested, because those leaders reuse epochs and an answer could be about another
+ * attempt. */
 static bool is_unknown(const struct checkpoint_entry *entry)
 {
     return !entry->is_running && !entry->is_laminar && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN;
@@ -124,7 +135,8 @@ bool checkpoint_has_unknown_outcome(const struct checkpoint *c)
     return false;
 }
 
-/* Requests the latest unknown outcome in every round, and a few of the older ones in turn. */
+/* Each call requests the latest unknown outcome and a few older outcomes. The older outcomes are
+ * selected in round-robin order, so that all of them are eventually requested. */
 void checkpoint_request_unknown_outcomes(struct checkpoint *c, uint64_t now_us)
 {
     size_t unknown_count = 0;
@@ -152,9 +164,10 @@ void checkpoint_request_unknown_outcomes(struct checkpoint *c, uint64_t now_us)
     c->inquiry.due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
 }
 
-/* Presumed abort: earlier generations of this node stored each commit before announcing it, so an
- * epoch that is missing from the disk was aborted. This holds only for generations that used this
- * disk, and for epochs that a full history has not dropped. */
+/* Applies the "presumed abort" rule of two-phase commit. A *generation* is one run of a node.
+ * Earlier generations of this node stored each Commit before they announced it, so an attempt of
+ * theirs that is not on the disk was aborted. The rule holds only if that generation used this
+ * disk, and if the attempt is too recent to have been dropped from a full history. */
 static bool is_presumed_aborted(const struct checkpoint *c, const struct control_request *request)
 {
     if (!c->options.has_disk || c->store.is_running || request->leader != c->options.id ||
@@ -179,6 +192,8 @@ static bool record_answers_request(
            record->generation == request->generation && record->epoch == request->epoch;
 }
 
+/* The original record is sent if this node still has it, because only the original contains the
+ * placements. Otherwise the answer is rebuilt from the history, or is a presumed abort. */
 void checkpoint_answer_outcome_request(
         struct checkpoint *c, uint64_t from, const struct control_request *request)
 {
@@ -218,9 +233,9 @@ void checkpoint_answer_outcome_request(
 
 /* --- refusing a Prepare --- */
 
-/* Returns whether this node has acked new placements whose outcome another leader has not announced
- * yet. If they were committed, joining a different attempt now would make the local sources
- * fail. */
+/* Returns whether this node has acked an attempt of another leader that changes placements, and is
+ * still waiting for its outcome. If that attempt was committed, joining a different attempt before
+ * learning the new placements would make the local sources fail. */
 static bool awaits_placement(const struct checkpoint *c, const struct control_announcement *prepare)
 {
     const struct checkpoint_participant *p = &c->participant;
@@ -290,7 +305,9 @@ static void reject_prepare(struct checkpoint *c, const struct control_announceme
     send_ack(c, prepare->leader, &ack);
 }
 
-/* While this node leads an attempt, only a leader with a lower id replaces it. */
+/* Sends a refusal and returns true if this node cannot join the attempt. If this node is leading an
+ * attempt itself, it yields only to a leader with a lower id, and only before it has begun to store
+ * its decision. */
 static bool refuse_if_needed(struct checkpoint *c, const struct checkpoint_peer *leader,
         const struct control_announcement *prepare)
 {
@@ -318,7 +335,8 @@ static bool refuse_if_needed(struct checkpoint *c, const struct checkpoint_peer 
 
 /* --- Prepare --- */
 
-/* Ends the attempt that is running on this node, in favour of a later one. */
+/* Ends the attempt that is running on this node, if there is one, because a later Prepare has
+ * arrived. */
 static void supersede_running_attempt(
         struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare)
 {
@@ -332,7 +350,8 @@ static void supersede_running_attempt(
     }
 }
 
-/* Returns the token of this node's latest request that the attempt serves, or 0. */
+/* Each request for a checkpoint has a serial number, called its token. Returns the token of this
+ * node's latest request that the attempt serves, or 0 if it serves none. */
 static uint64_t served_token(const struct checkpoint *c, const struct control_announcement *prepare)
 {
     for (size_t i = 0; i < prepare->asked_count; i++) {
@@ -343,9 +362,10 @@ static uint64_t served_token(const struct checkpoint *c, const struct control_an
     return 0;
 }
 
-/* Returns whether this node takes part in the attempt or watches it. An attempt that does not list
- * this node still ends the same leader's previous attempt, and is watched if a local program
- * requested it. */
+/* Joins the attempt if possible, and returns whether it did. A node that the Prepare lists takes
+ * part in the cut. A node that is not listed joins only if a local program has requested the
+ * checkpoint, and then merely waits for the outcome. Even a Prepare that does not list this node
+ * shows that the same leader's previous attempt has ended. */
 static bool join_attempt(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_peer *leader, const struct control_announcement *prepare)
 {
@@ -367,6 +387,8 @@ static bool join_attempt(struct checkpoint *c, uint64_t now_us,
     return true;
 }
 
+/* A Prepare normally arrives twice: in a CONTROL frame, for which `version` is 0, and through
+ * gossip in the leader's KV entry. The two copies can arrive in either order. */
 static void receive_prepare(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *prepare)
 {
@@ -380,15 +402,17 @@ static void receive_prepare(struct checkpoint *c, uint64_t now_us, uint64_t from
         return;
     }
     if (is_same_leader && last->epoch == prepare->epoch && last->attempt == prepare->attempt) {
-        /* The KV entry repeats a Prepare that arrived in a frame, or the leader has missed our
-         * ack. */
+        /* This node has seen the Prepare before. The leader may have missed the ack, so it is sent
+         * again. */
         checkpoint_participant_resend(c, prepare->leader);
     } else if ((is_same_leader && last->epoch >= prepare->epoch) ||
                checkpoint_entry_is_decided(checkpoint_history_find(
                        &c->history, prepare->leader, prepare->generation, prepare->epoch, 0))) {
+        /* The attempt is over, so any local requests that it served must be sent again. */
         checkpoint_requests_bind(c, now_us, served_token(c, prepare), false);
     } else if (version != 0 && is_same_leader && checkpoint_is_running(c)) {
-        /* The KV entry has overtaken the frame with the previous outcome. */
+        /* Gossip has delivered this Prepare before the outcome of the previous attempt. This copy
+         * is ignored, because a member also receives both records in order in CONTROL frames. */
         return;
     } else {
         bool is_joined = join_attempt(c, now_us, peer, prepare);

@@ -147,7 +147,8 @@ static void take_request(
 
 /* --- at other nodes --- */
 
-/* Backoff: a checkpoint that fails at once is not requested again at once. */
+/* Delays the next request, so that a checkpoint that fails immediately is not requested in a tight
+ * loop. */
 static void delay_request(struct checkpoint *c, uint64_t now_us)
 {
     c->requests.due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);
@@ -333,9 +334,10 @@ static bool is_rotated(const struct control_announcement *attempt, struct bytes 
     return false;
 }
 
-/* Returns how many stages at the start of the batch the checkpoint has dealt with. A full
- * Prepare may lack some of them, and a full Commit lacks the last placements. A stage without
- * another sink has no placement either, so a Commit that places none finishes the batch. */
+/* Returns how many stages at the start of the batch the checkpoint has dealt with. That may be
+ * fewer than all, because a Prepare and a Commit have a limited size. A stage that has no sink on
+ * another node gets no placement either. If the Commit places no stage of the batch, all stages
+ * that the Prepare listed therefore count as done. */
 static size_t count_handled(const struct checkpoint *c, const struct control_announcement *commit)
 {
     const struct control_announcement *attempt = &c->participant.attempt;

@@ -19,7 +19,7 @@ static bool has_failed(const struct checkpoint *c)
     return c->reservation.error[0] != '\0';
 }
 
-/* When the next write is due. */
+/* Returns when the next reservation has to be written. */
 uint64_t checkpoint_reservation_due(const struct checkpoint *c)
 {
     if (c->reservation.pending != 0 || !is_low(c)) {

@@ -40,7 +40,8 @@ uint64_t checkpoint_rotation_due(const struct checkpoint *c)
     return c->rotation.is_wanted ? c->rotation.next_us : UINT64_MAX;
 }
 
-/* LaminarDB members answer after gossip rounds, and get the usual time. */
+/* LaminarDB members can answer only through gossip, which is slow, so an attempt that includes one
+ * gets the usual time. */
 uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t usual_ms)
 {
     uint64_t left_ms = (uint64_t)FIRST_LEFT_MS << c->rotation.tries;

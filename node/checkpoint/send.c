@@ -164,7 +164,8 @@ struct checkpoint_entry *checkpoint_entry_of(
             &c->history, attempt->leader, attempt->generation, attempt->epoch, attempt->attempt);
 }
 
-/* Below 2^62 every epoch is valid: a restarted node may know none. */
+/* Returns the highest epoch that a record may contain. Every epoch below 2^62 is valid, because a
+ * node that has just restarted may not know any epoch to compare with. */
 static uint64_t highest_valid(const struct checkpoint *c)
 {
     const uint64_t all_valid = UINT64_C(1) << 62;

@@ -62,7 +62,7 @@ struct checkpoint_options {
     uint64_t first_generation;
 };
 
-/* Another member as gossip knows it. */
+/* What gossip reports about another member. */
 struct checkpoint_member {
     uint64_t id;
     /* The newest known generation. */
@@ -71,11 +71,13 @@ struct checkpoint_member {
     bool active;
     /* A draining member still acks, but does not lead. */
     bool draining;
+    /* The member is a Weft node, and not a LaminarDB server. */
     bool speaks_weft;
     /* This generation was declared dead at some time, even if it is live again. */
     bool declared_dead;
 };
 
+/* Everything that this node knows about another member. */
 struct checkpoint_peer {
     struct checkpoint_member facts;
     /* The version of the member's KV entry `control:barrier-ack`. */
@@ -116,9 +118,9 @@ struct checkpoint_peer {
  *                        │                      └── failed, late ──►
  *                        └── refused, failed, late ────────────────►
  *
- * Without a disk STORING takes no time. When the disk is late the outcome is unknown,
- * here too; it is announced when the disk has answered, and no attempt begins
- * before that. */
+ * A node without a disk skips STORING. If the write takes too long, the attempt ends with an
+ * unknown outcome, even on the leader. The real outcome is announced when the write completes, and
+ * no new attempt begins until then. */
 enum checkpoint_leader_state {
     LEADER_IDLE,
     LEADER_WAITING,
@@ -140,6 +142,7 @@ struct checkpoint_record {
     uint64_t epoch;
 };
 
+/* The state of the attempt that this node leads, or has led most recently (leader.c). */
 struct checkpoint_lead {
     enum checkpoint_leader_state state;
     struct control_announcement attempt;
@@ -180,8 +183,8 @@ struct checkpoint_lead {
  *     │                  └──── failed, late ───► REFUSED ────┼─ outcome ─► ENDED
  *     └───► WATCHING (not listed; a program waits) ──────────┘
  *
- * READY lasts while the node is fenced or its disk has not reserved the epoch. When the
- * outcome cannot be learned, the attempt ends as unknown if it was acked, else as
+ * READY lasts while the node is fenced or its disk has not reserved the epoch. If this node cannot
+ * learn the outcome, it reports an attempt that it has acked as unknown, and any other attempt as
  * aborted. */
 enum checkpoint_participant_state {
     PARTICIPANT_IDLE,
@@ -204,6 +207,7 @@ struct checkpoint_participant {
     uint64_t deadline_us;
     /* When this node stops waiting for the outcome. */
     uint64_t end_us;
+    /* The cut is late, and the node must report what it is waiting for. */
     bool needs_blockers;
     /* The latest ack or refusal, kept for resending, or NULL. */
     char *ack_text;
@@ -244,8 +248,9 @@ struct checkpoint_drain {
     /* The batch of stages that is being moved. */
     struct checkpoint_stages stages;
     uint64_t deadline_us;
-    /* The backoff exponent, which grows with each attempt for the same set of sinks. */
+    /* The number of attempts to move the stages that have ended. */
     unsigned tries;
+    /* All stages have been moved to other nodes. */
     bool is_moved;
 };
 
@@ -254,7 +259,9 @@ struct checkpoint_rotation {
     bool is_wanted;
     /* Identifies the set of new sinks that the latest or next such checkpoint places. */
     uint64_t due;
-    unsigned tries; /* for the same sinks */
+    /* The backoff exponent, which grows with each attempt for the same set of sinks. */
+    unsigned tries;
+    /* When the next attempt may begin. */
     uint64_t next_us;
     /* When this node last began an attempt, or 0 if it never has. */
     uint64_t begun_us;
@@ -283,7 +290,8 @@ struct checkpoint_unlisted {
 /* The periodic requests for outcomes that this node does not know (receive.c). */
 struct checkpoint_inquiry {
     uint64_t due_us;
-    /* How many of the older unknown outcomes the next round skips, so that all get their turn. */
+    /* The number of older unknown outcomes that the next round skips, so that each is eventually
+     * requested. */
     size_t offset;
 };
 
@@ -315,7 +323,8 @@ struct checkpoint_pause {
     uint64_t begun_us;
     /* When the other nodes are next asked whether they have declared this node dead. */
     uint64_t ask_due_us;
-    /* One of them has. The node stays fenced until checkpoint_set_generation is called. */
+    /* Another node has declared this node dead. This node stays fenced until
+     * checkpoint_set_generation is called. */
     bool is_declared_dead;
 };
 
@@ -374,7 +383,7 @@ struct checkpoint {
     /* The number of attempts that this generation has led. */
     uint64_t attempts;
     struct checkpoint_store store;
-    /* The stages whose placement is out of date. */
+    /* The stages whose placement is out of date, and which the next attempt therefore rotates. */
     struct checkpoint_stages rotate;
     /* The stages that draining members have asked to move. */
     struct checkpoint_stages leaving;

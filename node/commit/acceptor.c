@@ -3,7 +3,8 @@
  * succeeded. */
 #include "node/commit/internal.h"
 
-/* A refusal carries this node's state, from which the leader can tell the cause. */
+/* Rejects a leader's request. The refusal carries this node's state, from which the leader can tell
+ * the cause. */
 static void refuse(struct commit *c, uint64_t leader, uint64_t attempt)
 {
     commit_send_state(c, leader, CONTROL_REFUSE, attempt, "");
@@ -93,7 +94,8 @@ static void on_cancel(struct commit *c, const struct control_commit *cancel)
     }
 }
 
-/* A state with more epochs shows that another leader is active. */
+/* Handles a STATE. If it contains epochs that this node lacks, another leader has decided them, so
+ * this node gives up any term of its own. */
 static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *state)
 {
     if (state->history == c->roster.history && state->epoch > commit_log_head(&c->log)) {
@@ -102,7 +104,7 @@ static void on_member_state(struct commit *c, uint64_t now_ms, const struct cont
     commit_catch_up(c, now_ms, state);
 }
 
-/* A BLOCKED from a member lists the stages that it cannot cut. One from the leader lists all
+/* A BLOCKED from a member lists the stages that it cannot cut. A BLOCKED from the leader lists all
  * waiting stages. */
 static void on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)

@@ -6,8 +6,8 @@
  *   slow stage      Its sinks were late in a cut. They then sync in advance, and report the
  *                   stage as blocked meanwhile (shuffle/cut/pace.h). If they are late again,
  *                   the next cut gives them more time.
- *   lost sink       A source or the leader has given it up, and it is never used again. If it is
- *                   still attached, the leader tells its node to detach it. Its program then
+ *   lost sink       A source or the leader has declared it lost, so it is never used again. If
+ *                   it is still attached, the leader tells its node to detach it. Its program then
  *                   attaches as a new sink. */
 #include "node/commit/internal.h"
 
@@ -23,7 +23,7 @@ enum {
     WATCH_MS = 1000,
     /* A member is silent after this time without an answer or a keepalive. */
     SILENT_MS = 1000,
-    /* The sinks of a member that is silent for this long are given up. */
+    /* The sinks of a member that is silent for this long are declared lost. */
     SILENT_LOST_MS = 9000,
     /* How long a member's report of blocked stages is valid. */
     REPORT_MS = 3000,
@@ -134,8 +134,8 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool with_old
     return c->exclusions.silent_count > before;
 }
 
-/* Forgets the silent members that have died or left, and gives up the sinks of members that have
- * been silent for too long. */
+/* Forgets the silent members that have died or left, and declares the sinks of a member lost once
+ * it has been silent for too long. */
 static void check_silent(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->exclusions.silent_count;) {
@@ -165,7 +165,8 @@ static void check_silent(struct commit *c, uint64_t now_ms)
 
 /* --- lost sinks --- */
 
-/* A sink that was given up during an outage may not have noticed, and may still be attached. */
+/* Returns whether the lost sink's node still publishes it. A sink that was declared lost during an
+ * outage may not have noticed, and may still be attached. */
 static bool is_attached(const struct commit *c, const struct commit_lost *lost)
 {
     const struct shuffle_member_entry *entry = commit_find_node(c, lost->sink.node);
@@ -185,8 +186,8 @@ static bool is_any_lost_attached(const struct commit *c)
     return false;
 }
 
-/* Passes the report of a loss on to the sink's node. A new placement would tell that node as well,
- * but there is none as long as the stage has no other sink. */
+/* Tells the sink's node that the sink was declared lost. A new placement would tell that node as
+ * well, but there is none as long as the stage has no other sink. */
 static void report_lost(struct commit *c, const struct commit_lost *lost)
 {
     uint8_t packed[SHUFFLE_SINK_BYTES];

@@ -196,8 +196,9 @@ void commit_request_epoch(
 
 /* --- time and state --- */
 
-/* A node that has just joined may have missed epochs. A leader of Weft 0.2 answers only if it has,
- * so the number of requests is limited. */
+/* Requests the leader's state, because a node that has just joined may have missed epochs. A leader
+ * of Weft 0.2 answers only if the node really has missed some. After a few unanswered requests, the
+ * node therefore assumes that its state is current. */
 static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
     uint64_t leader = commit_leader(c);

@@ -25,11 +25,11 @@
  * begins.
  *
  * Quorum. The decided state lists the *voters*, and a majority of them decides the next epoch
- * (roster.h, quorum.c). An epoch without a cut may replace the whole list. A leader that
- * decides, completes or learns such an epoch loses its term, so promises are counted only
- * against the list for which they were collected. The leader maintains the list automatically
- * (voters.c), and need not be on it. Clusters with nodes of earlier releases follow the rule of
- * those releases (keeper.c).
+ * (roster.h, quorum.c). An epoch without a cut may replace the whole list. A leader that decides,
+ * completes or learns such an epoch loses its term, so promises are counted only against the list
+ * for which they were collected. The leader maintains the list automatically (voters.c), and need
+ * not be on it. A cluster that contains nodes of earlier releases uses their quorum rule instead
+ * (keeper.c).
  *
  * Participants. Every live node that has a disk and belongs to this node's history (history.c)
  * takes part in elections and cuts and holds the whole state, whether or not it votes. A stage
@@ -41,9 +41,9 @@
  * is cut less often. While a node of Weft 0.2 is live, no stage can be skipped.
  *
  * Lost sinks. When a source reports that one of its sinks is lost, an epoch without a cut places
- * the stage on the remaining sinks, or on new ones if none remains. Adding a sink, or removing
- * that of a node that is leaving, takes an epoch with a cut, so that no key has two owners
- * within one epoch.
+ * the stage on the remaining sinks, or on new ones if none remains. Adding a sink, or removing the
+ * sink of a node that is leaving, takes an epoch with a cut, so that no key has two owners within
+ * one epoch.
  *
  * Catching up. Every node keeps the log of decided epochs (log.h). A node that has missed epochs
  * receives them with another node's state. If one of those epochs cut a stage without this node,
@@ -61,9 +61,12 @@
 
 /* Why a source name has left the table. */
 enum commit_removal {
-    COMMIT_FORGOTTEN, /* by `weft forget source` */
-    COMMIT_EVICTED, /* to make room for another name */
-    COMMIT_REMOVED_IN_MISSED_EPOCH, /* in an epoch that this node has missed */
+    /* An operator has removed it with `weft forget source`. */
+    COMMIT_FORGOTTEN,
+    /* It was evicted to make room for another name. */
+    COMMIT_EVICTED,
+    /* It was removed in an epoch that this node has missed, so the reason is unknown. */
+    COMMIT_REMOVED_IN_MISSED_EPOCH,
 };
 
 enum commit_action_type {
@@ -77,13 +80,15 @@ enum commit_action_type {
     /* If `cut_id` is not 0, this node's part in that cut for `epoch` has ended with `outcome`. If
      * `record` is not NULL, its placements are now in force. */
     COMMIT_OUTCOME,
-    /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for the stages in `spared`. */
+    /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for
+     * the stages in `spared`. */
     COMMIT_MISSED,
     /* This node has discarded its history, so no placement is in force any more. */
     COMMIT_DISCARDED,
     /* `record` lists the members of the next cut. */
     COMMIT_MEMBERS,
-    /* A name has a new holder. `name` is its new entry in the table, and `previous_name` is the entry that it replaces. */
+    /* A name has a new holder. `name` is its new entry in the table, and `previous_name` is the
+     * entry that it replaces. */
     COMMIT_NAMED,
     /* A name has left the table for the reason in `removal`. `name` is its last entry. */
     COMMIT_NAME_REMOVED,
@@ -105,7 +110,8 @@ struct commit_action {
     size_t spared_count;
     const struct shuffle_name *name;
     const struct shuffle_name *previous_name;
-    /* The message that caused the action. This copy omits the log, the roster's lists, the accepted value and the reason. */
+    /* The message that caused the action. This copy omits the log, the roster's lists, the accepted
+     * value and the reason. */
     const struct control_commit *record;
 };
 
@@ -154,8 +160,8 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
         struct bytes text);
 
 /* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
- * with the number of its records before the cut. A call for any cut but the running one is
- * ignored. */
+ * with the number of its records before the cut. The call is ignored unless `cut_id` is the running
+ * cut. */
 void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
         const struct shuffle_names *names);
 
@@ -197,8 +203,8 @@ struct commit_forget {
     bool is_recovery;
 };
 
-/* Checks the command, and sets `history` and `is_recovery`. ERR_INVALID: a node is running, or the
- * majority is lost and the command does not allow a recovery. */
+/* Checks the command, and sets `history` and `is_recovery`. Returns ERR_INVALID if one of the nodes
+ * is still running, or if the majority is lost and the command does not allow a recovery. */
 int commit_forget_begin(const struct commit *c, struct commit_forget *forget, struct error *err);
 
 /* Asks the leader to remove the nodes from the voters. Repeat the call several times a second,
@@ -214,8 +220,11 @@ void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);
 
 /* --- time, actions, state --- */
 
+/* Performs the work that is due. Call it at the time that commit_deadline_ms returns. */
 void commit_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_deadline_ms(const struct commit *c);
+
+/* Removes the oldest action from the queue. Returns false if the queue is empty. */
 bool commit_next(struct commit *c, struct commit_action *action);
 
 /* Returns whether this draining node has to keep running, because the leader has not yet released
@@ -231,9 +240,12 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why);
 
 enum commit_trouble {
     COMMIT_TROUBLE_NONE,
-    COMMIT_TROUBLE_DISK, /* this node cannot write to its data_dir */
-    COMMIT_TROUBLE_MAJORITY, /* too few of the deciding nodes are live */
-    COMMIT_TROUBLE_HISTORY, /* a live node belongs to another history */
+    /* This node cannot write to its data_dir. */
+    COMMIT_TROUBLE_DISK,
+    /* Too few of the nodes that decide epochs are live. */
+    COMMIT_TROUBLE_MAJORITY,
+    /* A live node belongs to another history. */
+    COMMIT_TROUBLE_HISTORY,
 };
 
 /* Returns what an operator has to repair, and describes it in `why`. A node that has never been

@@ -1,4 +1,5 @@
-/* Paxos learner: applies decided epochs, one by one or from another node's state. */
+/* The Paxos learner. It applies decided epochs one at a time, or catches up on several at once by
+ * adopting another node's state. */
 #include "node/commit/internal.h"
 
 /* Promises are valid only for the voters or the keeper for which they were collected, so a leader
@@ -23,6 +24,8 @@ static void adopt_roster_and_keeper(struct commit *c, const struct control_commi
     }
 }
 
+/* The last step after a value was applied or a state was adopted. It updates the roster, drops an
+ * accepted value that is now obsolete, and begins to store the new state. */
 static void finish_learning(struct commit *c, uint64_t now_ms, const struct control_commit *decided)
 {
     if (decided->former_history != 0 && decided->former_history == c->roster.history) {
@@ -35,7 +38,7 @@ static void finish_learning(struct commit *c, uint64_t now_ms, const struct cont
     commit_disk_mark_dirty(c, now_ms);
 }
 
-/* The cut of the latest epoch included all stages but those in `excluded_stages`. */
+/* Records the value's epoch as the latest cut of every stage that the cut did not skip. */
 static void note_cut(struct commit *c, const struct control_commit *value)
 {
     for (size_t i = 0; i < c->places_count; i++) {
@@ -47,7 +50,7 @@ static void note_cut(struct commit *c, const struct control_commit *value)
 }
 
 /* Placements that were restored from disk reach the streams only once they are known to be current.
- * They travel in an outcome that belongs to no cut. */
+ * They are passed in a COMMIT_OUTCOME whose `cut_id` is 0. */
 void commit_confirm_places(struct commit *c)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
@@ -101,7 +104,8 @@ void commit_replace_places(struct commit *c, const struct control_commit *state)
 }
 
 /* Ends the local sources and sinks of each stage that was cut without this node after the epoch
- * `previous_head`. `own_cut_epoch` is the epoch of a cut in which this node did take part, or 0. */
+ * `previous_head`. `own_cut_epoch` is the epoch of a later cut in which this node did take part, or
+ * 0 if there is none. */
 static void end_streams_that_missed_a_cut(
         struct commit *c, uint64_t previous_head, uint64_t own_cut_epoch)
 {
@@ -119,10 +123,10 @@ static void end_streams_that_missed_a_cut(
             (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
 }
 
-/* Adopts the decided state `msg` of another node. The cases are, in order:
+/* Adopts the decided state of another node. The cases are, in order:
  *
- *   1. `msg` belongs to a history that this node cannot join, or contradicts its log: ignore it.
- *   2. `msg` has no newer epoch: at most, it confirms the placements or supplies the roster.
+ *   1. The state is from a history that this node cannot join, or contradicts its log: ignore it.
+ *   2. The state has no newer epoch: use it only to confirm the placements or to learn the roster.
  *   3. This node is still starting and has no cut or streams to end: copy the state.
  *   4. Otherwise, end the running cut with the outcome that the log shows, end the streams that
  *      have missed a cut, and then apply the new placements and names. */

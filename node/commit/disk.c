@@ -16,7 +16,8 @@
 
 enum {
     STORE_RETRY_MS = 1000,
-    STORE_MAX_MS = 2000, /* A disk that takes longer for a write counts as failing. */
+    /* A disk that needs longer than this for a write is considered to be failing. */
+    STORE_MAX_MS = 2000,
 };
 
 void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
@@ -82,7 +83,8 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
     c->disk.is_storing = false;
     c->disk.is_failing = error != NULL;
     if (error == NULL) {
-        /* A later answer supersedes this one, which would report state that is not on disk yet. */
+        /* If another answer is waiting for the next write, this answer is dropped. It would be
+         * built from the current state, which is not on disk yet. */
         if (c->disk.running_answer.to != 0 && c->disk.next_answer.to == 0) {
             answer_step(c, c->disk.running_answer.to, c->disk.running_answer.step);
         }

@@ -1,4 +1,4 @@
-/* Giving up nodes: `weft forget node`.
+/* Implements `weft forget node`, which removes voters that will not return.
  *
  * The node that received the command checks it against gossip, and repeats a request to the leader
  * until the roster no longer lists the nodes. While a majority of the voters is present, an
@@ -17,8 +17,9 @@ enum {
 
 /* --- at the leader --- */
 
-/* The requester has checked the command against its own roster, so the request holds for no other
- * roster. That also keeps a late copy of it from forcing a second recovery. */
+/* The requesting node has checked the command against its own roster, so the leader accepts the
+ * request only if it has the same roster. This also keeps a delayed copy of the request from
+ * forcing a second recovery. */
 void commit_forget_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
@@ -60,7 +61,8 @@ static bool is_given_up(const struct commit_forget *forget, uint64_t id)
     return false;
 }
 
-/* Returns an absent voter that the command names, or one that it does not name; 0 if none. */
+/* Returns an absent voter, or 0 if there is none. If `named` is set, only the voters that the
+ * command lists are considered, and otherwise only the voters that it does not list. */
 static uint64_t find_absent_voter(
         const struct commit *c, const struct commit_forget *forget, bool named)
 {
@@ -74,7 +76,8 @@ static uint64_t find_absent_voter(
     return 0;
 }
 
-/* A node that has returned with an empty disk is running, but the voter that it was is gone. */
+/* Fails if one of the listed nodes is running. A voter that has returned with an empty disk may
+ * still be forgotten, because it has lost its promises and no longer counts as that voter. */
 static int check_not_running(
         const struct commit *c, const struct commit_forget *forget, struct error *err)
 {

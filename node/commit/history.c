@@ -24,7 +24,7 @@ enum {
     ASK_AGAIN_MS = 5000,
 };
 
-/* The history as it is published in gossip. */
+/* Returns the history that this node publishes in gossip, which may be COMMIT_HISTORY_DIVERGED. */
 static uint64_t published_history(const struct commit *c)
 {
     return commit_self(c)->epochs.history;
@@ -92,14 +92,16 @@ static bool value_has_cut(struct commit *c, struct bytes value)
     return value.size > 0 && control_read_commit(&c->memory, value, &msg) && msg.has_cut;
 }
 
-/* Cuts from before two logs parted are in both, so neither side would lose them. */
+/* Returns whether there is a cut at `cut_epoch` that only one of the two logs contains. A cut from
+ * before the logs diverged is in both, so neither side would lose it. */
 static bool is_cut_unshared(
         const struct commit *c, const struct commit_log *other, uint64_t cut_epoch)
 {
     return cut_epoch != 0 && !commit_log_shares(&c->log, other, cut_epoch);
 }
 
-/* A cut that this node has only taken part in counts too, because others may have decided it. */
+/* Returns whether this node knows of a cut that the other log lacks. That includes a cut that is
+ * still running here or is only accepted, because other nodes may have decided it. */
 static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
 {
     return is_cut_unshared(c, other, c->cut_epoch) || c->part.cut_id != 0 ||
@@ -172,7 +174,8 @@ static bool has_other_history(const struct commit *c, const struct shuffle_membe
            entry->facts.epochs.history != c->roster.history;
 }
 
-/* The members take turns, in case one of them cannot be reached. */
+/* Requests the state of a member that has another history. The members are asked in turn, in case
+ * one of them cannot be reached. */
 void commit_history_tick(struct commit *c, uint64_t now_ms)
 {
     size_t count = c->members->count;

@@ -132,7 +132,7 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms);
 void commit_part_begin(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare);
 
-/* Tells the leader, when that is due, that this node is still writing its part. */
+/* Sends a keepalive if one is due, to tell the leader that this node is still writing its part. */
 void commit_part_keep_alive(struct commit *c, uint64_t now_ms);
 
 /* Sends WRITTEN to the leader, if this node's part of the running cut is complete. */
@@ -157,7 +157,7 @@ void commit_send_blocked(struct commit *c, uint64_t to);
 /* Passes the placements to the streams, if they were held back as possibly stale. */
 void commit_confirm_places(struct commit *c);
 
-/* Replaces all placements with those of a stored or received state. */
+/* Replaces all placements with the placements in a stored or received state. */
 void commit_replace_places(struct commit *c, const struct control_commit *state);
 
 /* Applies a decided value, which must be for the epoch after the latest one in the log. */
@@ -270,13 +270,14 @@ bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
 
 /* --- quorum.c: whose answers are needed --- */
 
-/* Returns whether the present answers end the election, or decide the epoch. */
+/* Returns whether the answers so far are enough to end the election or to decide the epoch. */
 bool commit_quorum_is_reached(const struct commit *c);
 
 /* Returns whether the current answers form a quorum even without a forced recovery. */
 bool commit_quorum_holds_without_force(const struct commit *c);
 
-/* Returns whether the present state also waits for every participant that is not silent. */
+/* Returns whether the current phase needs an answer from every participant that is not silent, in
+ * addition to a quorum. */
 bool commit_quorum_needs_all(const struct commit *c);
 
 /* Returns whether that participant is asked to accept a value. */
@@ -320,25 +321,26 @@ bool commit_is_foreign_state(const struct commit *c, const struct control_commit
  * returns 0. */
 uint64_t commit_history_holder(const struct commit *c);
 
-/* Returns the history of the state that the value continues. It differs from the value's own only
- * if the value starts a history. */
+/* Returns the history to which the proposer belonged when it proposed the value. This differs from
+ * `value->history` only if the value starts a new history. */
 uint64_t commit_history_of_proposer(const struct control_commit *value);
 
-/* Returns whether this node changes to the history of that state. If so, its log is a prefix of the
- * state's log afterwards, and the caller has to adopt the state. */
+/* Prepares this node to join the history of `state`, and returns false if it must not. On success
+ * this node's log is a prefix of the state's log, possibly because it was discarded, and the caller
+ * must adopt the state. */
 bool commit_history_join(struct commit *c, const struct control_commit *state);
 
-/* Returns whether a state of this node's own history contradicts its log. The node then keeps apart
- * from the others, as if it had another history. */
+/* Returns whether a state of this node's own history contradicts its log. If so, the node is
+ * separated from the others from now on, as if it belonged to another history. */
 bool commit_history_has_diverged(struct commit *c, const struct control_commit *state);
 
 void commit_history_member_changed(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry);
 void commit_history_tick(struct commit *c, uint64_t now_ms);
 
-/* --- forget.c: giving up nodes --- */
+/* --- forget.c: removing voters that will not return --- */
 
-/* At the leader: notes the request in a WANT. */
+/* Notes, at the leader, that a WANT asks for the removal of voters. */
 void commit_forget_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want);
 
@@ -413,7 +415,8 @@ bool commit_blocked_on_report(
 /* Recomputes the stages that the next cut skips. */
 void commit_blocked_update(struct commit *c, uint64_t now_ms);
 
-/* Returns the time that sinks get for their part of the next cut. */
+/* Returns the time that sinks get for their part of the next cut. If the cut includes only one
+ * stage, no other stage has to wait for it, so its sinks get the maximum. */
 uint64_t commit_blocked_sink_timeout_ms(const struct commit *c);
 
 /* Returns whether any admitted stage is not excluded. */
@@ -427,7 +430,7 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 
 /* --- name_requests.c: granting and removing source names --- */
 
-/* At the leader: notes the requests of a WANT from that node. */
+/* Notes, at the leader, the source names that a WANT asks to grant or remove. */
 void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *want);
 
 /* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
@@ -445,16 +448,17 @@ bool commit_names_is_held(const struct commit *c, const struct shuffle_name *nam
 /* Lists in `c->part.names` the entries that this node's sources change in the running cut. */
 void commit_names_list_changes(struct commit *c, const struct shuffle_names *present);
 
-/* At the leader: collects the changed names of a WRITTEN. */
+/* Collects, at the leader, the changed names that a WRITTEN reports. */
 void commit_names_collect(struct commit *c, const struct control_commit *written);
-/* At the leader: adds the collected names to the value. Returns false if they do not fit, or if a
+
+/* Adds the collected names to the leader's value. Returns false if they do not fit, or if a
  * participant's release does not support names. */
 bool commit_names_add_to_value(struct commit *c);
 
 /* Applies the changes of a decided epoch. */
 void commit_names_apply(struct commit *c, const struct control_commit *value);
 
-/* Replaces the table by the one of a stored or received state. `head` is the latest epoch that
+/* Replaces the table with the names in a stored or received state. `head` is the latest epoch that
  * this node knew before. */
 void commit_names_replace(struct commit *c, const struct control_commit *state, uint64_t head);
 
@@ -509,6 +513,7 @@ struct commit_plan {
     uint8_t *memory;
 };
 
+/* Computes the changes of placement that the next epoch should make. */
 void commit_plan(struct commit *c, struct commit_plan *plan);
 
 /* Returns the current placement of the stage, or NULL. */
@@ -533,5 +538,5 @@ size_t commit_list_stages(const struct commit *c, struct bytes names[static COMM
 /* Returns whether an admitted stage has no placement. */
 bool commit_lacks_places(const struct commit *c);
 
-/* Returns a live, active node that cannot take part in commits, or 0. */
+/* Returns a live, active node that cannot take part in commits, or 0 if there is none. */
 uint64_t commit_find_node_unable_to_commit(const struct commit *c);

@@ -161,9 +161,10 @@ void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle
     commit_disk_mark_dirty(c, now_ms);
 }
 
-/* The published keeper is the one on disk, or the next one if this node has accepted it. A failing
- * disk holds back only the news that there is no keeper: if this node forgot that epoch, no other
- * node might know it. */
+/* Publishes the current keeper, or the proposed keeper if this node has accepted a value that
+ * appoints one. Normally this waits until the state is on disk. A node whose disk is failing
+ * publishes a keeper anyway, but never that there is no keeper: it could forget the epoch that
+ * released the keeper, and might be the only node that knew of it. */
 void commit_keeper_publish(struct commit *c)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;

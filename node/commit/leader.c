@@ -4,7 +4,7 @@
 /* --- answers --- */
 
 /* Returns whether the sender of a refusal could learn something from this node's state. A refusal
- * without an attempt is a request for it. */
+ * without an attempt is an explicit request for that state. */
 static bool lacks_state(const struct commit *c, const struct control_commit *refusal)
 {
     uint64_t head = commit_log_head(&c->log);
@@ -30,7 +30,8 @@ static void on_refuse(
     }
     if (c->lead.state == COMMIT_CUTTING && refusal->attempt == c->lead.attempts) {
         if (!commit_can_skip_stages(c)) {
-            /* The cut may have failed for lack of a silent member, so include them again. */
+            /* The cut may have failed because it excluded a silent member, so the next cut includes
+             * all members again. */
             commit_blocked_clear_silent(c);
         }
         commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);

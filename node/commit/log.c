@@ -128,7 +128,7 @@ static bool has_same_cuts(const struct commit_range *a, const struct commit_rang
            a->attempt - a->first == b->attempt - b->first;
 }
 
-/* Adds the range in place of those that it contains. */
+/* Adds the range, and removes the ranges that it contains. */
 static void merge_range(struct commit_log *log, const struct commit_range *r)
 {
     size_t i = 0;

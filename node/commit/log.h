@@ -1,9 +1,9 @@
-/* Log of decided epochs: which cut became each epoch.
+/* The log of decided epochs, which records the cut that became each epoch.
  *
  * Epochs are numbered from 1 without gaps, and the cut of an epoch never changes. A cut is
- * identified by its leader, the leader's generation, and the number of the attempt. As
- * long as one leader commits without a failure, epoch and attempt rise together, so a
- * range of them takes one line:
+ * identified by its leader, the leader's generation, and the number of the attempt. As long as one
+ * leader commits without a failure, epoch and attempt rise together, so a whole range of epochs is
+ * encoded as one line:
  *
  *   FIRST LAST LEADER GENERATION ATTEMPT       attempt of the first epoch
  *
@@ -17,9 +17,11 @@
 
 enum {
     COMMIT_RANGES_MAX = 512,
-    COMMIT_RANGE_BYTES = 5 * 21, /* longest line */
+    /* The size of the longest line: five numbers, each with 20 digits and a separator. */
+    COMMIT_RANGE_BYTES = 5 * 21,
 };
 
+/* Consecutive epochs that one leader has decided. `attempt` belongs to the epoch `first`. */
 struct commit_range {
     uint64_t first;
     uint64_t last;
@@ -28,7 +30,7 @@ struct commit_range {
     uint64_t attempt;
 };
 
-/* Zero-initialised, it is empty. */
+/* A log that is initialised to zero is empty. */
 struct commit_log {
     /* In ascending order of `last`. */
     struct commit_range ranges[COMMIT_RANGES_MAX];

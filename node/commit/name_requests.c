@@ -92,7 +92,7 @@ static bool is_same_entry(const struct shuffle_name *a, const struct shuffle_nam
     return a->generation == b->generation && a->number == b->number && a->records == b->records;
 }
 
-/* True if the result of the request is already decided, and its sender has missed that. */
+/* Returns whether the result of the request is already decided, and its sender has missed that. */
 static bool is_outdated(const struct shuffle_name *wanted, const struct shuffle_name *known)
 {
     if (wanted->is_removed) {
@@ -116,7 +116,8 @@ void commit_names_request(struct commit *c, uint64_t from, const struct control_
             commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);
             commit_agenda_add(c, COMMIT_DUE_CUT);
         } else if (c->requested_names.count < CONTROL_NAMES_MAX / 2) {
-            /* With their evictions, these requests fit into one epoch. */
+            /* Each request can also cause an eviction, so the limit ensures that all changes fit
+             * into one epoch. */
             shuffle_names_set(&c->requested_names, wanted);
         }
     }

@@ -104,7 +104,7 @@ static void report_holder(struct commit *c, const struct shuffle_name *name)
     }
 }
 
-/* `known` is an entry of the table, or NULL. */
+/* Removes an entry from the table and reports the removal. Does nothing if `known` is NULL. */
 static void remove_name(
         struct commit *c, const struct shuffle_name *known, enum commit_removal removal)
 {
@@ -172,7 +172,8 @@ void commit_names_replace(struct commit *c, const struct control_commit *state, 
 {
     struct shuffle_names names = {.items = NULL};
 
-    /* The state of a Weft 0.2 node has no names at all, which does not remove ours. */
+    /* A node of Weft 0.2 never sends names, so an empty list does not show that any were
+     * removed. */
     if (state->names_count == 0 && state->removal_epoch <= head) {
         return;
     }

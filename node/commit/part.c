@@ -100,8 +100,9 @@ void commit_send_blocked(struct commit *c, uint64_t to)
     shuffle_waits_clear(&waits);
 }
 
-/* WRITTEN waits until the log is stored: a restarted node without the latest epochs would
- * not know which nodes to ask for the outcome of its files. */
+/* A node with a sink in the cut sends WRITTEN only after its log is on disk. If it restarted
+ * without the latest epochs, it would not know which nodes to ask whether its sinks' files were
+ * committed. */
 void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
         const struct shuffle_names *names)
 {

@@ -27,8 +27,8 @@ void commit_lead_close(struct commit_lead *lead)
     *lead = (struct commit_lead){.state = COMMIT_FOLLOWING};
 }
 
-/* Sends to the participants that have not answered. The message, or its answer, may be lost with
- * a connection, so it is repeated. */
+/* Sends the message to the participants that have not answered. The message, or its answer, may be
+ * lost with a connection, so it is repeated. */
 static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
@@ -77,8 +77,9 @@ static void send_elect(struct commit *c, uint64_t now_ms)
     send_to_unanswered(c, now_ms, &elect);
 }
 
-/* A node that has lost its disk does not know which rounds it has used. The random low bits keep
- * it from proposing a second value under the same term. */
+/* Returns a round above all that this node has seen. A node that has lost its disk does not know
+ * which rounds it has used. The random low bits keep it from proposing a second value under the
+ * same term. */
 static uint64_t next_round(const struct commit *c)
 {
     const uint64_t random_bits = (UINT64_C(1) << ROUND_RANDOM_BITS) - 1;
@@ -127,8 +128,9 @@ static void end_election(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* Keeps the value with the latest epoch, and among several the one with the highest term. Values
- * that were proposed in another history are ignored. */
+/* Considers the accepted value that a promise reports. The leader keeps the value with the latest
+ * epoch; if several values have that epoch, it keeps the value with the highest term. Values that
+ * were proposed in another history are ignored. */
 static void note_accepted(struct commit *c, struct bytes text)
 {
     struct commit_value *best = &c->lead.value;

@@ -200,7 +200,7 @@ static struct bytes list_sinks(
     return bytes_of(w->data + before, w->size - before);
 }
 
-/* The sinks of `a` that are also in `b`. */
+/* Returns the sinks of `a` that are also in `b`. */
 static struct bytes intersect(struct writer *w, struct bytes a, struct bytes b)
 {
     const struct shuffle_wire_sinks sinks = {.packed = a};
@@ -231,10 +231,10 @@ uint64_t commit_find_node_unable_to_commit(const struct commit *c)
     return 0;
 }
 
-/* Returns the sinks that the next epoch gives the stage, in the memory of `w`; none if its
- * placement does not change. An epoch with a cut adds and removes sinks of a stage that has lost
- * none. In an epoch without a cut, a stage that has lost sinks keeps the remaining ones; if none
- * remains, or if the stage is new, it gets all its live sinks. */
+/* Returns the sinks that the next epoch gives the stage, in the memory of `w`. The list is empty if
+ * the placement does not change. An epoch with a cut can add and remove sinks, provided that the
+ * stage has not lost any. In an epoch without a cut, a stage that has lost sinks keeps the
+ * remaining ones; if none remains, or if the stage is new, it gets all its live sinks. */
 static struct bytes choose_sinks(
         const struct commit *c, bool has_cut, struct writer *w, struct bytes stage)
 {
@@ -276,12 +276,15 @@ static void plan_stage(
 
 /* --- eviction --- */
 
-/* How a stage with a placement is used. The lowest is evicted first. */
+/* How a stage with a placement is used. Stages with a lower value are evicted first. */
 enum usage {
     USAGE_NONE,
-    USAGE_SOURCES, /* it has no sinks, and sources may be waiting for new ones */
-    USAGE_SINKS, /* it is never evicted */
-    USAGE_EVICTED, /* it has been chosen as a victim */
+    /* The stage has no sinks, but its sources may be waiting for new sinks. */
+    USAGE_SOURCES,
+    /* The stage has sinks, and is never evicted. */
+    USAGE_SINKS,
+    /* The stage has been chosen for eviction. */
+    USAGE_EVICTED,
 };
 
 static void find_usage(const struct commit *c, const struct bytes *admitted, size_t admitted_count,

@@ -29,8 +29,9 @@ static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
            c->requested_names.count > 0 || is_outcome_wanted(c);
 }
 
-/* The first epoch of a term never has a cut. Later, a change of placements determines whether there
- * is one; without such a change, a cut must be wanted and have something to do. */
+/* Returns whether the next epoch has a cut. The first epoch of a term never does. After that, if
+ * placements change, the plan says whether the change needs a cut. Otherwise there is a cut if one
+ * was requested and it has a stage to commit or source names to update. */
 static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 {
     if (commit_term_is_new(c)) {
@@ -116,8 +117,9 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     }
 }
 
-/* The roster changes only in the first epoch of a term. A change that the last election has chosen
- * is proposed before the roster is reviewed again. */
+/* Reviews the roster if that is due, and returns whether it has to change. A change needs a new
+ * election, because the roster changes only in the first epoch of a term. A change that the last
+ * election has chosen is proposed before the roster is reviewed again. */
 static bool roster_needs_election(struct commit *c)
 {
     if (!commit_agenda_has(c, COMMIT_DUE_ROSTER) || c->lead.change != COMMIT_KEEPS_ROSTER) {
@@ -127,8 +129,8 @@ static bool roster_needs_election(struct commit *c)
     return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
 }
 
-/* Proposes the next epoch if one is needed. If this node has no term yet, or the voters must change,
- * it holds an election instead and proposes at a later tick. */
+/* Proposes the next epoch if one is needed. If this node has no term yet, or the voters must
+ * change, it holds an election instead and proposes at a later tick. */
 void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 {
     struct commit_plan plan;

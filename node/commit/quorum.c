@@ -5,7 +5,7 @@
  * of a cluster, and that of a forced recovery. They need every participant that responds. */
 #include "node/commit/internal.h"
 
-/* A participant is awaited until it has answered or has been silent for a second. */
+/* Returns whether every participant has either answered or been silent for a second. */
 static bool has_heard_all(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {

@@ -1,6 +1,6 @@
 /* The roster: the part of the decided state that says who decides the next epoch.
  *
- * A *history* is one unbroken sequence of epochs. Its id is the cut number of the epoch that
+ * A *history* is one unbroken sequence of epochs. Its id is the cut id of the epoch that
  * started it. Its *voters* are listed by node id and disk id. A node draws its disk id at random
  * and stores it with its promises, so a node that has lost its promises is no longer a voter.
  *
@@ -21,7 +21,8 @@ struct commit_roster {
     struct control_node voters[CONTROL_VOTERS_MAX];
     size_t voters_count;
     /* Nodes that are shutting down, in ascending order of node id, each with its generation. They
-     * are never made voters. If the list is full, further nodes wait for room. */
+     * are never made voters. If the list is full, further nodes delay their shutdown until there is
+     * room. */
     struct control_node leaving[CONTROL_LEAVING_MAX];
     size_t leaving_count;
 };

@@ -2,7 +2,8 @@
 
 #include "node/commit/internal.h"
 
-/* Iterates over the committing sinks of all live nodes. Zero-initialised, it is at the start. */
+/* Iterates over the committing sinks of all live nodes. A cursor that is initialised to zero is at
+ * the first sink. */
 struct sink_cursor {
     size_t node;
     size_t sink;

@@ -63,7 +63,7 @@ struct commit_place {
     uint64_t cut_epoch;
 };
 
-/* A sink that a source or the leader has given up. */
+/* A sink that a source or the leader has declared lost. */
 struct commit_lost {
     char stage[SHUFFLE_STAGE_MAX + 1];
     struct shuffle_sink_id sink;
@@ -129,11 +129,12 @@ enum commit_state {
  * Only an ESTABLISHED leader may begin a cut, and only an ELECTED one may change the roster. */
 enum commit_tenure {
     COMMIT_UNELECTED,
-    /* It has proposed no value of its own, but may be completing that of a former leader. */
+    /* It has proposed no value of its own, but may be completing a former leader's value. */
     COMMIT_ELECTED,
-    /* Its first own value, which has no cut, is being accepted. */
+    /* The first value that it has proposed itself, which has no cut, is being accepted. */
     COMMIT_OPENING,
-    /* That value is decided, so no unfinished cut of a former leader can be decided any more. */
+    /* Its first value is decided, so no unfinished cut of a former leader can be decided any
+     * more. */
     COMMIT_ESTABLISHED,
 };
 
@@ -187,7 +188,8 @@ struct commit_lead {
     uint64_t stream_checksum;
     /* The source names whose entries the running cut changes. */
     struct shuffle_names names;
-    /* The value to decide. During an election, it is the best value that the promises report. */
+    /* The value to decide. During an election, it is the accepted value with the highest epoch and
+     * term that any promise has reported. */
     struct commit_value value;
     /* When the current phase began. */
     uint64_t phase_started_ms;
@@ -211,8 +213,9 @@ enum commit_due {
     COMMIT_DUE_PLAN = 1 << 1,
     /* The voters may have to change. Removed when they are reviewed. */
     COMMIT_DUE_ROSTER = 1 << 2,
-    /* A request for a source name waits for a source that may have ended. Only a cut shows that, so
-     * the next cut happens even if it includes no stage. Removed when a cut begins. */
+    /* A request for a source name is waiting for the name's current source to end. Only a cut
+     * reveals whether it has ended, so the next cut happens even if it includes no stage. Removed
+     * when a cut begins. */
     COMMIT_DUE_NAME_COUNTS = 1 << 3,
 };
 
@@ -283,7 +286,7 @@ struct commit_disk {
 
 /* This node's part in the latest cut (part.c). */
 struct commit_part {
-    /* The cut's number, or 0 if no cut is running here. */
+    /* The id of the cut, or 0 if no cut is running here. */
     uint64_t cut_id;
     /* The epoch that the cut becomes if it is decided. */
     uint64_t epoch;
@@ -318,7 +321,7 @@ struct commit_startup {
     bool may_be_stale;
     /* How often this node has requested the leader's state. */
     size_t state_requests;
-    /* When it next checks whether it needs the leader's state, or DEADLINE_NEVER. */
+    /* When this node next checks whether it needs the leader's state, or DEADLINE_NEVER. */
     uint64_t request_ms;
 };
 
@@ -326,7 +329,7 @@ struct commit_startup {
 struct commit_histories {
     /* When this node next requests the state of such a member, or DEADLINE_NEVER. */
     uint64_t request_ms;
-    /* Selects that member in round-robin order. */
+    /* A counter that selects the member to ask, in round-robin order. */
     size_t turn;
     /* After a forced recovery, gossip shows the other survivors with the former history for a few
      * rounds. Until this time they do not count as foreign. It is 0 afterwards. */

@@ -4,7 +4,7 @@
  * among five or more candidates and three among three or four, and prefers the current voters.
  * Every node holds the whole state, so a dead or emptied voter is replaced at once. With fewer than
  * three candidates the list stays as it is, unless a graceful departure would cost the majority or
- * an operator has given up a voter. Then the leader becomes the only voter.
+ * an operator has removed a voter. Then the leader becomes the only voter.
  *
  * The roster is chosen at the end of an election, among the nodes that have promised. A node that
  * is live in gossip but cannot be reached, or cannot write to its disk, is thus never made a
@@ -12,7 +12,8 @@
 #include "node/commit/internal.h"
 
 enum {
-    RESILIENT_VOTERS = 3, /* the smallest list that survives the loss of a voter */
+    /* The smallest number of voters that survives the loss of one. */
+    RESILIENT_VOTERS = 3,
 };
 
 static bool is_leaving(const struct commit *c, const struct shuffle_member_entry *entry)
@@ -27,8 +28,8 @@ static bool is_voter(const struct commit *c, const struct shuffle_member_entry *
     return commit_roster_has_voter(&c->roster, entry->facts.id, entry->facts.epochs.disk);
 }
 
-/* An election shows which nodes respond. Between elections, every node that is not silent is
- * assumed to. */
+/* An election shows which nodes respond. Between elections, a node is assumed to respond unless it
+ * is known to be silent. */
 static bool is_responding(const struct commit *c, const struct shuffle_member *facts)
 {
     const struct commit_participant *participant;
@@ -51,7 +52,8 @@ static bool is_candidate(const struct commit *c, const struct shuffle_member_ent
 
 struct candidates {
     size_t count;
-    size_t voters; /* candidates that are voters already */
+    /* The number of candidates that are voters already. */
+    size_t voters;
 };
 
 static struct candidates count_candidates(const struct commit *c)

@@ -13,21 +13,23 @@
 
 #include "shuffle/state/members.h"
 
-/* Not in 0.1 and 0.2: the node takes part in placing at-most-once stages. While such an old node is
- * a member, sources choose their sinks from gossip. */
+/* Returns whether the node takes part in placing at-most-once stages. Releases 0.1 and 0.2 do not,
+ * and while one of their nodes is a member, sources choose their sinks from gossip. */
 static inline bool compat_agrees_on_placements(const struct shuffle_member *node)
 {
     return node->can_place;
 }
 
-/* Not in 0.2: the node publishes the keeper that it knows, and whether it can lead. */
+/* Returns whether the node publishes `weft:epochs`, which contains the keeper that it knows and
+ * whether it can lead. Release 0.2 does not. */
 static inline bool compat_publishes_epochs(const struct shuffle_member *node)
 {
     return node->epochs.is_known;
 }
 
-/* Not in 0.2: the node sends and understands BLOCKED. That message lets a cut skip stages, and is
- * also the keepalive during a cut, so a node without it must not be taken for silent. */
+/* Returns whether the node sends and understands BLOCKED. Release 0.2 does not. That message lets a
+ * cut skip stages. It is also the keepalive during a cut, so a node that cannot send it must not be
+ * considered silent. */
 static inline bool compat_knows_blocked(const struct shuffle_member *node)
 {
     return node->epochs.is_known;
@@ -39,19 +41,20 @@ enum {
     COMPAT_NO_SINK_TIMEOUT = 0,
 };
 
-/* Not in 0.2: the node keeps the table of source names. */
+/* Returns whether the node keeps the table of source names. Release 0.2 does not. */
 static inline bool compat_knows_names(const struct shuffle_member *node)
 {
     return node->epochs.is_known;
 }
 
-/* Not in 0.2 and 0.3: the node can remove a source name on request. */
+/* Returns whether the node can remove a source name on request. Releases 0.2 and 0.3 cannot. */
 static inline bool compat_removes_names(const struct shuffle_member *node)
 {
     return node->epochs.can_forget;
 }
 
-/* Not in 0.2 and 0.3: the node has a disk id and keeps the roster, so it can be a voter. */
+/* Returns whether the node has a disk id and keeps the roster, so that it can be a voter. Nodes of
+ * releases 0.2 and 0.3 cannot be voters. */
 static inline bool compat_knows_voters(const struct shuffle_member *node)
 {
     return node->epochs.disk != 0;

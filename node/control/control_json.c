@@ -9,18 +9,21 @@
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
 
-/* Each record is a table of fields in the order of the text. LaminarDB's fields have no
- * `phases`; Weft's have one bit per phase that they belong to. */
+/* One reader and one writer handle all records. Each kind of record is described by a table that
+ * lists its fields in the order in which they are written. A field whose `phases` is 0 is present
+ * in every record of its kind; this includes all of LaminarDB's fields. Any other field has one bit
+ * for each phase or step in which it appears. */
 
 enum {
     FIELDS_MAX = 30,
-    WORD_BYTES = 32, /* longer than any name or word below */
+    /* This exceeds the length of every field name and every entry of WORDS. */
+    WORD_BYTES = 32,
     PREPARE = 1 << CONTROL_PREPARE,
     COMMIT = 1 << CONTROL_COMMIT,
     ABORT = 1 << CONTROL_ABORT,
     ALL = PREPARE | COMMIT | ABORT,
 
-    /* Steps of a commit. */
+    /* These are sets of steps of the commit protocol (see struct control_commit). */
     CUT = 1 << CONTROL_PREPARE_CUT,
     VALUE = CUT | 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_CANCEL,
     STATE = 1 << CONTROL_PROMISE | 1 << CONTROL_REFUSE | 1 << CONTROL_STATE,
@@ -31,6 +34,7 @@ enum {
     ROSTER = VALUE | STATE | OPTIONAL,
 };
 
+/* The types of field. Most have an example of their JSON form. */
 enum kind {
     NONE,
     PHASE, /* "Prepare" */
@@ -45,13 +49,13 @@ enum kind {
     BOOLEAN,
     WATERMARK, /* -5 or null */
     TEXT,
-    TEXT_OR_NULL, /* `count_offset` is that of the flag */
+    TEXT_OR_NULL, /* `count_offset` locates a bool that is false for null */
     STAGE,
     POSITION, /* "AAE=", in base64 */
     PLACE, /* {"epoch":"5","sinks":[…]} */
     PACKED_SINKS, /* [["1","1767225600000","3"]], packed as on the wire */
     NAME, /* {"stage":"words","name":"import",…} */
-    IDS, /* from here on lists */
+    IDS, /* This and all following kinds are lists. */
     ASCENDING_IDS,
     GENERATIONS, /* digits, as many as members */
     STAGES,
@@ -275,8 +279,8 @@ static struct bytes end_text(struct control_memory *m, const struct writer *w)
     return writer_bytes(w);
 }
 
-/* Elements of a list: an array of values, or an object of keys and values. A key is at
- * the beginning of its element. */
+/* Describes the elements of each kind of list. In JSON, a list is either an array of values or an
+ * object of keys and values. A decoded key is stored at the beginning of its element. */
 static const struct list_type {
     size_t size;
     enum kind key;
@@ -310,7 +314,8 @@ static const struct list_type {
         [NAMES] = {sizeof(struct shuffle_name), NONE, NAME, 0, CONTROL_NAMES_MAX, ANY_ORDER},
 };
 
-/* Values may be lists and objects of values. */
+/* These functions are declared in advance because values, lists and objects can contain each
+ * other. */
 static bool read_list(struct control_memory *m, const struct list_type *t, struct bytes value,
         void *at, size_t *count);
 static void put_list(struct writer *w, const struct list_type *t, const void *at, size_t count);
@@ -418,7 +423,7 @@ static void put_packed(struct writer *w, struct bytes packed)
 
 /* --- words --- */
 
-/* The decoded string; empty when it is too long to be a known word. */
+/* Decodes a JSON string. The result is empty if the string is too long to be a known word. */
 static struct bytes word_of(struct bytes string, uint8_t text[static WORD_BYTES])
 {
     struct writer w = writer_of(text, WORD_BYTES);
@@ -617,7 +622,8 @@ static bool read_list(struct control_memory *m, const struct list_type *t, struc
     struct bytes name = {.size = 0};
     struct json_walk walk;
     struct bytes item;
-    size_t no_list = 0; /* elements are no lists themselves */
+    /* Lists are not nested, so this length is never used. */
+    size_t no_list = 0;
 
     *count = 0;
     memcpy(at, &list, sizeof(list));
@@ -697,7 +703,7 @@ static void put_field(struct writer *w, const struct field *f, const uint8_t *re
     }
 }
 
-/* Finds the values of the fields; false when the text is not an object. */
+/* Finds the value of each field. Returns false if the text is not a JSON object. */
 static bool find_values(struct bytes object, const struct field *fields, size_t count,
         struct value values[static FIELDS_MAX])
 {
@@ -723,7 +729,7 @@ static bool find_values(struct bytes object, const struct field *fields, size_t 
     return true;
 }
 
-/* True if the field belongs to every phase of its record. */
+/* Returns whether the field belongs to every phase of its record. */
 static bool is_common(const struct field *f)
 {
     return (f->phases & ~(unsigned)OPTIONAL) == 0;
@@ -868,7 +874,7 @@ bool control_read_request(
     return ok;
 }
 
-/* Where a record carries a roster, a history and its voters come together. */
+/* A record that carries a roster must have both a history and voters, or neither. */
 static bool has_valid_roster(const struct control_commit *r)
 {
     return ((1U << r->step) & (VALUE | STATE)) == 0 || (r->history != 0) == (r->voters_count > 0);

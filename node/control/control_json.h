@@ -1,11 +1,12 @@
-/* Control records: the JSON that nodes exchange about checkpoints.
+/* Encoding and decoding of control records: the JSON messages that nodes exchange about
+ * checkpoints, commits and placements. Checkpoints use two KV entries:
  *
  *   control:barrier      announcement (Prepare, Commit, Abort), by the leader
  *   control:barrier-ack  ack or refusal, by each member
  *
- * These are the values of KV entries. Between Weft nodes CONTROL frames carry the same
- * texts, and a third record, the request. The first fields are LaminarDB's, byte for
- * byte; its readers skip the others:
+ * Weft nodes also send these texts to each other in CONTROL frames, along with a third kind of
+ * record, the request. The first fields of each record are exactly those that LaminarDB writes.
+ * LaminarDB ignores the fields that Weft adds after them:
  *
  *   {"epoch":5,"checkpoint_id":42,"phase":"Prepare","flags":0,
  *    "min_watermark_ms":null,
@@ -33,7 +34,7 @@
  *   {"step":"sink","stage":"words","ballot":"7","generation":"1767225600000",
  *    "number":"3","place":{"words":{"epoch":"5","sinks":[…]}}}
  *
- * What nodes publish about their stages has the same forms:
+ * Nodes also publish these KV entries about their stages:
  *
  *   weft:sinks         {"lines":"4","words":"3"}       stage and sink number
  *   weft:commits       the same for committing sinks; published by nodes that commit
@@ -42,9 +43,10 @@
  *   weft:place:STAGE   {"epoch":"0","sinks":[["1","1767225600000","3"]]}
  *                                       of each sink: node, generation, number
  *
- * All numbers are exact to 64 bits. LaminarDB's and `left_ms` are JSON numbers, the
- * others strings of digits. `term` and `round` are reserved and written as 0.
- * docs/wire.md, "Control records", defines every field and which texts are accepted. */
+ * All numbers are exact to 64 bits. LaminarDB's fields and a few others, such as `left_ms`, are
+ * JSON numbers. The remaining numbers are strings of digits. `term` and `round` are reserved and
+ * written as 0. docs/wire.md, "Control records", defines every field and which texts are
+ * accepted. */
 #pragma once
 
 #include "base/bytes.h"
@@ -74,11 +76,13 @@ struct control_asked {
     uint64_t token;
 };
 
+/* An optional event time in milliseconds, which LaminarDB reports with its checkpoints. */
 struct control_watermark {
     bool is_set;
     int64_t ms;
 };
 
+/* A leader's Prepare, Commit or Abort. The first five fields are LaminarDB's. */
 struct control_announcement {
     uint64_t epoch;
     uint64_t checkpoint_id;
@@ -98,21 +102,27 @@ struct control_announcement {
     /* Prepare: the generation of each member. */
     const uint64_t *generations;
     size_t members_count;
-    const struct bytes *rotate; /* Prepare: stages that get a new placement */
+    /* Prepare: the stages that get a new placement. */
+    const struct bytes *rotate;
     size_t rotate_count;
-    uint64_t left_ms; /* Prepare: time for a member's cut */
+    /* Prepare: the time that each member has to complete its cut. */
+    uint64_t left_ms;
     /* Prepare: the requests that the attempt serves, in ascending order of node. */
     const struct control_asked *asked;
     size_t asked_count;
-    const uint64_t *left_out; /* Prepare: suspended members, ascending ids */
+    /* Prepare: the suspended members, in ascending order of id. */
+    const uint64_t *left_out;
     size_t left_out_count;
-    const struct shuffle_cut_placement *places; /* Commit: new placements */
+    /* Commit: the new placements. */
+    const struct shuffle_cut_placement *places;
     size_t places_count;
-    struct bytes reason; /* Abort */
-    const uint64_t *missing; /* Abort: members that caused it */
+    /* Abort: why the attempt failed, and the members that caused the failure. */
+    struct bytes reason;
+    const uint64_t *missing;
     size_t missing_count;
 };
 
+/* A member's reply to a Prepare. It is an ack if `ok` is set, and otherwise a refusal. */
 struct control_ack {
     uint64_t epoch;
     bool ok;
@@ -120,6 +130,7 @@ struct control_ack {
     struct bytes error;
     struct control_watermark local_watermark;
 
+    /* The record has valid Weft fields. The fields below are set only in that case. */
     bool is_weft;
     uint64_t checkpoint_id;
     uint64_t leader;
@@ -127,19 +138,29 @@ struct control_ack {
     /* The sender's sinks of the stages that get a new placement. */
     const struct shuffle_member_sink *sinks;
     size_t sinks_count;
-    const uint64_t *missing; /* members whose Barrier or MARK is missing */
+    /* In a refusal, the members whose mark has not reached the sender. */
+    const uint64_t *missing;
     size_t missing_count;
 };
 
+/* The kinds of request in the checkpoint protocol. */
 enum control_why {
-    CONTROL_WHY_BARRIER, /* start a checkpoint */
-    CONTROL_WHY_DRAIN, /* the same, and move my sinks of `stages` away */
-    CONTROL_WHY_OUTCOME, /* send the outcome of this attempt */
-    CONTROL_WHY_PROBE, /* to a suspended member: can you take part? */
-    CONTROL_WHY_WELL, /* the answer: yes */
-    CONTROL_WHY_AWAKE, /* I was paused: did you declare me dead? */
-    CONTROL_WHY_ALIVE, /* the answer: no */
-    CONTROL_WHY_DECLARED_DEAD, /* the answer: yes, or a newer generation exists */
+    /* Asks the leader to start a checkpoint. */
+    CONTROL_WHY_BARRIER,
+    /* Asks the leader to start a checkpoint that moves `stages` away from the sender. */
+    CONTROL_WHY_DRAIN,
+    /* Asks for the outcome of an attempt. */
+    CONTROL_WHY_OUTCOME,
+    /* Asks a suspended member whether it can take part again. */
+    CONTROL_WHY_PROBE,
+    /* Answers PROBE: the sender can take part. */
+    CONTROL_WHY_WELL,
+    /* The sender was paused, and asks whether the receiver has declared it dead. */
+    CONTROL_WHY_AWAKE,
+    /* Answers AWAKE: the paused node is still a member. */
+    CONTROL_WHY_ALIVE,
+    /* Answers AWAKE: the paused node was declared dead, or has a newer generation. */
+    CONTROL_WHY_DECLARED_DEAD,
 };
 
 struct control_request {
@@ -150,27 +171,36 @@ struct control_request {
     uint64_t asked;
     /* OUTCOME: the leader of the attempt. */
     uint64_t leader;
-    /* OUTCOME: the leader's generation. AWAKE and its answers: that of the paused node. */
+    /* OUTCOME: the leader's generation. AWAKE and its answers: the paused node's generation. */
     uint64_t generation;
     uint64_t epoch;
 };
 
 /* The messages of the commit protocol (node/commit/commit.h). */
 enum control_step {
-    /* A leader sends these five. */
+    /* The leader asks for promises to its term (phase 1 of Paxos). */
     CONTROL_ELECT,
+    /* The leader asks the participants to write their parts of a cut. */
     CONTROL_PREPARE_CUT,
+    /* The leader asks the voters to store a value (phase 2 of Paxos). */
     CONTROL_ACCEPT,
+    /* The leader announces that a quorum has accepted the value. */
     CONTROL_DECIDED,
+    /* The leader abandons the running cut. */
     CONTROL_CANCEL,
-    /* Members send these five. */
+    /* A member answers ELECT. */
     CONTROL_PROMISE,
+    /* A member answers PREPARE_CUT. */
     CONTROL_WRITTEN,
+    /* A member answers ACCEPT. */
     CONTROL_ACCEPTED,
+    /* A member rejects a leader's request, or requests the receiver's state. */
     CONTROL_REFUSE,
+    /* A member asks the leader for an epoch, a source name or the removal of voters. */
     CONTROL_WANT,
-    /* Any node sends these two. STATE is also the format of the stored state. */
+    /* A node sends its state to a node that lags. The state is stored on disk in this form too. */
     CONTROL_STATE,
+    /* A member lists the stages that it cannot cut, or the leader lists all waiting stages. */
     CONTROL_BLOCKED,
 };
 
@@ -301,35 +331,43 @@ struct control_commit {
 
 /* Messages about the placement of an at-most-once stage. */
 enum control_placing_step {
-    CONTROL_ASK, /* to the leader: place the stage */
-    CONTROL_LIST, /* to each member: what sink of the stage do you have? */
-    CONTROL_SINK, /* the answer */
-    CONTROL_REJECT, /* the answer, if a higher ballot of another node is known */
-    CONTROL_PLACED, /* the answer to ASK */
+    /* Asks the leader for the placement of the stage. */
+    CONTROL_ASK,
+    /* Queries a member for its sink of the stage. */
+    CONTROL_LIST,
+    /* Answers LIST with the member's sink. */
+    CONTROL_SINK,
+    /* Rejects a LIST, because the member has answered a higher ballot of another node. */
+    CONTROL_REJECT,
+    /* Answers ASK with the placement. */
+    CONTROL_PLACED,
 };
 
 struct control_placing {
     enum control_placing_step step;
     struct bytes stage;
-    /* LIST and SINK: the ballot of the list. REJECT: the highest ballot that the sender knows. */
+    /* LIST and SINK: the ballot of the query. REJECT: the highest ballot that the sender knows. */
     uint64_t ballot;
     /* SINK: the generation of the sender's session. */
     uint64_t generation;
     /* SINK: the number of the sender's sink, or 0 if it has none. ASK: how many sinks to wait
      * for. */
     uint64_t number;
-    /* At most one placement: in SINK the one in force at the sink, and in PLACED the result. */
+    /* This list has at most one entry. SINK contains the placement that is in force at the sink,
+     * and PLACED contains the result. */
     const struct shuffle_cut_placement *places;
     size_t places_count;
 };
 
-/* Holds the lists and texts of the record that was read last. It grows to six times
- * the longest text, which has at most 1 MiB. */
+/* Holds the lists and texts of the record that was read last. It grows to six times the size of the
+ * longest record, and a record has at most 1 MiB. */
 struct control_memory {
-    uint8_t *bytes; /* first the arrays, then the texts */
+    /* The arrays are at the start of this buffer, and the texts follow them. */
+    uint8_t *bytes;
     size_t capacity;
     size_t arrays_used;
-    size_t arrays_max; /* where the texts begin */
+    /* The space for arrays, which is also the offset of the first text. */
+    size_t arrays_max;
     size_t texts_used;
 };
 

@@ -1,4 +1,4 @@
-/* Shared by the files of the placement core. */
+/* Declarations that the files of the placement core share. */
 #pragma once
 
 #include "node/control/compat.h"
@@ -13,8 +13,10 @@ enum {
 /* Returns whether queries ask this member for its sink. */
 bool placement_is_participant(const struct shuffle_member_entry *entry);
 
+/* Returns whether the member has failed to answer a query in time, and has sent nothing since. */
 bool placement_is_silent(const struct placement *p, uint64_t id);
 
+/* Queues an action, with a copy of the message. */
 void placement_emit(struct placement *p, enum placement_action_type type, uint64_t peer,
         const struct control_placing *message);
 

@@ -1,3 +1,5 @@
+/* The life cycle of the placement core, the requests of local sources, and the handling of
+ * messages. query.c collects the answers and computes the placement. */
 #include "node/placement/internal.h"
 
 #include <stdlib.h>

@@ -1,7 +1,8 @@
 /* Agreement on one placement for all sources of an at-most-once stage.
  *
  * The node of a source asks the leader, which is the live, active node with the lowest id. The
- * leader then runs a *query*: it asks every member for its sink of the stage.
+ * leader then runs a *query*: it sends LIST to every member, to ask for the member's sink of the
+ * stage.
  *
  *   source's node          leader                 every member
  *        ├──── ask ──────────►│                        │
@@ -116,8 +117,8 @@ struct placement_recent {
     struct bytes packed;
 };
 
-/* The highest ballot that this node has answered, and the highest that came from a different
- * node. */
+/* The highest ballot that this node has answered, with the node that sent it. The `other` fields
+ * hold the highest answered ballot that came from any other node. */
 struct placement_promise {
     uint64_t ballot;
     uint64_t node;
@@ -148,8 +149,10 @@ struct placement_action {
 
 struct placement {
     struct placement_options options;
-    const struct shuffle_members *members; /* the other nodes; borrowed */
-    bool is_active; /* this node may lead */
+    /* The other nodes. The table is borrowed. */
+    const struct shuffle_members *members;
+    /* This node is active, and may therefore lead. */
+    bool is_active;
     struct prng prng;
     /* The highest ballot that this node has seen. */
     uint64_t ballot;
@@ -158,9 +161,11 @@ struct placement {
     size_t requests_count;
     struct placement_query *queries;
     size_t queries_count;
-    struct placement_recent *recent; /* the oldest first */
+    /* The placements of the last second, oldest first. */
+    struct placement_recent *recent;
     size_t recent_count;
-    uint64_t *silent; /* members that did not answer the latest query in time */
+    /* The members that did not answer a query in time. */
+    uint64_t *silent;
     size_t silent_count;
     struct actions actions;
     /* The memory that the most recently returned action points to. */
@@ -174,11 +179,11 @@ void placement_close(struct placement *p);
 /* Reports whether this node is active, and may therefore lead. */
 void placement_set_active(struct placement *p, uint64_t now_ms, bool is_active);
 
-/* A member has changed, or was removed. */
+/* Reports that a member has changed or was removed. */
 void placement_member_changed(struct placement *p, uint64_t now_ms);
 
-/* Requests a placement for a local source that waits for `want` sinks. A single PLACED or FREE
- * answers all requests for the stage that were made before it. */
+/* Requests a placement for a local source that waits for `want` sinks. A single PLACEMENT_PLACED or
+ * PLACEMENT_NO_AGREEMENT answers all requests for the stage that were made before it. */
 void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage, uint32_t want);
 
 /* Handles a message from another node. */
@@ -189,7 +194,7 @@ void placement_receive(
 void placement_report(struct placement *p, uint64_t peer, const struct control_placing *message,
         const struct shuffle_sink_id *sink, const struct shuffle_wire_sinks *in_force);
 
-/* A connection to the peer could not be made. */
+/* Reports that a connection to the peer could not be made. */
 void placement_unreachable(struct placement *p, uint64_t now_ms, uint64_t peer);
 
 void placement_tick(struct placement *p, uint64_t now_ms);

@@ -160,7 +160,7 @@ void placement_query_on_reject(
 
 /* --- the result --- */
 
-/* The number of the sink that the member publishes, or 0. */
+/* Returns the number of the stage's sink that the member publishes in gossip, or 0. */
 static uint64_t published_number(const struct shuffle_member *facts, struct bytes stage)
 {
     for (size_t i = 0; i < facts->sinks_count; i++) {
@@ -186,7 +186,7 @@ static struct shuffle_sink_id sink_of(const struct placement *p,
             published_number(&entry->facts, bytes_text(query->stage))};
 }
 
-/* The present sinks, in the memory of `w`. */
+/* Lists the sinks that the stage has at present. The result points into the memory of `w`. */
 static struct shuffle_wire_sinks list_sinks(
         const struct placement *p, const struct placement_query *query, struct writer *w)
 {
@@ -203,7 +203,8 @@ static struct shuffle_wire_sinks list_sinks(
 /* Reduces `present` to the sinks that are also in the placement in force. If a sink of that
  * placement is missing although its node is alive, the placement is about to end, and all present
  * sinks form the next one. The sinks that are in both accept that next placement only after the old
- * one has ended. If the two share no sink, nothing may be placed now. */
+ * one has ended. If the placement in force shares no sink with `present`, the result is empty,
+ * because nothing may be placed now. */
 static void restrict_to_in_force(const struct placement *p,
         const struct shuffle_wire_sinks *in_force, struct shuffle_wire_sinks *present,
         uint8_t *memory)
@@ -243,7 +244,7 @@ static const struct shuffle_wire_sinks *latest_in_force(const struct placement_q
     return best == NULL ? NULL : &best->sinks;
 }
 
-/* --- placements that are kept for a second --- */
+/* --- placements that are reused for a second --- */
 
 void placement_recent_close(struct placement_recent *recent)
 {
@@ -367,7 +368,7 @@ static bool is_missing(const struct placement *p, const struct placement_member 
     return member->id == p->options.id || (entry != NULL && placement_is_participant(entry));
 }
 
-/* True if the query waits for no member. */
+/* Returns whether every member that the query waits for has answered. */
 static bool is_complete(const struct placement *p, const struct placement_query *query)
 {
     for (size_t i = 0; i < query->members_count; i++) {
