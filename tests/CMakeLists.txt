@@ -141,7 +141,7 @@ function(tap)
 endfunction()
 
 tap(PROGRAMS sim_tests node_checkpoint_fuzz SOURCES sim/checkpoint/tap.c LIBRARY weft_node
-    FUNCTIONS checkpoint_report_blockers checkpoint_report_cut checkpoint_next node_take_control)
+    FUNCTIONS checkpoint_report_blockers checkpoint_report_cut checkpoint_next node_receive_control)
 tap(PROGRAMS sim_tests shuffle_cluster_fuzz
     SOURCES sim/streams/cluster.c sim/streams/script.c sim/streams/tap.c LIBRARY weft_shuffle
     FUNCTIONS shuffle_rotate_stale_stages shuffle_streams_attach

@@ -2,27 +2,27 @@
 
 #include "base/hash.h"
 
-uint64_t identity_id(const struct identity_facts *facts)
+uint64_t identity_id(const struct identity_inputs *inputs)
 {
     uint64_t id;
 
-    if (facts->configured_id != 0) {
-        return facts->configured_id;
+    if (inputs->configured_id != 0) {
+        return inputs->configured_id;
     }
-    if (facts->stored_id != 0) {
-        return facts->stored_id;
+    if (inputs->stored_id != 0) {
+        return inputs->stored_id;
     }
-    if (facts->remembers) {
-        return facts->chance % UINT32_MAX + 1;
+    if (inputs->has_data_dir) {
+        return inputs->random % UINT32_MAX + 1;
     }
-    id = hash_xxh3(facts->name) & UINT32_MAX;
+    id = hash_xxh3(inputs->name) & UINT32_MAX;
     return id == 0 ? 1 : id;
 }
 
-uint64_t identity_generation(uint64_t wall_clock_ms, uint64_t kept)
+uint64_t identity_generation(uint64_t wall_clock_ms, uint64_t stored)
 {
-    if (wall_clock_ms > kept) {
+    if (wall_clock_ms > stored) {
         return wall_clock_ms;
     }
-    return kept < UINT64_MAX ? kept + 1 : kept;
+    return stored < UINT64_MAX ? stored + 1 : stored;
 }

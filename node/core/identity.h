@@ -8,15 +8,15 @@
 
 #include "base/bytes.h"
 
-struct identity_facts {
+struct identity_inputs {
     uint64_t configured_id; /* 0 = none */
     uint64_t stored_id; /* 0 = none */
-    bool remembers; /* there is a data_dir */
+    bool has_data_dir; /* there is a data_dir */
     struct bytes name;
-    uint64_t chance;
+    uint64_t random;
 };
 
-uint64_t identity_id(const struct identity_facts *facts);
+uint64_t identity_id(const struct identity_inputs *inputs);
 
-/* max(wall clock, kept + 1), or `kept` if that is the largest number. */
-uint64_t identity_generation(uint64_t wall_clock_ms, uint64_t kept);
+/* max(wall clock, kept + 1), or `stored` if that is the largest number. */
+uint64_t identity_generation(uint64_t wall_clock_ms, uint64_t stored);

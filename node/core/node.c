@@ -25,7 +25,7 @@
 #include "node/core/state/output.h"
 
 enum {
-    BLOCKS_KEPT_BYTES = 16 * 1024 * 1024, /* free blocks kept for reuse */
+    BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* free blocks kept for reuse */
     ALONE_AFTER_MS = 10000, /* without an answer from any seed */
     /* after the first exchange, to learn about all members */
     LISTEN_INTERVALS = 3,
@@ -156,7 +156,7 @@ int node_init(
     }
     n->scratch = xmalloc(sizeof(*n->scratch));
     n->budget.max_bytes = options->memory_budget_bytes;
-    block_pool_init(&n->blocks, &n->budget, BLOCKS_KEPT_BYTES);
+    block_pool_init(&n->blocks, &n->budget, BLOCKS_CACHED_BYTES);
     start_shuffle(n, now_ms);
     node_placement_init(n);
     node_checkpoint_init(n);
@@ -221,12 +221,12 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
 /* The cores must learn of a pause of the process before they see any other event. */
 void node_clock(struct node *n, uint64_t now_us)
 {
-    struct gossip_action late;
+    struct gossip_action pause_event;
 
     node_set_clock(n, now_us);
     gossip_update_clock(&n->gossip, n->now_ms);
-    if (n->gossip.pause_ms != 0 && gossip_next(&n->gossip, &late)) {
-        node_on_gossip(n, &late);
+    if (n->gossip.pause_ms != 0 && gossip_next(&n->gossip, &pause_event)) {
+        node_on_gossip(n, &pause_event);
     }
 }
 
@@ -240,7 +240,7 @@ void node_seeds(struct node *n, const struct addr *addrs, size_t count)
     gossip_seeds(&n->gossip, addrs, count);
 }
 
-void node_has_seeds(struct node *n, bool has_seeds)
+void node_set_has_seeds(struct node *n, bool has_seeds)
 {
     n->options.has_seeds = has_seeds;
 }
@@ -253,10 +253,10 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
 
     node_set_time(n, now_ms);
     if (why != NULL) {
-        node_keys_failed(n, why);
+        node_note_keys_write_failed(n, why);
         return;
     }
-    node_keys_recovered(n);
+    node_note_keys_written(n);
     node_publish_keys(n);
     while ((m = node_next_key_holder(n, &next)) != NULL) {
         if (gossip_member_node_id(m, &id)) {
@@ -283,7 +283,7 @@ void node_begin_draining(struct node *n)
         return;
     }
     set_state(n, NODE_DRAINING);
-    node_act(n, &(struct node_action){.type = NODE_DRAINING_BEGAN});
+    node_queue_action(n, &(struct node_action){.type = NODE_DRAINING_BEGAN});
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, true);
     node_attach_waiting(n); /* they are rejected with a message */
     shuffle_streams_drain(&n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
@@ -296,7 +296,8 @@ static bool is_ready(const struct node *n)
     uint64_t age_ms = n->now_ms - n->life.started_ms;
     uint64_t listened_ms = LISTEN_INTERVALS * n->options.gossip.interval_ms;
 
-    if (n->shuffle_addr.family == ADDR_NONE || n->gossip.self->is_hidden || !node_has_own_id(n)) {
+    if (n->shuffle_addr.family == ADDR_NONE || n->gossip.self->is_hidden ||
+            !node_id_is_uncontested(n)) {
         return false;
     }
     return !n->options.has_seeds || age_ms >= ALONE_AFTER_MS ||
@@ -312,14 +313,14 @@ void node_return_to_joining(struct node *n)
 
 static void become_active(struct node *n)
 {
-    if (node_is_unanswered(n)) {
+    if (node_seeds_never_answered(n)) {
         node_log(n, NODE_WARNING,
                 "no seed has answered in %d s; running alone, and still trying to reach the seeds",
                 ALONE_AFTER_MS / 1000);
     }
     set_state(n, NODE_ACTIVE);
     n->life.active_ms = n->now_ms;
-    node_act(n, &(struct node_action){.type = NODE_READY});
+    node_queue_action(n, &(struct node_action){.type = NODE_READY});
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), true, false);
     node_attach_waiting(n);
 }
@@ -422,7 +423,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_check_members(n);
     node_answer_members(n); /* a suspension may have ended */
     node_retry_clients(n);
-    node_expire_questions(n);
+    node_expire_queries(n);
 }
 
 /* Rounds up, because a tick before the deadline would do nothing and be repeated at once. */

@@ -82,7 +82,7 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
 void node_seeds(struct node *n, const struct addr *addrs, size_t count);
 
 /* Updates `has_seeds` of the options after names were resolved. */
-void node_has_seeds(struct node *n, bool has_seeds);
+void node_set_has_seeds(struct node *n, bool has_seeds);
 
 /* Registers a program that has connected. Returns its client number, or ERR_FULL. While there is
  * no room, the caller should leave new connections waiting, because most clients disconnect

@@ -99,7 +99,8 @@ static void receive_record(
     }
 }
 
-void node_checkpoint_key(struct node *n, const struct gossip_member *m, const struct kv_entry *e)
+void node_checkpoint_read_entry(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *e)
 {
     unsigned kind = 0;
     uint64_t id;
@@ -112,39 +113,39 @@ void node_checkpoint_key(struct node *n, const struct gossip_member *m, const st
         return;
     }
     /* reports first whether the member speaks Weft */
-    (void)node_update_changed(n);
+    (void)node_flush_member_changes(n);
     receive_record(n, id, e->version, kind, e->value);
 }
 
-void node_checkpoint_keys(struct node *n, const struct gossip_member *m)
+void node_checkpoint_read_entries(struct node *n, const struct gossip_member *m)
 {
     for (size_t i = 0; i < KEYS_COUNT; i++) {
         const struct kv_entry *e = kv_state_get(&m->state, bytes_text(KEYS[i]));
 
         if (e != NULL && kv_state_is_reported(&m->state, e)) {
-            node_checkpoint_key(n, m, e);
+            node_checkpoint_read_entry(n, m, e);
         }
     }
 }
 
 /* --- links and streams --- */
 
-void node_take_control(struct node *n, const struct shuffle_pool_action *action)
+void node_receive_control(struct node *n, const struct shuffle_pool_action *action)
 {
     struct shuffle_wire_control control;
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_CONTROL, action->payload, &control)) {
         shuffle_pool_reject(&n->pool, n->now_ms, action->link);
     } else if (control.kind == SHUFFLE_CONTROL_KEYS) {
-        node_take_key_order(n, action, control.text);
+        node_receive_key_order(n, action, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_COMMIT) {
-        node_take_commit(n, action->peer, control.text);
+        node_receive_commit(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_PLACING) {
-        node_take_placing(n, action->peer, control.text);
+        node_receive_placing(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_ASK_INFO) {
         node_answer_query(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_INFO) {
-        node_take_query_answer(n, action->peer, control.text);
+        node_receive_query_answer(n, action->peer, control.text);
     } else if (control.kind < SHUFFLE_CONTROL_ANNOUNCEMENT ||
                control.kind > SHUFFLE_CONTROL_REQUEST) { /* a later version's */
         shuffle_pool_count_unused(&n->pool, action->link);
@@ -153,7 +154,7 @@ void node_take_control(struct node *n, const struct shuffle_pool_action *action)
     }
 }
 
-void node_take_barrier(struct node *n, const struct shuffle_pool_action *action)
+void node_receive_barrier(struct node *n, const struct shuffle_pool_action *action)
 {
     struct shuffle_wire_barrier barrier;
 

@@ -176,7 +176,7 @@ static void pass_outcome(struct node *n, const struct commit_action *action)
         outcome.places_count = r->places_count;
     }
     shuffle_streams_commit_outcome(&n->streams, n->now_ms, &outcome);
-    node_count_ended(n);
+    node_update_ended_sources(n);
 }
 
 bool node_commit_action(
@@ -223,7 +223,7 @@ bool node_commit_action(
     return false;
 }
 
-void node_take_commit(struct node *n, uint64_t peer, struct bytes text)
+void node_receive_commit(struct node *n, uint64_t peer, struct bytes text)
 {
 
     if (!commit_receive(&n->commit, n->now_ms, peer, &n->parse.commit, text)) {

@@ -46,12 +46,13 @@ static size_t read_places(struct node *n, const struct gossip_member *m)
     return count;
 }
 
-static void update_pool(struct node *n, uint64_t id, const struct gossip_member *m, bool weft)
+static void update_pool(
+        struct node *n, uint64_t id, const struct gossip_member *m, bool speaks_weft)
 {
     struct shuffle_peer_facts facts = {
             .id = id,
             .generation = m->id.generation,
-            .speaks_weft = weft,
+            .speaks_weft = speaks_weft,
             .key = node_common_key(n, m),
     };
 
@@ -59,45 +60,47 @@ static void update_pool(struct node *n, uint64_t id, const struct gossip_member 
     (void)shuffle_pool_peer(&n->pool, n->now_ms, &facts);
 }
 
-/* `keys` is the generation that has the node's keys (node_session_keys). */
+/* `session_member` is the generation that has the node's keys (node_session_member). */
 static void update_streams(struct node *n, uint64_t id, const struct gossip_member *newest,
-        const struct gossip_member *keys)
+        const struct gossip_member *session_member)
 {
     struct shuffle_member_sink sinks[NODE_SINKS_MAX];
-    bool weft = node_member_speaks_weft(keys);
+    bool speaks_weft = node_member_speaks_weft(session_member);
     struct shuffle_member facts = {
             .id = id,
-            .generation = node_session_of(n, keys),
+            .generation = node_session_of(n, session_member),
             .live = node_session_is_live(n, newest),
-            .active = node_member_is_in_state(keys, "active"),
-            .draining = node_member_is_in_state(keys, "draining"),
-            .speaks_weft = weft,
-            .can_place = weft && node_member_value(keys, NODE_PLACING_KEY).size > 0,
-            .can_commit = weft && node_member_value(keys, NODE_COMMITS_KEY).size > 0,
+            .active = node_member_is_in_state(session_member, "active"),
+            .draining = node_member_is_in_state(session_member, "draining"),
+            .speaks_weft = speaks_weft,
+            .can_place =
+                    speaks_weft && node_member_value(session_member, NODE_PLACING_KEY).size > 0,
+            .can_commit =
+                    speaks_weft && node_member_value(session_member, NODE_COMMITS_KEY).size > 0,
             .places = n->scratch->places,
-            .places_count = read_places(n, keys),
+            .places_count = read_places(n, session_member),
             .sinks = sinks,
     };
 
     (void)control_read_epochs(
-            &n->parse.commit, node_member_value(keys, NODE_EPOCHS_KEY), &facts.epochs);
-    facts.sinks_count = node_read_sinks(n, keys, sinks);
+            &n->parse.commit, node_member_value(session_member, NODE_EPOCHS_KEY), &facts.epochs);
+    facts.sinks_count = node_read_sinks(n, session_member, sinks);
     shuffle_streams_member(&n->streams, n->now_ms, &facts);
     placement_member_changed(&n->placement, n->now_ms);
     commit_member_changed(&n->commit, n->now_ms, id);
 }
 
 static void update_checkpoint(struct node *n, uint64_t id, const struct gossip_member *newest,
-        const struct gossip_member *keys)
+        const struct gossip_member *session_member)
 {
-    uint64_t session = node_session_of(n, keys);
+    uint64_t session = node_session_of(n, session_member);
     const struct checkpoint_member facts = {
             .id = id,
             .generation = session,
             .live = node_session_is_live(n, newest),
-            .active = node_member_is_in_state(keys, "active"),
-            .draining = node_member_is_in_state(keys, "draining"),
-            .speaks_weft = node_member_speaks_weft(keys),
+            .active = node_member_is_in_state(session_member, "active"),
+            .draining = node_member_is_in_state(session_member, "draining"),
+            .speaks_weft = node_member_speaks_weft(session_member),
             .declared_dead = newest->was_declared_dead ||
                              shuffle_members_was_declared_dead(&n->streams.members, id, session),
     };
@@ -110,7 +113,7 @@ static void update_checkpoint(struct node *n, uint64_t id, const struct gossip_m
 void node_update_member(struct node *n, uint64_t id)
 {
     const struct gossip_member *newest = node_member(n, id);
-    const struct gossip_member *keys;
+    const struct gossip_member *session_member;
 
     if (id == n->options.id) {
         return;
@@ -123,13 +126,13 @@ void node_update_member(struct node *n, uint64_t id)
         checkpoint_member_gone(&n->checkpoint, node_now_us(n), id);
         return;
     }
-    keys = node_session_keys(n, newest);
+    session_member = node_session_member(n, newest);
     update_pool(n, id, newest, node_member_speaks_weft(newest));
-    update_streams(n, id, newest, keys);
-    update_checkpoint(n, id, newest, keys);
+    update_streams(n, id, newest, session_member);
+    update_checkpoint(n, id, newest, session_member);
 }
 
-bool node_update_changed(struct node *n)
+bool node_flush_member_changes(struct node *n)
 {
     uint64_t id = n->members.changed_id;
 
@@ -144,7 +147,7 @@ bool node_update_changed(struct node *n)
 static void note_changed(struct node *n, uint64_t id)
 {
     if (n->members.changed_id != id) {
-        (void)node_update_changed(n);
+        (void)node_flush_member_changes(n);
         n->members.changed_id = id;
     }
 }
@@ -169,7 +172,7 @@ void node_report_silence(struct node *n)
 }
 
 /* Returns true for the KV entries that the shuffle depends on. */
-static bool concerns_shuffle(struct bytes key)
+static bool is_shuffle_entry(struct bytes key)
 {
     return bytes_starts_with(key, bytes_text("weft:")) || bytes_equal_text(key, "shuffle:addr") ||
            bytes_equal_text(key, "node:state");
@@ -265,7 +268,7 @@ static void log_foreign_seed(struct node *n, const struct addr *seed)
 
 /* Returns true if the member's heartbeat has risen for several intervals. A node that has
  * just taken over the address of a dead one does not share it. */
-static bool is_beating(const struct node *n, const struct gossip_member *m)
+static bool has_steady_heartbeat(const struct node *n, const struct gossip_member *m)
 {
     uint64_t interval_ms = n->options.gossip.interval_ms;
     uint64_t silence_ms;
@@ -276,7 +279,8 @@ static bool is_beating(const struct node *n, const struct gossip_member *m)
                    n->now_ms - m->added_ms > SHARED_INTERVALS * interval_ms);
 }
 
-static void log_shared(struct node *n, const struct gossip_member *a, const struct gossip_member *b)
+static void log_shared_address(
+        struct node *n, const struct gossip_member *a, const struct gossip_member *b)
 {
     char names[2][NODE_PEER_BYTES];
     char addr[ADDR_TEXT_BYTES];
@@ -310,9 +314,9 @@ void node_check_members(struct node *n)
         const struct gossip_member *other = n->gossip.members.list[i];
 
         if (addr_equal(&other->id.addr, &m->id.addr) &&
-                !bytes_equal(other->id.node_id, m->id.node_id) && is_beating(n, m) &&
-                is_beating(n, other)) {
-            log_shared(n, m, other);
+                !bytes_equal(other->id.node_id, m->id.node_id) && has_steady_heartbeat(n, m) &&
+                has_steady_heartbeat(n, other)) {
+            log_shared_address(n, m, other);
         }
     }
 }
@@ -328,7 +332,7 @@ static void follow_generation(struct node *n, const struct gossip_member *m)
         return;
     }
     note_changed(n, id);
-    node_checkpoint_keys(n, newest);
+    node_checkpoint_read_entries(n, newest);
     if (gossip_id_compare(&newest->id, &m->id) < 0) {
         node_notify_liveness(n, newest);
     }
@@ -352,7 +356,7 @@ static void on_liveness(struct node *n, const struct gossip_member *m)
 }
 
 /* Returns true for the KV entries that `weft members` shows. */
-static bool is_shown(struct bytes key)
+static bool is_shown_in_members(struct bytes key)
 {
     return bytes_starts_with(key, bytes_text("node:")) || bytes_equal_text(key, "shuffle:addr");
 }
@@ -360,7 +364,7 @@ static bool is_shown(struct bytes key)
 void node_on_gossip(struct node *n, const struct gossip_action *event)
 {
     const struct gossip_member *m = event->member;
-    bool concerns = true;
+    bool affects_shuffle = true;
     uint64_t id;
 
     if (n->options.trace != NULL) {
@@ -399,12 +403,12 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         break;
     case GOSSIP_KEY:
         log_leaving(n, event);
-        node_notify_key_changed(n, event);
-        if (is_shown(event->entry->node.key)) {
+        node_notify_kv_changed(n, event);
+        if (is_shown_in_members(event->entry->node.key)) {
             node_event_member(n, m);
         }
-        node_checkpoint_key(n, m, event->entry);
-        concerns = concerns_shuffle(event->entry->node.key);
+        node_checkpoint_read_entry(n, m, event->entry);
+        affects_shuffle = is_shuffle_entry(event->entry->node.key);
         break;
     case GOSSIP_BEATING:
         follow_generation(n, m);
@@ -415,7 +419,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
     case GOSSIP_ADDED:
         break;
     }
-    if (concerns && gossip_member_node_id(m, &id)) {
+    if (affects_shuffle && gossip_member_node_id(m, &id)) {
         note_changed(n, id);
     }
 }

@@ -54,7 +54,7 @@ void node_update_member(struct node *n, uint64_t id);
 /* Calls node_update_member for the member whose KV entries changed last. Gossip reports one
  * entry at a time, and this function passes the changes on together. Returns false if none are
  * pending. */
-bool node_update_changed(struct node *n);
+bool node_flush_member_changes(struct node *n);
 
 /* Tells the streams when each dead member last sent data over a connection. */
 void node_report_silence(struct node *n);
@@ -82,16 +82,17 @@ void node_publish_epoch_floor(struct node *n);
 
 /* Passes a changed KV entry to the checkpoint core, if it is a checkpoint record of a member's
  * newest generation. */
-void node_checkpoint_key(struct node *n, const struct gossip_member *m, const struct kv_entry *e);
+void node_checkpoint_read_entry(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *e);
 
 /* Passes on all checkpoint records of a member that has become its node's newest generation. */
-void node_checkpoint_keys(struct node *n, const struct gossip_member *m);
+void node_checkpoint_read_entries(struct node *n, const struct gossip_member *m);
 
 /* Dispatches a CONTROL frame by its kind. */
-void node_take_control(struct node *n, const struct shuffle_pool_action *action);
+void node_receive_control(struct node *n, const struct shuffle_pool_action *action);
 
 /* Passes a Barrier frame to the streams. */
-void node_take_barrier(struct node *n, const struct shuffle_pool_action *action);
+void node_receive_barrier(struct node *n, const struct shuffle_pool_action *action);
 
 /* Tells the checkpoint core which stages need a new placement. */
 void node_update_rotation(struct node *n);
@@ -116,7 +117,7 @@ uint64_t node_commit_deadline_ms(const struct node *n);
 void node_publish_commits(struct node *n);
 
 /* Passes the text of a CONTROL frame to the commit core. */
-void node_take_commit(struct node *n, uint64_t peer, struct bytes text);
+void node_receive_commit(struct node *n, uint64_t peer, struct bytes text);
 
 /* Tells the commit core whether this node may take part. A fenced node may not, because it may
  * have been declared dead and another node may be leading. */
@@ -131,10 +132,10 @@ bool node_commit_action(
 void node_placement_init(struct node *n);
 
 /* Passes the text of a CONTROL frame to the placement core. */
-void node_take_placing(struct node *n, uint64_t peer, struct bytes text);
+void node_receive_placing(struct node *n, uint64_t peer, struct bytes text);
 
 /* Performs all actions of the placement core; true if there were any. */
-bool node_settle_placement(struct node *n);
+bool node_drain_placement(struct node *n);
 
 /* --- node_local.c: local clients --- */
 

@@ -29,7 +29,7 @@ static void refuse_program(struct node *n, uint32_t client, const char *sentence
     shuffle_wire_encode(&w, SHUFFLE_TAG_STATE, &state);
     assert(!w.failed);
     local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
-    local_end(&n->local, client);
+    local_disconnect(&n->local, client);
 }
 
 /* A program cannot attach until the node is active. Its ATTACH frame and all later frames are
@@ -48,14 +48,15 @@ static void wait_until_active(
     local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
 }
 
-static void continue_run(struct node *n, uint32_t client, const struct shuffle_wire_attach *attach)
+static void resume_earlier_run(
+        struct node *n, uint32_t client, const struct shuffle_wire_attach *attach)
 {
     struct bytes digits = shuffle_attach_parts(attach).since;
     uint64_t since;
 
     if (shuffle_role_commits(attach->role) && bytes_to_u64(digits, &since)) {
         shuffle_streams_set_since(&n->streams, node_program_of(client), since);
-        node_count_ended(n);
+        node_update_ended_sources(n);
     }
 }
 
@@ -65,7 +66,7 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
     struct error why;
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_ATTACH, frame->payload, &attach)) {
-        local_end(&n->local, client);
+        local_disconnect(&n->local, client);
     } else if (!node_admit_long_lived(n, client, &why)) {
         refuse_program(n, client, why.text);
     } else if (n->state == NODE_JOINING) {
@@ -79,55 +80,55 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
                 "this node was paused, and is checking whether the others declared it dead");
     } else {
         shuffle_streams_attach(&n->streams, n->now_ms, node_program_of(client), &attach);
-        continue_run(n, client, &attach);
+        resume_earlier_run(n, client, &attach);
     }
 }
 
-static void take_call(struct node *n, uint32_t client, struct bytes payload)
+static void handle_call(struct node *n, uint32_t client, struct bytes payload)
 {
     struct shuffle_wire_call call;
 
     if (shuffle_wire_decode(SHUFFLE_TAG_CALL, payload, &call)) {
         node_request(n, client, &call);
     } else {
-        local_end(&n->local, client);
+        local_disconnect(&n->local, client);
     }
 }
 
-/* Takes ownership of `own`, the block that contains the frame, or NULL. */
-static void take_program_frame(
-        struct node *n, uint32_t client, const struct frame *frame, struct block *own)
+/* Takes ownership of `block`, the block that contains the frame, or NULL. */
+static void handle_client_frame(
+        struct node *n, uint32_t client, const struct frame *frame, struct block *block)
 {
-    bool is_fine = true;
+    bool is_valid = true;
 
     if (n->local.clients[client].wait == LOCAL_WAIT_ACTIVE) {
         local_stash(&n->local, client, frame);
     } else if (frame->tag == SHUFFLE_TAG_CALL) {
-        take_call(n, client, frame->payload);
+        handle_call(n, client, frame->payload);
     } else if (frame->tag == SHUFFLE_TAG_ATTACH) {
         attach_client(n, client, frame);
     } else {
-        is_fine = shuffle_streams_on_client_frame(
-                &n->streams, n->now_ms, node_program_of(client), frame->tag, frame->payload, own);
-        own = NULL;
+        is_valid = shuffle_streams_on_client_frame(
+                &n->streams, n->now_ms, node_program_of(client), frame->tag, frame->payload, block);
+        block = NULL;
     }
-    block_free(own);
-    if (!is_fine) {
-        local_end(&n->local, client);
+    block_free(block);
+    if (!is_valid) {
+        local_disconnect(&n->local, client);
     }
 }
 
-static void take_program_frames(struct node *n, uint32_t client)
+static void handle_client_frames(struct node *n, uint32_t client)
 {
     struct frame frame;
     enum local_input input;
 
     while ((input = local_next_frame(&n->local, client, &frame)) == LOCAL_FRAME) {
-        take_program_frame(n, client, &frame, local_take(&n->local, client));
+        handle_client_frame(n, client, &frame, local_take_frame_block(&n->local, client));
     }
     if (input == LOCAL_TOO_LONG &&
             !shuffle_streams_client_too_long(&n->streams, n->now_ms, node_program_of(client))) {
-        local_end(&n->local, client);
+        local_disconnect(&n->local, client);
     }
 }
 
@@ -136,7 +137,7 @@ void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, stru
     node_set_time(n, now_ms);
     n->has_input = true;
     local_feed(&n->local, client, bytes);
-    take_program_frames(n, client);
+    handle_client_frames(n, client);
 }
 
 void node_remove_client(struct node *n, uint32_t client)
@@ -163,7 +164,7 @@ void node_client_written(struct node *n, uint32_t client, size_t bytes)
 }
 
 /* Handles the stored frames, starting with ATTACH. */
-static void take_stash(struct node *n, uint32_t client)
+static void replay_stashed_frames(struct node *n, uint32_t client)
 {
     struct block *stash = local_unstash(&n->local, client);
     struct bytes rest = stash == NULL ? bytes_of(NULL, 0) : block_bytes(stash);
@@ -171,7 +172,7 @@ static void take_stash(struct node *n, uint32_t client)
     size_t size;
 
     while (frame_peek(rest, &frame, &size) == FRAME_WHOLE) {
-        take_program_frame(n, client, &frame, NULL);
+        handle_client_frame(n, client, &frame, NULL);
         rest = bytes_skip(rest, size);
     }
     block_free(stash);
@@ -185,7 +186,7 @@ void node_attach_waiting(struct node *n)
         if (c->role != LOCAL_FREE && c->wait == LOCAL_WAIT_ACTIVE) {
             c->wait = LOCAL_WAIT_NONE;
             local_pause(&n->local, i, false);
-            take_stash(n, i);
+            replay_stashed_frames(n, i);
         }
     }
 }
@@ -193,8 +194,8 @@ void node_attach_waiting(struct node *n)
 void node_retry_clients(struct node *n)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if (local_retry(&n->local, i)) {
-            take_program_frames(n, i);
+        if (local_retry_reservation(&n->local, i)) {
+            handle_client_frames(n, i);
         }
     }
 }

@@ -36,7 +36,7 @@ enum step {
  * that none are dropped when many members change at once. */
 static bool has_room_to_log(const struct node *n)
 {
-    return n->own.count < NODE_OWN_MAX / 2;
+    return n->own.count < NODE_QUEUED_ACTIONS_MAX / 2;
 }
 
 static enum step next_own(struct node *n, struct node_action *action)
@@ -77,7 +77,7 @@ static enum step next_of_gossip(struct node *n, struct node_action *action)
             return RETURNED;
         }
     }
-    return node_update_changed(n) ? PASSED_ON : step;
+    return node_flush_member_changes(n) ? PASSED_ON : step;
 }
 
 static enum step next_of_streams(struct node *n, struct node_action *action)
@@ -99,7 +99,7 @@ static enum step next_of_streams(struct node *n, struct node_action *action)
 static enum step next_of_placement(struct node *n, struct node_action *action)
 {
     (void)action;
-    return node_settle_placement(n) ? PASSED_ON : QUIET;
+    return node_drain_placement(n) ? PASSED_ON : QUIET;
 }
 
 /* Tells the streams which stages are left after new placements may have evicted others. */
@@ -151,7 +151,7 @@ static enum step next_of_checkpoint(struct node *n, struct node_action *action)
     return node_checkpoint_action(n, &next, action) ? RETURNED : PASSED_ON;
 }
 
-static enum step next_of_life(struct node *n, struct node_action *action)
+static enum step next_of_life_cycle(struct node *n, struct node_action *action)
 {
     (void)action;
     return node_advance(n) ? PASSED_ON : QUIET;
@@ -169,7 +169,7 @@ static enum step next_of_local(struct node *n, struct node_action *action)
     return RETURNED;
 }
 
-static enum step next_of_end(struct node *n, struct node_action *action)
+static enum step next_of_exit(struct node *n, struct node_action *action)
 {
     return node_next_exit(n, action) ? RETURNED : QUIET;
 }
@@ -178,7 +178,7 @@ bool node_next(struct node *n, struct node_action *action)
 {
     static enum step (*const cores[])(struct node *, struct node_action *) = {next_own,
             next_of_pool, next_of_gossip, next_of_streams, next_of_placement, next_of_commit,
-            next_of_checkpoint, next_of_life, next_of_local, next_of_end};
+            next_of_checkpoint, next_of_life_cycle, next_of_local, next_of_exit};
     size_t i = 0;
 
     while (i < COUNT_OF(cores)) {

@@ -10,7 +10,7 @@ void node_placement_init(struct node *n)
     placement_init(&n->placement, &options, &n->streams.members);
 }
 
-void node_take_placing(struct node *n, uint64_t peer, struct bytes text)
+void node_receive_placing(struct node *n, uint64_t peer, struct bytes text)
 {
     struct control_placing message;
 
@@ -75,7 +75,7 @@ static void perform_placement(struct node *n, const struct placement_action *act
     }
 }
 
-bool node_settle_placement(struct node *n)
+bool node_drain_placement(struct node *n)
 {
     struct placement_action action;
     bool is_active = n->state == NODE_ACTIVE;

@@ -27,16 +27,17 @@ static void reconnect(struct node *n)
     }
 }
 
-/* Takes a generation above `past`, and keeps the node's KV entries. */
-static void raise_generation(struct node *n, uint64_t past)
+/* Takes a generation above `floor_generation`, and keeps the node's KV entries. */
+static void raise_generation(struct node *n, uint64_t floor_generation)
 {
-    uint64_t generation = past;
+    uint64_t generation = floor_generation;
 
     do {
         generation++;
     } while (!gossip_change_identity(&n->gossip, generation, &n->options.gossip_addr));
     n->options.generation = generation;
-    node_act(n, &(struct node_action){.type = NODE_STORE_GENERATION, .generation = generation});
+    node_queue_action(
+            n, &(struct node_action){.type = NODE_STORE_GENERATION, .generation = generation});
     n->pool.options.generation = generation;
 }
 
@@ -47,10 +48,10 @@ static void announce_generation(struct node *n)
     reconnect(n);
 }
 
-/* Begins a new session with a generation above `past`. No program may be attached. */
-static void begin_session(struct node *n, uint64_t past)
+/* Begins a new session with a generation above `floor_generation`. No program may be attached. */
+static void begin_session(struct node *n, uint64_t floor_generation)
 {
-    raise_generation(n, past);
+    raise_generation(n, floor_generation);
     n->session = n->options.generation;
     shuffle_streams_generation(&n->streams, n->session);
     checkpoint_set_generation(&n->checkpoint, node_now_us(n), n->session);
@@ -59,13 +60,13 @@ static void begin_session(struct node *n, uint64_t past)
 }
 
 /* All streams fail, and the node rejoins. */
-static void rejoin(struct node *n, uint64_t past, const char *fate)
+static void rejoin(struct node *n, uint64_t floor_generation, const char *reason)
 {
-    shuffle_streams_declared_dead(&n->streams, n->now_ms, fate);
+    shuffle_streams_declared_dead(&n->streams, n->now_ms, reason);
     if (n->state == NODE_ACTIVE) {
         node_return_to_joining(n);
     }
-    begin_session(n, past);
+    begin_session(n, floor_generation);
 }
 
 /* Takes a generation above that of a silent member with this node's id. If this node is joining,
@@ -150,7 +151,7 @@ void node_rejoin(struct node *n)
  * id. The random distance keeps two clones from choosing the same generation. */
 void node_on_cloned_identity(struct node *n)
 {
-    uint64_t chance = node_now_us(n) % CLONE_DISTANCE_MAX;
+    uint64_t random_offset = node_now_us(n) % CLONE_DISTANCE_MAX;
 
     if (!may_rejoin(n) || !node_may_log_again(n, &n->rejoin.clone_logged_ms)) {
         return;
@@ -159,7 +160,7 @@ void node_on_cloned_identity(struct node *n)
             "the cluster has newer KV entries from this node than the node itself, so it was "
             "restored from a snapshot or cloned; rejoining the cluster, which disconnects local "
             "sources and sinks");
-    rejoin(n, n->options.generation + chance, "was restored from a snapshot or cloned");
+    rejoin(n, n->options.generation + random_offset, "was restored from a snapshot or cloned");
 }
 
 /* --- addresses --- */
@@ -169,7 +170,7 @@ void node_on_cloned_identity(struct node *n)
 static bool may_keep_session(const struct node *n)
 {
     return n->state == NODE_ACTIVE && !n->checkpoint.is_fenced && !n->streams.is_fenced &&
-           node_all_know_sessions(n);
+           node_all_support_sessions(n);
 }
 
 void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
@@ -200,7 +201,7 @@ void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *go
 
 void node_check_session(struct node *n)
 {
-    if (n->session == n->options.generation || !may_rejoin(n) || node_all_know_sessions(n)) {
+    if (n->session == n->options.generation || !may_rejoin(n) || node_all_support_sessions(n)) {
         return;
     }
     node_log(n, NODE_WARNING,

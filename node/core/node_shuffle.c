@@ -31,10 +31,10 @@ static void detach_lost_sinks(struct node *n)
     }
 }
 
-static void take_peer_frame(struct node *n, const struct shuffle_pool_action *action)
+static void on_peer_frame(struct node *n, const struct shuffle_pool_action *action)
 {
     if (action->tag == SHUFFLE_TAG_CONTROL) {
-        node_take_control(n, action);
+        node_receive_control(n, action);
         detach_lost_sinks(n);
         return;
     }
@@ -44,12 +44,12 @@ static void take_peer_frame(struct node *n, const struct shuffle_pool_action *ac
     }
 }
 
-static void take_laminar(struct node *n, const struct shuffle_pool_action *action)
+static void on_laminar_frame(struct node *n, const struct shuffle_pool_action *action)
 {
     struct shuffle_wire_vnode_data data;
 
     if (action->tag == SHUFFLE_TAG_BARRIER) {
-        node_take_barrier(n, action);
+        node_receive_barrier(n, action);
         return;
     }
     if (action->tag != SHUFFLE_TAG_VNODE_DATA ||
@@ -79,7 +79,7 @@ void node_check_port(struct node *n, uint64_t id)
     }
 }
 
-static void take_closed_port(struct node *n, uint64_t id)
+static void on_port_closed(struct node *n, uint64_t id)
 {
     const struct gossip_member *m = member_with_port(n, id);
 
@@ -90,7 +90,7 @@ static void take_closed_port(struct node *n, uint64_t id)
 
 /* Handles a closed connection. The peer may have been killed, in which case its kernel closed
  * the connection. On links without acknowledgements, frames in transit may have been lost. */
-static void take_down(struct node *n, const struct shuffle_pool_action *action)
+static void on_link_down(struct node *n, const struct shuffle_pool_action *action)
 {
     if (action->reason == SHUFFLE_REASON_NONE || action->reason == SHUFFLE_REASON_LOST) {
         node_check_port(n, action->peer);
@@ -118,13 +118,13 @@ static void log_unreachable(struct node *n, uint64_t peer, const char *why)
 }
 
 /* The frames that waited for the link were not sent. */
-static void take_unreachable(struct node *n, const struct shuffle_pool_action *action)
+static void on_peer_unreachable(struct node *n, const struct shuffle_pool_action *action)
 {
     const struct shuffle_laminar_loss loss = {UINT64_MAX, UINT64_MAX};
 
     log_unreachable(n, action->peer, action->text);
     if (action->is_port_closed) {
-        take_closed_port(n, action->peer);
+        on_port_closed(n, action->peer);
     }
     shuffle_streams_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
     shuffle_streams_unreachable(&n->streams, n->now_ms, action->peer, action->text);
@@ -157,16 +157,16 @@ bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
         }
         break;
     case SHUFFLE_POOL_DOWN:
-        take_down(n, action);
+        on_link_down(n, action);
         break;
     case SHUFFLE_POOL_UNREACHABLE:
-        take_unreachable(n, action);
+        on_peer_unreachable(n, action);
         break;
     case SHUFFLE_POOL_FRAME:
-        take_peer_frame(n, action);
+        on_peer_frame(n, action);
         break;
     case SHUFFLE_POOL_LAMINAR:
-        take_laminar(n, action);
+        on_laminar_frame(n, action);
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
         shuffle_streams_barrier_sent(
@@ -183,7 +183,7 @@ bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
 
 /* Asks for a connection. If that takes long, waiting sources report the peer's name and
  * address. */
-static void want(struct node *n, uint64_t peer)
+static void request_connection(struct node *n, uint64_t peer)
 {
     char text[NODE_PEER_BYTES + 4 + ADDR_TEXT_BYTES];
     char address[ADDR_TEXT_BYTES];
@@ -250,13 +250,13 @@ static void publish_place(struct node *n, const struct shuffle_streams_action *a
 
 static void answer_summary(struct node *n, const struct shuffle_streams_action *action)
 {
-    char *json = report_summary(action->rows, action->rows_count);
+    char *json = report_source_summary(action->rows, action->rows_count);
 
     node_answer(n, node_client_of(action->client), 0, 0, true, json);
     report_free(json);
 }
 
-static void want_commit(struct node *n, const struct shuffle_streams_action *action)
+static void request_commit(struct node *n, const struct shuffle_streams_action *action)
 {
     struct shuffle_sink_id lost = {0};
 
@@ -267,7 +267,7 @@ static void want_commit(struct node *n, const struct shuffle_streams_action *act
             &n->commit, n->now_ms, action->stage, action->has_lost_sink ? &lost : NULL);
 }
 
-static void want_name(struct node *n, const struct shuffle_streams_action *action)
+static void request_source_name(struct node *n, const struct shuffle_streams_action *action)
 {
     const struct shuffle_name wanted = {.stage = action->stage,
             .name = action->name,
@@ -286,7 +286,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
 
     switch (action->type) {
     case SHUFFLE_STREAMS_WANT:
-        want(n, action->peer);
+        request_connection(n, action->peer);
         break;
     case SHUFFLE_STREAMS_FRAME:
         (void)shuffle_pool_frame(
@@ -311,7 +311,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         answer_summary(n, action);
         break;
     case SHUFFLE_STREAMS_CLIENT_CLOSE:
-        local_end(&n->local, node_client_of(action->client));
+        local_disconnect(&n->local, node_client_of(action->client));
         break;
     case SHUFFLE_STREAMS_PUBLISH_SINKS:
         n->sinks_changed = true;
@@ -351,10 +351,10 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         commit_report_blocked(&n->commit, n->now_ms, &n->streams.commit->blocked);
         break;
     case SHUFFLE_STREAMS_NAME_WANTED:
-        want_name(n, action);
+        request_source_name(n, action);
         break;
     case SHUFFLE_STREAMS_COMMIT_WANTED:
-        want_commit(n, action);
+        request_commit(n, action);
         break;
     case SHUFFLE_STREAMS_CUT:
         checkpoint_report_cut(&n->checkpoint, node_now_us(n), action->barrier.cut_id, action->event,

@@ -40,7 +40,7 @@ static bool local_address_towards(const struct addr *target, struct addr *host)
 
 /* An address can be bound only if the machine has it. Other errors say nothing
  * about the address. */
-bool advertise_is_here(const struct addr *addr)
+bool advertise_is_local_address(const struct addr *addr)
 {
     struct addr host = *addr;
     struct sockaddr_storage sa;
@@ -61,7 +61,7 @@ bool advertise_is_here(const struct addr *addr)
 
 /* --- candidates --- */
 
-enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank way)
+enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank source_rank)
 {
     if (addr_is_loopback(host)) {
         return ADVERTISE_LOOPBACK;
@@ -69,14 +69,14 @@ enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank 
     if (host->family == ADDR_IPV4 && host->octets[0] == 169 && host->octets[1] == 254) {
         return ADVERTISE_LINK_LOCAL;
     }
-    return way;
+    return source_rank;
 }
 
 /* Keeps the first of two candidates with the same rank. */
 static void consider(
-        struct advertise_choice *best, const struct addr *host, enum advertise_rank way)
+        struct advertise_choice *best, const struct addr *host, enum advertise_rank source_rank)
 {
-    enum advertise_rank rank = advertise_rank(host, way);
+    enum advertise_rank rank = advertise_rank(host, source_rank);
 
     if (best->host.family == ADDR_NONE || rank < best->rank) {
         best->host = *host;
@@ -94,25 +94,26 @@ static bool is_served(const struct addr *bind, const struct addr *target)
 /* Returns true if the seed is this node. It must have our port, and its host must be either
  * `host`, the local address of the route to it, or a loopback address, to which a machine's own
  * name often resolves. */
-static bool is_ours(const struct addr *seed, const struct addr *bind, const struct addr *host)
+static bool is_own_seed_via(
+        const struct addr *seed, const struct addr *bind, const struct addr *host)
 {
     return seed->port == bind->port && (addr_is_loopback(seed) || addr_same_host(seed, host));
 }
 
 /* Returns true if the seed is this node. The route to an address of this machine starts at that
  * address. Trying to bind would prove less, because the system may allow binding to any address. */
-static bool is_ourselves(const struct addr *seed, const struct addr *bind)
+static bool is_own_seed(const struct addr *seed, const struct addr *bind)
 {
     struct addr host;
 
     if (!addr_is_wildcard(bind)) {
         return addr_equal(seed, bind);
     }
-    return local_address_towards(seed, &host) && is_ours(seed, bind, &host);
+    return local_address_towards(seed, &host) && is_own_seed_via(seed, bind, &host);
 }
 
 /* A host name may also have addresses of a family that the socket does not serve. */
-bool advertise_has_others(const struct addr *bind, const struct addr *advertised,
+bool advertise_has_other_seeds(const struct addr *bind, const struct addr *advertised,
         const struct addr *seeds, size_t seed_count)
 {
     size_t ours = 0;
@@ -121,7 +122,7 @@ bool advertise_has_others(const struct addr *bind, const struct addr *advertised
         if (!is_served(bind, &seeds[i])) {
             continue;
         }
-        if (!addr_equal(&seeds[i], advertised) && !is_ourselves(&seeds[i], bind)) {
+        if (!addr_equal(&seeds[i], advertised) && !is_own_seed(&seeds[i], bind)) {
             return true;
         }
         ours++;
@@ -129,15 +130,16 @@ bool advertise_has_others(const struct addr *bind, const struct addr *advertised
     return ours == 0;
 }
 
-/* Considers the local address of the route to each target, with the rank `way`. */
+/* Considers the local address of the route to each target, with the rank `source_rank`. */
 static void consider_targets(struct advertise_choice *best, const struct addr *bind,
-        const struct addr *targets, size_t count, enum advertise_rank way)
+        const struct addr *targets, size_t count, enum advertise_rank source_rank)
 {
     struct addr host;
 
     for (size_t i = 0; i < count; i++) {
         if (is_served(bind, &targets[i]) && local_address_towards(&targets[i], &host)) {
-            consider(best, &host, is_ours(&targets[i], bind, &host) ? ADVERTISE_ROUTE : way);
+            consider(best, &host,
+                    is_own_seed_via(&targets[i], bind, &host) ? ADVERTISE_ROUTE : source_rank);
         }
     }
 }
@@ -163,7 +165,7 @@ static void consider_interfaces(struct advertise_choice *best, const struct addr
         if (!is_candidate(i, bind, &host)) {
             continue;
         }
-        if (advertise_is_here(&host)) {
+        if (advertise_is_local_address(&host)) {
             consider(best, &host, ADVERTISE_INTERFACE);
         } else {
             best->pending = host;
@@ -176,7 +178,7 @@ static void consider_interfaces(struct advertise_choice *best, const struct addr
 struct advertise_choice advertise_auto(
         const struct addr *bind, const struct addr *seeds, size_t seed_count)
 {
-    static const struct addr unused[] = {
+    static const struct addr documentation_addrs[] = {
             {9, ADDR_IPV6, {0x20, 0x01, 0x0d, 0xb8, [15] = 1}}, {9, ADDR_IPV4, {192, 0, 2, 1}}};
     const struct addr loopback = addr_ipv4(127, 0, 0, 1, 0);
     struct advertise_choice best = {.host = *bind, .rank = ADVERTISE_SEED};
@@ -188,7 +190,7 @@ struct advertise_choice advertise_auto(
     best = (struct advertise_choice){.rank = ADVERTISE_LOOPBACK};
     consider_targets(&best, bind, seeds, seed_count, ADVERTISE_SEED);
     if (best.rank > ADVERTISE_SEED) {
-        consider_targets(&best, bind, unused, 2, ADVERTISE_ROUTE);
+        consider_targets(&best, bind, documentation_addrs, 2, ADVERTISE_ROUTE);
     }
     if (best.rank > ADVERTISE_ROUTE) {
         consider_interfaces(&best, bind);

@@ -18,7 +18,7 @@
  * advertise_towards_peers corrects the choice from the routes to them.
  *
  * Addresses appear, change and disappear at any time, so the caller searches again
- * while the current one has a low rank or is gone (advertise_is_here). */
+ * while the current one has a low rank or is gone (advertise_is_local_address). */
 #pragma once
 
 #include "base/addr.h"
@@ -42,8 +42,8 @@ struct advertise_choice {
     struct addr pending;
 };
 
-/* The rank of an address whose source has the rank `way`. */
-enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank way);
+/* The rank of an address whose source has the rank `source_rank`. */
+enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank source_rank);
 
 /* The host to advertise for a socket bound to `bind`. `seeds` are resolved
  * addresses. */
@@ -52,7 +52,7 @@ struct advertise_choice advertise_auto(
 
 /* Returns true unless all seeds are this node itself, which is bound to `bind` and advertises
  * `advertised`. */
-bool advertise_has_others(const struct addr *bind, const struct addr *advertised,
+bool advertise_has_other_seeds(const struct addr *bind, const struct addr *advertised,
         const struct addr *seeds, size_t seed_count);
 
 /* Sets `best` to the address to advertise, judging by the routes to at most GOSSIP_REACH_PEERS
@@ -63,4 +63,4 @@ bool advertise_towards_peers(const struct addr *bind, const struct addr *adverti
         const struct addr *peers, size_t peer_count, struct addr *best);
 
 /* True if this machine has the address and can use it; the port is ignored. */
-bool advertise_is_here(const struct addr *addr);
+bool advertise_is_local_address(const struct addr *addr);

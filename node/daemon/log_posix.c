@@ -126,7 +126,7 @@ static struct log_repeat *find_repeat(struct log *log, const struct log_repeat *
 }
 
 /* Writes the repeat count of the oldest remembered message, and forgets the message. */
-static void end_oldest(struct log *log)
+static void flush_oldest(struct log *log)
 {
     if (log->repeats[0].count > 0) {
         write_line(log, &log->repeats[0]);
@@ -138,15 +138,15 @@ static void end_oldest(struct log *log)
 static void remember(struct log *log, const struct log_repeat *message)
 {
     if (log->repeats_count == LOG_REPEATS_MAX) {
-        end_oldest(log);
+        flush_oldest(log);
     }
     log->repeats[log->repeats_count++] = *message;
 }
 
-void log_end(struct log *log)
+void log_flush_repeats(struct log *log)
 {
     while (log->repeats_count > 0) {
-        end_oldest(log);
+        flush_oldest(log);
     }
 }
 
@@ -157,7 +157,7 @@ void log_tick(struct log *log, uint64_t now_ms)
     while (log->repeats_count > 0 && now_ms - log->repeats[0].written_ms >= LOG_REPEAT_MS) {
         struct log_repeat oldest = log->repeats[0];
 
-        end_oldest(log);
+        flush_oldest(log);
         if (oldest.count > 0) {
             oldest.count = 0;
             oldest.written_ms = now_ms;
@@ -179,7 +179,7 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
     (void)vsnprintf(message.text.text, sizeof(message.text.text), format, args);
     va_end(args);
     if (level < LOG_WARN) {
-        log_end(log);
+        log_flush_repeats(log);
         write_line(log, &message);
         return;
     }

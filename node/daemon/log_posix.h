@@ -46,4 +46,4 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
 void log_tick(struct log *log, uint64_t now_ms);
 
 /* Writes all counts. */
-void log_end(struct log *log);
+void log_flush_repeats(struct log *log);

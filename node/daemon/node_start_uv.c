@@ -26,7 +26,7 @@ enum {
 
 /* --- identity --- */
 
-static uint64_t draw(void)
+static uint64_t random_u64(void)
 {
     uint64_t chance = 0;
 
@@ -58,18 +58,18 @@ static uint64_t wall_clock_ms(void)
 static int choose_identity(struct process *p, struct error *err)
 {
     int code = store_open(&p->store, p->conf->node.data_dir, err);
-    struct identity_facts facts = {
+    struct identity_inputs facts = {
             .configured_id = p->conf->node.id,
             .stored_id = p->store.id,
-            .remembers = p->conf->node.data_dir[0] != '\0',
+            .has_data_dir = p->conf->node.data_dir[0] != '\0',
             .name = bytes_text(p->name),
-            .chance = draw(),
+            .random = random_u64(),
     };
 
     if (code != 0) {
         return code;
     }
-    return store_save(&p->store, identity_id(&facts),
+    return store_write_identity(&p->store, identity_id(&facts),
             identity_generation(wall_clock_ms(), p->store.generation), err);
 }
 
@@ -164,15 +164,15 @@ static struct addr shuffle_address(const struct process *p, const struct addr *g
 
 /* True if a seed is another node, or may be: a name without addresses can be any
  * node. */
-static bool has_others_to_ask(const struct process *p)
+static bool has_other_seeds(const struct process *p)
 {
     struct addr seeds[SEEDS_ADDRS_MAX];
     size_t count = seeds_uv_addrs(&p->seeds, seeds);
 
     return p->conf->cluster.seed.count > 0 &&
-           (!seeds_uv_known(&p->seeds) ||
-                   advertise_has_others(gossip_udp_uv_bound(&p->gossip_udp_uv), &p->advertised.host,
-                           seeds, count));
+           (!seeds_uv_all_resolved(&p->seeds) ||
+                   advertise_has_other_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv),
+                           &p->advertised.host, seeds, count));
 }
 
 /* --- node and sockets --- */
@@ -182,7 +182,7 @@ static void fill_options(struct process *p, struct node_options *o, const struct
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
 
     *o = node_options_of(p->conf);
-    o->has_seeds = has_others_to_ask(p);
+    o->has_seeds = has_other_seeds(p);
     o->id = p->store.id;
     o->generation = p->store.generation;
     o->name = p->name;
@@ -197,7 +197,7 @@ static void fill_options(struct process *p, struct node_options *o, const struct
     o->is_insecure = p->conf->security.insecure;
     o->cores = cores > 0 ? (unsigned)cores : 1;
     o->memory_bytes = uv_get_total_memory();
-    o->seed = draw();
+    o->seed = random_u64();
 }
 
 /* The node's end of a turn must run before that of the shuffle, which writes its
@@ -214,7 +214,7 @@ static int start_shuffle(struct process *p, struct error *err)
     struct addr advertise;
     int code;
 
-    p->shuffle_tcp.on_turn = process_on_fed;
+    p->shuffle_tcp.on_turn = process_on_input;
     p->shuffle_tcp.owner = p;
     shuffle_tcp_init(&p->shuffle_tcp, &p->loop, &p->node.pool);
     watch_turns(p);
@@ -233,7 +233,7 @@ static int start_local(struct process *p, struct error *err)
             .path = p->socket,
             .group = p->socket_group,
             .owner = p,
-            .on_turn = process_on_fed,
+            .on_turn = process_on_input,
             .on_path = process_on_path,
     };
     int code = local_uv_init(&p->local_uv, &p->loop, &p->node, &options, err);
@@ -376,7 +376,7 @@ static void log_address(struct process *p)
 }
 
 /* True if the node selects its address itself. */
-static bool looks_for_address(const struct process *p)
+static bool autodetects_address(const struct process *p)
 {
     return p->conf->gossip.advertise.family == ADDR_NONE &&
            addr_is_wildcard(gossip_udp_uv_bound(&p->gossip_udp_uv));
@@ -457,7 +457,7 @@ static void on_check_address(uv_timer_t *timer)
     if (p->phase != RUNNING || p->stopping) {
         return;
     }
-    if (!advertise_is_here(&p->node.options.gossip_addr)) {
+    if (!advertise_is_local_address(&p->node.options.gossip_addr)) {
         on_address_lost(p);
         return;
     }
@@ -516,7 +516,7 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
         log_alone(p);
         notify("READY=1"); /* programs can attach now; joining the cluster may take longer */
     }
-    if (code == 0 && looks_for_address(p)) {
+    if (code == 0 && autodetects_address(p)) {
         uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS, ADDRESS_CHECK_MS);
     }
     return code;
@@ -545,10 +545,10 @@ static void on_retry(uv_timer_t *timer)
 /* Returns a configured bind address that this machine does not have yet, or NULL. */
 static const struct addr *missing_bind_address(const struct conf *conf)
 {
-    if (!advertise_is_here(&conf->gossip.bind)) {
+    if (!advertise_is_local_address(&conf->gossip.bind)) {
         return &conf->gossip.bind;
     }
-    return advertise_is_here(&conf->shuffle.bind) ? NULL : &conf->shuffle.bind;
+    return advertise_is_local_address(&conf->shuffle.bind) ? NULL : &conf->shuffle.bind;
 }
 
 /* After BIND_WAIT_MS the node binds anyway, to get the system's error message. */
@@ -589,7 +589,7 @@ static void try_to_start(struct process *p)
         return;
     }
     choice = gossip_address(p);
-    if (choice.rank != ADVERTISE_SEED && !seeds_uv_settled(&p->seeds)) {
+    if (choice.rank != ADVERTISE_SEED && !seeds_uv_all_attempted(&p->seeds)) {
         return;
     }
     if (start_node(p, &choice, &err) != 0) {
@@ -608,7 +608,7 @@ static void on_seeds_resolved(void *owner, const char *failure)
         log_line(&p->log, LOG_WARN, "%s", failure);
     }
     if (p->phase == RUNNING) {
-        node_has_seeds(&p->node, has_others_to_ask(p));
+        node_set_has_seeds(&p->node, has_other_seeds(p));
         node_seeds(&p->node, addrs, seeds_uv_addrs(&p->seeds, addrs));
         process_drain(p);
     } else {

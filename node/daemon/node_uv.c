@@ -39,7 +39,7 @@ static void save_generation(struct process *p, uint64_t generation)
 {
     struct error err;
 
-    if (store_save(&p->store, p->store.id, generation, &err) != 0) {
+    if (store_write_identity(&p->store, p->store.id, generation, &err) != 0) {
         process_fail(p, 1, &err);
     }
 }
@@ -52,7 +52,7 @@ static void store_cluster_keys(struct process *p)
     node_keys_stored(&p->node, uv_now(&p->loop), code == 0 ? NULL : err.text);
 }
 
-static void stopped(struct process *p, int exit_code)
+static void stop_process(struct process *p, int exit_code)
 {
     if (p->phase != CLOSING) {
         p->phase = CLOSING;
@@ -121,7 +121,7 @@ static void perform_action(struct process *p, const struct node_action *action)
         notify("STOPPING=1");
         break;
     case NODE_STOPPED:
-        stopped(p, action->exit_code);
+        stop_process(p, action->exit_code);
         break;
     }
 }
@@ -219,7 +219,7 @@ static void measure_turn(struct process *p)
 static void copy_counters(struct process *p)
 {
     const struct gossip_udp_uv_counters *udp = &p->gossip_udp_uv.counters;
-    struct node_loop_facts *facts = &p->node.loop;
+    struct node_loop_stats *facts = &p->node.loop;
 
     facts->udp_receive = udp->receive_errors;
     facts->udp_refused = udp->receive_refused;
@@ -265,7 +265,7 @@ void process_on_datagram(void *owner, const struct addr *from, struct bytes data
 
 /* Called when the shuffle or the local socket has passed events to the node. If the process is
  * now closing, the shuffle is closed so that it delivers no further events. */
-void process_on_fed(void *owner)
+void process_on_input(void *owner)
 {
     struct process *p = owner;
 
@@ -354,7 +354,7 @@ void process_on_signal(uv_signal_t *handle, int number)
         return;
     }
     if (p->phase == RESOLVING) {
-        stopped(p, 0); /* the node has not been advertised yet */
+        stop_process(p, 0); /* the node has not been advertised yet */
         return;
     }
     if (p->stopping) {
@@ -369,7 +369,7 @@ void process_on_signal(uv_signal_t *handle, int number)
 
 /* --- shutdown --- */
 
-static void on_close_late(uv_timer_t *timer)
+static void on_close_timeout(uv_timer_t *timer)
 {
     uv_stop(timer->loop);
 }
@@ -402,7 +402,7 @@ static bool close_loop(struct process *p)
     /* handles a stop requested before the loop ran */
     (void)uv_run(&p->loop, UV_RUN_NOWAIT);
     close_handles(p);
-    uv_timer_start(&p->retry, on_close_late, CLOSE_MS, 0);
+    uv_timer_start(&p->retry, on_close_timeout, CLOSE_MS, 0);
     uv_unref((uv_handle_t *)&p->retry);
     (void)uv_run(&p->loop, UV_RUN_DEFAULT);
     uv_close((uv_handle_t *)&p->retry, NULL);
@@ -412,7 +412,7 @@ static bool close_loop(struct process *p)
 
 /* A normal exit would wait for libuv's threads, which may hang in a lookup or on a
  * disk. */
-static void leave_at_once(struct process *p, int exit_code)
+static void exit_immediately(struct process *p, int exit_code)
 {
     if (p->failure.text[0] != '\0') {
         log_line(&p->log, LOG_ERROR, "%s", p->failure.text);
@@ -437,11 +437,11 @@ int node_run(const struct conf *conf, struct error *err)
         (void)uv_run(&p->loop, UV_RUN_DEFAULT);
     }
     p->phase = CLOSING;
-    log_end(&p->log);
+    log_flush_repeats(&p->log);
     *err = p->failure;
     exit_code = p->exit_code;
     if (p->has_loop && !close_loop(p)) {
-        leave_at_once(p, exit_code);
+        exit_immediately(p, exit_code);
     }
     if (p->has_node) {
         node_close(&p->node);

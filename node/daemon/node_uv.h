@@ -98,7 +98,7 @@ void process_drain(struct process *p);
 void process_on_turn_end(uv_prepare_t *prepare);
 void process_on_signal(uv_signal_t *handle, int number);
 void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram);
-void process_on_fed(void *owner);
+void process_on_input(void *owner);
 void process_on_http(void *owner);
 void process_on_http_failed(void *owner, const char *why);
 void process_on_path(void *owner, const char *why);

@@ -11,7 +11,7 @@
 void notify(const char *state)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    struct timeval patience = {.tv_sec = NOTIFY_TIMEOUT_S};
+    struct timeval timeout = {.tv_sec = NOTIFY_TIMEOUT_S};
     const char *path = getenv("NOTIFY_SOCKET");
     size_t size = path == NULL ? 0 : strlen(path);
     int fd;
@@ -27,7 +27,7 @@ void notify(const char *state)
     if (fd < 0) {
         return;
     }
-    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
     (void)sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address,
             (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size));
     (void)close(fd);

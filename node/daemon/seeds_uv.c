@@ -210,7 +210,7 @@ size_t seeds_uv_addrs(const struct seeds_uv *self, struct addr addrs[static SEED
     return count;
 }
 
-bool seeds_uv_known(const struct seeds_uv *self)
+bool seeds_uv_all_resolved(const struct seeds_uv *self)
 {
     for (size_t i = 0; i < self->name_count; i++) {
         if (self->names[i].addr_count == 0) {
@@ -220,7 +220,7 @@ bool seeds_uv_known(const struct seeds_uv *self)
     return true;
 }
 
-bool seeds_uv_settled(const struct seeds_uv *self)
+bool seeds_uv_all_attempted(const struct seeds_uv *self)
 {
     for (size_t i = 0; i < self->name_count; i++) {
         if (self->names[i].addr_count == 0 && !self->names[i].failed) {

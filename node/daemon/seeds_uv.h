@@ -68,9 +68,9 @@ void seeds_uv_joined(struct seeds_uv *self, bool joined);
 size_t seeds_uv_addrs(const struct seeds_uv *self, struct addr addrs[static SEEDS_ADDRS_MAX]);
 
 /* True if each name has addresses. */
-bool seeds_uv_known(const struct seeds_uv *self);
+bool seeds_uv_all_resolved(const struct seeds_uv *self);
 
 /* True if each name has been resolved or has failed, or had one period to do so. */
-bool seeds_uv_settled(const struct seeds_uv *self);
+bool seeds_uv_all_attempted(const struct seeds_uv *self);
 
 void seeds_uv_close(struct seeds_uv *self);

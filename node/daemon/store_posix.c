@@ -101,7 +101,7 @@ static bool is_same_attempt(
 
 /* Returns the index of the stored decision about the same attempt, or `decisions_count` if there
  * is none. */
-static size_t place_of(const struct store *s, const struct checkpoint_decision *decision)
+static size_t find_decision(const struct store *s, const struct checkpoint_decision *decision)
 {
     size_t i = 0;
 
@@ -133,7 +133,7 @@ static bool parse_decisions(struct store *s, struct bytes text)
         struct checkpoint_decision decision;
 
         if (!parse_decision(bytes_cut(&text, '\n'), &decision) ||
-                place_of(s, &decision) < s->decisions_count) {
+                find_decision(s, &decision) < s->decisions_count) {
             return false;
         }
         s->decisions[s->decisions_count++] = decision;
@@ -152,7 +152,7 @@ static bool parse_reservation(struct store *s, struct bytes text)
 static const struct file {
     const char *name;
     bool (*parse)(struct store *s, struct bytes text);
-    const char *mistake; /* the error message, which follows the file's path */
+    const char *damage_message; /* the error message, which follows the file's path */
 } files[] = {
         {"identity", parse_identity, "is damaged; move it away to start as a new node"},
         {"decisions", parse_decisions,
@@ -184,7 +184,7 @@ static int read_file(struct store *s, const char *dir, const struct file *file, 
     }
     return file->parse(s, bytes_of(text, (size_t)size))
                    ? 0
-                   : error_set(err, ERR_INVALID, "%s/%s %s", dir, file->name, file->mistake);
+                   : error_set(err, ERR_INVALID, "%s/%s %s", dir, file->name, file->damage_message);
 }
 
 static int read_all(struct store *s, const char *dir, struct error *err)
@@ -269,13 +269,13 @@ static bool write_synced(const struct store *s, const char *name, const char *te
 static int replace(const struct store *s, const char *name, const char *text, const char *what,
         bool *is_replaced, struct error *err)
 {
-    char beside[32];
+    char temporary[32];
     char why[64];
     int reason;
 
-    (void)snprintf(beside, sizeof(beside), "%s.new", name);
-    *is_replaced =
-            write_synced(s, beside, text) && renameat(s->dir_fd, beside, s->dir_fd, name) == 0;
+    (void)snprintf(temporary, sizeof(temporary), "%s.new", name);
+    *is_replaced = write_synced(s, temporary, text) &&
+                   renameat(s->dir_fd, temporary, s->dir_fd, name) == 0;
     if (*is_replaced && fsync(s->dir_fd) == 0) {
         return 0;
     }
@@ -286,7 +286,7 @@ static int replace(const struct store *s, const char *name, const char *text, co
     return error_set(err, ERR_IO, "cannot save %s: %s", what, why);
 }
 
-int store_save(struct store *s, uint64_t id, uint64_t generation, struct error *err)
+int store_write_identity(struct store *s, uint64_t id, uint64_t generation, struct error *err)
 {
     char text[IDENTITY_BYTES_MAX];
     bool is_replaced;
@@ -325,14 +325,14 @@ int store_write_decision(
         struct store *s, const struct checkpoint_decision *decision, struct error *err)
 {
     struct checkpoint_decision kept[STORE_DECISIONS_MAX];
-    size_t place = place_of(s, decision);
+    size_t index = find_decision(s, decision);
     size_t count = 0;
     char text[DECISIONS_BYTES_MAX + 1];
     char what[96];
     bool is_replaced;
     int code;
 
-    if (place < s->decisions_count && s->decisions[place].is_committed != decision->is_committed) {
+    if (index < s->decisions_count && s->decisions[index].is_committed != decision->is_committed) {
         return error_set(err, ERR_INVALID,
                 "epoch %" PRIu64 " of leader %" PRIu64 " was %s before, and cannot be %s now",
                 decision->epoch, decision->leader, decision->is_committed ? "aborted" : "committed",
@@ -341,11 +341,11 @@ int store_write_decision(
     if (s->dir_fd < 0) {
         return 0;
     }
-    if (place == STORE_DECISIONS_MAX) {
-        place = 0; /* evict the oldest decision */
+    if (index == STORE_DECISIONS_MAX) {
+        index = 0; /* evict the oldest decision */
     }
     for (size_t i = 0; i < s->decisions_count; i++) {
-        if (i != place) {
+        if (i != index) {
             kept[count++] = s->decisions[i];
         }
     }

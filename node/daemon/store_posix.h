@@ -55,7 +55,7 @@ struct store {
 int store_open(struct store *s, const char *dir, struct error *err);
 
 /* Writes the identity to disk. After ERR_IO the old content is valid. */
-int store_save(struct store *s, uint64_t id, uint64_t generation, struct error *err);
+int store_write_identity(struct store *s, uint64_t id, uint64_t generation, struct error *err);
 
 /* Writes a decision to disk, even if it is already stored. Returns ERR_INVALID if the attempt
  * was decided the other way, or ERR_IO for a system error. After an error the old contents

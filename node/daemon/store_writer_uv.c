@@ -38,18 +38,18 @@ static void on_work(uv_work_t *work)
     }
 }
 
-static void on_worked(uv_work_t *work, int status);
+static void on_work_done(uv_work_t *work, int status);
 
 static void start_next_write(struct store_writer *self)
 {
-    int code = uv_queue_work(self->loop, &self->work, on_work, on_worked);
+    int code = uv_queue_work(self->loop, &self->work, on_work, on_work_done);
 
     assert(code == 0);
     (void)code;
 }
 
 /* Copies the result first, since the next job may run before the owner reads it. */
-static void on_worked(uv_work_t *work, int status)
+static void on_work_done(uv_work_t *work, int status)
 {
     struct store_writer *self = work->data;
     struct error err = self->err;

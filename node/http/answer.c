@@ -70,17 +70,17 @@ bool admin_answer_next(struct admin_answer *answer)
     answer->is_last = result.last;
     answer->exit_code = result.exit;
     answer->left_bytes = frame_length(head) - 1 - SHUFFLE_RESULT_HEAD_BYTES;
-    answer->glue = answer->is_stream ? "data: " : NULL;
+    answer->separator = answer->is_stream ? "data: " : NULL;
     return true;
 }
 
-static size_t take_glue(struct admin_answer *answer, char *out, size_t size)
+static size_t take_separator(struct admin_answer *answer, char *out, size_t size)
 {
-    size_t left = strlen(answer->glue);
+    size_t left = strlen(answer->separator);
     size_t taken = left < size ? left : size;
 
-    memcpy(out, answer->glue, taken);
-    answer->glue = taken == left ? NULL : answer->glue + taken;
+    memcpy(out, answer->separator, taken);
+    answer->separator = taken == left ? NULL : answer->separator + taken;
     return taken;
 }
 
@@ -90,54 +90,55 @@ static size_t take_text(struct admin_answer *answer, char *out, size_t size)
 
     answer->left_bytes -= taken;
     if (answer->left_bytes == 0) {
-        answer->glue = answer->is_stream ? "\n\n" : answer->is_last ? "\n" : NULL;
+        answer->separator = answer->is_stream ? "\n\n" : answer->is_last ? "\n" : NULL;
     }
     return taken;
 }
 
 static size_t read_body(struct admin_answer *answer, char *out, size_t size)
 {
-    if (answer->glue == NULL && answer->left_bytes == 0) {
+    if (answer->separator == NULL && answer->left_bytes == 0) {
         (void)admin_answer_next(answer);
     }
-    if (answer->glue != NULL) {
-        return take_glue(answer, out, size);
+    if (answer->separator != NULL) {
+        return take_separator(answer, out, size);
     }
     return answer->left_bytes > 0 ? take_text(answer, out, size) : 0;
 }
 
 static bool is_body_read(const struct admin_answer *answer)
 {
-    return answer->has_result && answer->is_last && answer->left_bytes == 0 && answer->glue == NULL;
+    return answer->has_result && answer->is_last && answer->left_bytes == 0 &&
+           answer->separator == NULL;
 }
 
-void admin_answer_pack(struct admin_answer *answer)
+void admin_answer_compress(struct admin_answer *answer)
 {
-    if (!answer->is_last || answer->left_bytes >= ADMIN_PACKED_BYTES) {
+    if (!answer->is_last || answer->left_bytes >= ADMIN_COMPRESS_MIN_BYTES) {
         answer->gzip = admin_gzip_open();
     }
 }
 
-static size_t read_packed(struct admin_answer *answer, char *out, size_t size)
+static size_t read_compressed(struct admin_answer *answer, char *out, size_t size)
 {
     struct admin_gzip *gzip = answer->gzip;
-    size_t packed = 0;
+    size_t compressed = 0;
 
-    while (packed == 0 && !gzip->is_ended) {
+    while (compressed == 0 && !gzip->is_ended) {
         if (gzip->left.size == 0) {
             gzip->left = bytes_of(gzip->text, read_body(answer, gzip->text, sizeof(gzip->text)));
         }
         if (gzip->left.size == 0 && !is_body_read(answer)) {
             break;
         }
-        packed = admin_gzip_read(gzip, is_body_read(answer), out, size);
+        compressed = admin_gzip_read(gzip, is_body_read(answer), out, size);
     }
-    return packed;
+    return compressed;
 }
 
 size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size)
 {
-    return answer->gzip == NULL ? read_body(answer, out, size) : read_packed(answer, out, size);
+    return answer->gzip == NULL ? read_body(answer, out, size) : read_compressed(answer, out, size);
 }
 
 bool admin_answer_is_complete(const struct admin_answer *answer)

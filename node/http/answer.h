@@ -3,7 +3,7 @@
  * The node gets a CALL, as from a client of the local socket, and the body is read from its
  * RESULTs. Limits and the memory for unread answers are those of node/local/local.h.
  *
- * A body of ADMIN_PACKED_BYTES or more can be compressed. Each read compresses input until there
+ * A body of ADMIN_COMPRESS_MIN_BYTES or more can be compressed. Each read compresses input until there
  * is output. That usually takes about 50 KiB of input, and 2 MiB in the worst case of a single
  * repeated letter. */
 #pragma once
@@ -15,7 +15,7 @@
 #define ADMIN_NO_CLIENT UINT32_MAX
 
 enum {
-    ADMIN_PACKED_BYTES = 4096,
+    ADMIN_COMPRESS_MIN_BYTES = 4096,
 };
 
 struct admin_answer {
@@ -28,7 +28,7 @@ struct admin_answer {
     bool is_last; /* the latest RESULT is the final one */
     unsigned exit_code;
     size_t left_bytes; /* unread text of the latest RESULT */
-    const char *glue; /* separator text that remains to be sent, or NULL */
+    const char *separator; /* separator text that remains to be sent, or NULL */
     struct admin_gzip *gzip; /* NULL: the body is not compressed */
 };
 
@@ -41,7 +41,7 @@ bool admin_answer_next(struct admin_answer *answer);
 
 /* Compresses the body if it is large enough. Call it after the first head, and before the
  * first read. */
-void admin_answer_pack(struct admin_answer *answer);
+void admin_answer_compress(struct admin_answer *answer);
 
 /* Reads the available part of the body. Returns 0 if nothing is available yet, or at the end. */
 size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size);

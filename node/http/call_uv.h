@@ -14,7 +14,7 @@ struct admin_call {
     const struct admin_resource *resource;
     uint64_t deadline_ms;
     uint64_t progress_ms; /* when its client last took a part of the response */
-    bool is_sending; /* its client has yet to send the rest of the request */
+    bool has_unread_body; /* its client has yet to send the rest of the request */
     bool is_answering;
     bool is_suspended;
     bool is_too_large; /* the request body exceeds ADMIN_BODY_BYTES */
@@ -23,7 +23,7 @@ struct admin_call {
     struct admin_answer answer;
 };
 
-static inline const union MHD_ConnectionInfo *admin_call_fact(
+static inline const union MHD_ConnectionInfo *admin_call_info(
         const struct admin_call *call, enum MHD_ConnectionInfoType type)
 {
     return call->self->mhd.get_connection_info(call->connection, type);

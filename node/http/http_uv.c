@@ -50,11 +50,11 @@ static void resume_call(struct admin_call *call)
 
 static int descriptor(const struct admin_call *call)
 {
-    return admin_call_fact(call, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    return admin_call_info(call, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
 /* Ends a connection whose client is too slow. */
-static void cut(struct admin_call *call)
+static void abort_call(struct admin_call *call)
 {
     (void)shutdown(descriptor(call), SHUT_RDWR);
     resume_call(call);
@@ -63,7 +63,7 @@ static void cut(struct admin_call *call)
 
 /* Returns true if the connection may be evicted, because its client has stalled or has closed
  * its end in the middle of the request. */
-static bool is_waited_for(const struct admin_call *call)
+static bool is_evictable(const struct admin_call *call)
 {
     uint64_t silent_ms = now_ms(call->self) - call->progress_ms;
     ssize_t unread;
@@ -82,7 +82,7 @@ static bool is_waited_for(const struct admin_call *call)
 static void on_sweep(uv_timer_t *timer);
 
 /* Keeps one connection slot free by evicting the client that has stalled the longest. */
-static void free_a_place(struct admin_http *self)
+static void keep_slot_free(struct admin_http *self)
 {
     struct admin_call *slowest = NULL;
 
@@ -90,12 +90,12 @@ static void free_a_place(struct admin_http *self)
         return;
     }
     for (struct admin_call *call = self->calls; call != NULL; call = call->next) {
-        if (is_waited_for(call) && (slowest == NULL || call->progress_ms <= slowest->progress_ms)) {
+        if (is_evictable(call) && (slowest == NULL || call->progress_ms <= slowest->progress_ms)) {
             slowest = call;
         }
     }
     if (slowest != NULL) {
-        cut(slowest);
+        abort_call(slowest);
     } else {
         (void)uv_timer_start(&self->sweep, on_sweep, ADMIN_SILENT_MS, SWEEP_MS);
     }
@@ -107,7 +107,7 @@ static void start_call(struct admin_http *self, struct MHD_Connection *connectio
     struct admin_call *call = calloc(1, sizeof(*call));
 
     assert(call != NULL);
-    free_a_place(self);
+    keep_slot_free(self);
     *call = (struct admin_call){.next = self->calls,
             .self = self,
             .connection = connection,
@@ -127,7 +127,7 @@ static void end_call(struct admin_call *call)
     struct admin_http *self = call->self;
     struct admin_call **at = &self->calls;
 
-    if (call->is_sending && call->is_answering) {
+    if (call->has_unread_body && call->is_answering) {
         admin_linger_start(&self->linger, self->loop, descriptor(call));
     }
     admin_answer_close(&call->answer, now_ms(self));
@@ -163,14 +163,14 @@ static void on_sweep(uv_timer_t *timer)
             continue;
         }
         if (call->answer.is_stream && call->is_suspended) {
-            call->answer.glue = ":\n\n";
+            call->answer.separator = ":\n\n";
             resume_call(call);
         } else {
-            cut(call);
+            abort_call(call);
         }
     }
     admin_linger_sweep(&self->linger, now_ms(self));
-    free_a_place(self);
+    keep_slot_free(self);
 }
 
 /* --- loop --- */
@@ -270,7 +270,7 @@ static int start_server(struct admin_http *self, struct error *err)
 
 /* Starts libmicrohttpd when the first connection arrives. It accepts all connections from then
  * on. */
-static void on_first(uv_poll_t *poll, int status, int events)
+static void on_first_connection(uv_poll_t *poll, int status, int events)
 {
     struct admin_http *self = poll->data;
     struct error err;
@@ -300,7 +300,7 @@ int admin_http_init(
     self->loop = loop;
     (void)uv_poll_init(loop, &self->first, self->listener);
     self->first.data = self;
-    (void)uv_poll_start(&self->first, UV_READABLE, on_first);
+    (void)uv_poll_start(&self->first, UV_READABLE, on_first_connection);
     return 0;
 }
 

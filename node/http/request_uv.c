@@ -115,7 +115,7 @@ static unsigned status_of(const struct admin_call *call)
     case 0:
         return MHD_HTTP_OK;
     case 1:
-        return call->resource->failed;
+        return call->resource->failure_status;
     case 2:
         return MHD_HTTP_BAD_REQUEST;
     default:
@@ -125,10 +125,10 @@ static unsigned status_of(const struct admin_call *call)
 
 /* Compresses the response if the client accepts gzip. Event streams are not compressed, because
  * each short event must arrive immediately. */
-static void pack(struct admin_call *call, struct MHD_Response *response)
+static void compress_response(struct admin_call *call, struct MHD_Response *response)
 {
     if (admin_gzip_is_accepted(header(call, MHD_HTTP_HEADER_ACCEPT_ENCODING))) {
-        admin_answer_pack(&call->answer);
+        admin_answer_compress(&call->answer);
     }
     if (call->answer.gzip != NULL) {
         add_header(call, response, "Content-Encoding", "gzip");
@@ -148,7 +148,7 @@ static enum MHD_Result respond_answer(struct admin_call *call)
     if (call->answer.is_stream) {
         add_header(call, response, "X-Accel-Buffering", "no"); /* for nginx */
     } else {
-        pack(call, response);
+        compress_response(call, response);
     }
     return respond(call, status_of(call), type, response);
 }
@@ -156,7 +156,7 @@ static enum MHD_Result respond_answer(struct admin_call *call)
 /* --- access --- */
 
 /* Returns true for a header that proxies add to the requests that they forward. */
-static bool is_of_proxy(const char *name)
+static bool is_proxy_header(const char *name)
 {
     static const char *const names[] = {"Forwarded", "Via", "X-Real-IP"};
     static const char prefix[] = "X-Forwarded-";
@@ -175,14 +175,14 @@ static enum MHD_Result check_header(
 {
     (void)kind;
     (void)value;
-    *(bool *)found = is_of_proxy(name);
+    *(bool *)found = is_proxy_header(name);
     return *(bool *)found ? MHD_NO : MHD_YES;
 }
 
 static bool is_local(const struct admin_call *call)
 {
     const struct sockaddr *from =
-            admin_call_fact(call, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+            admin_call_info(call, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
     bool is_proxied = false;
     struct addr addr;
 
@@ -260,7 +260,7 @@ static bool has_body(const struct admin_call *call)
     return header(call, "Content-Length") != NULL || header(call, "Transfer-Encoding") != NULL;
 }
 
-static bool announces_too_much(const struct admin_call *call)
+static bool is_declared_too_large(const struct admin_call *call)
 {
     const char *length = header(call, "Content-Length");
     uint64_t bytes;
@@ -380,7 +380,7 @@ static enum MHD_Result begin_call(struct admin_call *call, const char *path, con
     if (call->self->node == NULL) {
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is starting");
     }
-    if (announces_too_much(call)) {
+    if (is_declared_too_large(call)) {
         return respond_too_large(call);
     }
     if (resource->kind == ADMIN_EVENTS) {
@@ -420,7 +420,7 @@ enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, co
     (void)version;
     (void)context;
     if (call->resource == NULL) {
-        call->is_sending = has_body(call);
+        call->has_unread_body = has_body(call);
         return begin_call(call, path, method);
     }
     if (*data_bytes > 0) {
@@ -428,7 +428,7 @@ enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, co
         *data_bytes = 0;
         return MHD_YES;
     }
-    call->is_sending = false;
+    call->has_unread_body = false;
     if (call->answer.client == ADMIN_NO_CLIENT && !call->answer.is_cut_off) {
         return submit(call, path);
     }

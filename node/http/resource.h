@@ -39,7 +39,7 @@ struct admin_resource {
     enum admin_access access;
     enum admin_kind kind;
     enum request_command command;
-    unsigned failed; /* HTTP status for the exit code 1 */
+    unsigned failure_status; /* HTTP status for the exit code 1 */
     const char *type; /* the Content-Type of a page */
     const struct bytes *page;
 };

@@ -19,7 +19,7 @@ static uint64_t count_descriptors(void)
     return count > 3 ? count - 3 : 0; /* ".", ".." and the directory itself */
 }
 
-void usage_measure(struct node_process_facts *facts)
+void usage_measure(struct node_process_stats *facts)
 {
     struct rlimit limit = {.rlim_cur = 0};
     uv_rusage_t usage;

@@ -4,4 +4,4 @@
 #include "node/core/node.h"
 
 /* Sets all facts except the start time. */
-void usage_measure(struct node_process_facts *facts);
+void usage_measure(struct node_process_stats *facts);

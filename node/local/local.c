@@ -8,7 +8,7 @@
 enum {
     /* the longest frame with a common record */
     RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_COMMON_MAX,
-    KEPT_BYTES = 256 * 1024, /* of free blocks of each kind */
+    CACHED_BYTES = 256 * 1024, /* of free blocks of each kind */
     FIRST_CLIENTS = 8,
     FIRST_STASH_BYTES = 4 * 1024,
 };
@@ -24,11 +24,11 @@ void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_byt
             .answers = {.max_bytes = LOCAL_ANSWERS_BYTES},
             .max_frame_bytes = max_frame_bytes};
     for (size_t i = 0; i < LOCAL_LISTS; i++) {
-        l->lists[i] = (struct local_list){LOCAL_NOBODY, LOCAL_NOBODY};
+        l->lists[i] = (struct local_list){LOCAL_NO_CLIENT, LOCAL_NO_CLIENT};
     }
-    block_pool_init(&l->shorts, &l->reserve, KEPT_BYTES);
-    block_pool_init(&l->inputs, &l->input, KEPT_BYTES);
-    block_pool_init(&l->longs, &l->answers, 0);
+    block_pool_init(&l->short_blocks, &l->reserve, CACHED_BYTES);
+    block_pool_init(&l->input_blocks, &l->input, CACHED_BYTES);
+    block_pool_init(&l->long_blocks, &l->answers, 0);
 }
 
 bool local_is_full(const struct local *l)
@@ -39,35 +39,36 @@ bool local_is_full(const struct local *l)
 /* --- lists of clients --- */
 
 /* Returns the link to the client after `client`, or to the first client of the list. */
-static uint32_t *next_at(struct local *l, enum local_list_name name, uint32_t client)
+static uint32_t *next_link(struct local *l, enum local_list_name name, uint32_t client)
 {
-    return client == LOCAL_NOBODY ? &l->lists[name].first : &l->clients[client].places[name].next;
+    return client == LOCAL_NO_CLIENT ? &l->lists[name].first : &l->clients[client].links[name].next;
 }
 
-static uint32_t *before_at(struct local *l, enum local_list_name name, uint32_t client)
+static uint32_t *previous_link(struct local *l, enum local_list_name name, uint32_t client)
 {
-    return client == LOCAL_NOBODY ? &l->lists[name].last : &l->clients[client].places[name].before;
+    return client == LOCAL_NO_CLIENT ? &l->lists[name].last
+                                     : &l->clients[client].links[name].previous;
 }
 
 static void add_to_list(struct local *l, enum local_list_name name, uint32_t client)
 {
-    struct local_place *place = &l->clients[client].places[name];
+    struct local_list_link *link = &l->clients[client].links[name];
 
-    if (!place->is_listed) {
-        *place = (struct local_place){true, LOCAL_NOBODY, l->lists[name].last};
-        *next_at(l, name, place->before) = client;
+    if (!link->is_listed) {
+        *link = (struct local_list_link){true, LOCAL_NO_CLIENT, l->lists[name].last};
+        *next_link(l, name, link->previous) = client;
         l->lists[name].last = client;
     }
 }
 
-static void unlist(struct local *l, enum local_list_name name, uint32_t client)
+static void remove_from_list(struct local *l, enum local_list_name name, uint32_t client)
 {
-    struct local_place *place = &l->clients[client].places[name];
+    struct local_list_link *link = &l->clients[client].links[name];
 
-    if (place->is_listed) {
-        *next_at(l, name, place->before) = place->next;
-        *before_at(l, name, place->next) = place->before;
-        place->is_listed = false;
+    if (link->is_listed) {
+        *next_link(l, name, link->previous) = link->next;
+        *previous_link(l, name, link->next) = link->previous;
+        link->is_listed = false;
     }
 }
 
@@ -82,48 +83,49 @@ static struct local_client *touch_client(struct local *l, uint32_t client)
 
 /* --- slots --- */
 
-bool local_wait_stays(enum local_wait wait)
+bool local_wait_is_long_lived(enum local_wait wait)
 {
-    return wait == LOCAL_WAIT_MEMBERS || wait == LOCAL_WAIT_KEYS || wait == LOCAL_WAIT_EVENTS ||
-           wait == LOCAL_WAIT_STATUS;
+    return wait == LOCAL_WAIT_MEMBERS || wait == LOCAL_WAIT_KV_CHANGES ||
+           wait == LOCAL_WAIT_EVENTS || wait == LOCAL_WAIT_STATUS;
 }
 
-static bool is_staying(const struct local_client *c)
+static bool is_long_lived(const struct local_client *c)
 {
-    return !c->ending && (c->role == LOCAL_SOURCE || c->role == LOCAL_SINK ||
-                                 (c->role == LOCAL_CALLER && local_wait_stays(c->wait)));
+    return !c->is_closing &&
+           (c->role == LOCAL_SOURCE || c->role == LOCAL_SINK ||
+                   (c->role == LOCAL_CALLER && local_wait_is_long_lived(c->wait)));
 }
 
-bool local_may_stay(const struct local *l, uint32_t client)
+bool local_has_long_lived_slot(const struct local *l, uint32_t client)
 {
     uint32_t others = 0;
 
     for (uint32_t i = 0; i < l->clients_count; i++) {
-        others += i != client && is_staying(&l->clients[i]) ? 1 : 0;
+        others += i != client && is_long_lived(&l->clients[i]) ? 1 : 0;
     }
-    return others < LOCAL_STAYING_MAX;
+    return others < LOCAL_LONG_LIVED_MAX;
 }
 
 /* Returns true for a caller that has received all answers and is not waiting for one. */
 static bool is_idle(const struct local_client *c)
 {
-    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NONE && !c->ending &&
+    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NONE && !c->is_closing &&
            outbox_is_empty(&c->out);
 }
 
-static void end_idle(struct local *l)
+static void evict_idle_client(struct local *l)
 {
-    uint32_t idlest = LOCAL_NOBODY;
+    uint32_t idlest = LOCAL_NO_CLIENT;
 
     for (uint32_t i = 0; i < l->clients_count; i++) {
         if (is_idle(&l->clients[i]) &&
-                (idlest == LOCAL_NOBODY ||
+                (idlest == LOCAL_NO_CLIENT ||
                         l->clients[i].activity_seq < l->clients[idlest].activity_seq)) {
             idlest = i;
         }
     }
-    if (idlest != LOCAL_NOBODY) {
-        local_end(l, idlest);
+    if (idlest != LOCAL_NO_CLIENT) {
+        local_disconnect(l, idlest);
     }
 }
 
@@ -147,13 +149,13 @@ static bool grow_clients(struct local *l)
     return true;
 }
 
-/* The first free slot, or LOCAL_NOBODY. */
+/* The first free slot, or LOCAL_NO_CLIENT. */
 static uint32_t find_slot(struct local *l)
 {
     uint32_t slot = 0;
 
     if (local_is_full(l) || (l->used_count == l->clients_count && !grow_clients(l))) {
-        return LOCAL_NOBODY;
+        return LOCAL_NO_CLIENT;
     }
     while (l->clients[slot].role != LOCAL_FREE) {
         slot++;
@@ -166,17 +168,17 @@ int local_accept(struct local *l, uint64_t now_ms)
     uint32_t slot = find_slot(l);
     struct local_client *c;
 
-    if (slot == LOCAL_NOBODY) {
+    if (slot == LOCAL_NO_CLIENT) {
         return ERR_FULL;
     }
     c = &l->clients[slot];
-    *c = (struct local_client){.role = LOCAL_NEW, .since_ms = now_ms, .is_read_on = true};
-    inbox_init(&c->in, &l->inputs, NULL, l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
-    outbox_init(&c->out, &l->longs, &l->shorts, LOCAL_QUEUE_BYTES);
+    *c = (struct local_client){.role = LOCAL_NEW, .since_ms = now_ms, .is_reading = true};
+    inbox_init(&c->in, &l->input_blocks, NULL, l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
+    outbox_init(&c->out, &l->long_blocks, &l->short_blocks, LOCAL_QUEUE_BYTES);
     l->used_count++;
     add_to_list(l, LOCAL_TIMED, slot);
     if (local_is_full(l)) {
-        end_idle(l);
+        evict_idle_client(l);
     }
     return (int)slot;
 }
@@ -186,7 +188,7 @@ void local_remove(struct local *l, uint32_t client)
     struct local_client *c = touch_client(l, client);
 
     for (size_t i = 0; i < LOCAL_LISTS; i++) {
-        unlist(l, (enum local_list_name)i, client);
+        remove_from_list(l, (enum local_list_name)i, client);
     }
     inbox_close(&c->in);
     outbox_close(&c->out);
@@ -205,9 +207,9 @@ void local_close(struct local *l)
     free(l->clients);
     l->clients = NULL;
     l->clients_count = 0;
-    block_pool_close(&l->longs);
-    block_pool_close(&l->inputs);
-    block_pool_close(&l->shorts);
+    block_pool_close(&l->long_blocks);
+    block_pool_close(&l->input_blocks);
+    block_pool_close(&l->short_blocks);
     budget_release(l->blocks->budget, LOCAL_RESERVE_BYTES);
 }
 
@@ -215,14 +217,14 @@ void local_feed(struct local *l, uint32_t client, struct bytes bytes)
 {
     struct local_client *c = touch_client(l, client);
 
-    c->activity_seq = ++l->feeds;
-    if (!c->ending && !c->refused) {
+    c->activity_seq = ++l->last_activity_seq;
+    if (!c->is_closing && !c->has_oversized_frame) {
         inbox_feed(&c->in, bytes);
     }
 }
 
 /* Sets the role that the first frame requests; false for any other frame. */
-static bool take_role(struct local_client *c, const struct frame *frame)
+static bool assign_role(struct local_client *c, const struct frame *frame)
 {
     struct shuffle_wire_attach attach;
 
@@ -262,13 +264,13 @@ static bool accept_frame(const struct local *l, struct local_client *c, struct f
     if (frame->payload.size > shuffle_wire_local_payload_max(frame->tag, l->max_frame_bytes)) {
         return false;
     }
-    return c->role == LOCAL_NEW ? take_role(c, frame) : role_allows(c->role, frame->tag);
+    return c->role == LOCAL_NEW ? assign_role(c, frame) : role_allows(c->role, frame->tag);
 }
 
-static enum local_input broken(struct local *l, uint32_t client)
+static enum local_input reject_input(struct local *l, uint32_t client)
 {
-    local_end(l, client);
-    return LOCAL_BROKEN;
+    local_disconnect(l, client);
+    return LOCAL_PROTOCOL_ERROR;
 }
 
 /* Reserves memory for a long frame; without memory the client is not read. */
@@ -278,40 +280,40 @@ static bool reserve_long_frame(struct local *l, struct local_client *c)
             c->role == LOCAL_SOURCE && !c->is_laminar && c->in.long_bytes <= RECORD_FRAME_BYTES;
 
     c->in.spare_bytes = is_record ? 0 : SHUFFLE_CLIENT_READ_MAX;
-    c->starved =
-            !inbox_reserve(&c->in, l->blocks) && !(is_record && inbox_reserve(&c->in, &l->longs));
-    return !c->starved;
+    c->waits_for_memory = !inbox_reserve(&c->in, l->blocks) &&
+                          !(is_record && inbox_reserve(&c->in, &l->long_blocks));
+    return !c->waits_for_memory;
 }
 
 enum local_input local_next_frame(struct local *l, uint32_t client, struct frame *frame)
 {
     struct local_client *c = touch_client(l, client);
 
-    if (c->ending || c->refused) {
-        return LOCAL_MORE;
+    if (c->is_closing || c->has_oversized_frame) {
+        return LOCAL_NEED_MORE;
     }
     for (;;) {
         switch (inbox_next(&c->in, frame)) {
         case INBOX_FRAME:
-            return accept_frame(l, c, frame) ? LOCAL_FRAME : broken(l, client);
+            return accept_frame(l, c, frame) ? LOCAL_FRAME : reject_input(l, client);
         case INBOX_MORE:
-            return LOCAL_MORE;
+            return LOCAL_NEED_MORE;
         case INBOX_LONG:
             if (!reserve_long_frame(l, c)) {
-                return inbox_hold(&c->in) ? LOCAL_MORE : broken(l, client);
+                return inbox_hold(&c->in) ? LOCAL_NEED_MORE : reject_input(l, client);
             }
             break;
         case INBOX_TOO_LONG:
-            c->refused = true;
-            return c->role == LOCAL_SOURCE ? LOCAL_TOO_LONG : broken(l, client);
+            c->has_oversized_frame = true;
+            return c->role == LOCAL_SOURCE ? LOCAL_TOO_LONG : reject_input(l, client);
         case INBOX_EMPTY:
         case INBOX_NO_MEMORY:
-            return broken(l, client);
+            return reject_input(l, client);
         }
     }
 }
 
-struct block *local_take(struct local *l, uint32_t client)
+struct block *local_take_frame_block(struct local *l, uint32_t client)
 {
     return inbox_take(&touch_client(l, client)->in);
 }
@@ -344,7 +346,7 @@ void local_stash(struct local *l, uint32_t client, const struct frame *frame)
     uint8_t header[FRAME_HEADER_BYTES];
 
     if (!make_stash_room(l, c, sizeof(header) + frame->payload.size)) {
-        local_end(l, client);
+        local_disconnect(l, client);
         return;
     }
     frame_put_header(header, frame->tag, frame->payload.size);
@@ -361,10 +363,10 @@ struct block *local_unstash(struct local *l, uint32_t client)
     return stash;
 }
 
-bool local_retry(struct local *l, uint32_t client)
+bool local_retry_reservation(struct local *l, uint32_t client)
 {
     return client < l->clients_count && l->clients[client].role != LOCAL_FREE &&
-           l->clients[client].starved && reserve_long_frame(l, touch_client(l, client));
+           l->clients[client].waits_for_memory && reserve_long_frame(l, touch_client(l, client));
 }
 
 /* Even short frames may exceed the reserve, if many programs get one in the same turn. */
@@ -384,7 +386,7 @@ static void push(struct local *l, uint32_t client, const struct outbox_frame *fr
 {
     struct local_client *c = touch_client(l, client);
 
-    if (c->ending) {
+    if (c->is_closing) {
         return;
     }
     if (!queue(&c->out, *frame)) {
@@ -427,7 +429,7 @@ void local_push_block(struct local *l, uint32_t client, struct block *block)
 {
     struct local_client *c = touch_client(l, client);
 
-    if (c->ending) {
+    if (c->is_closing) {
         block_free(block);
         return;
     }
@@ -435,16 +437,16 @@ void local_push_block(struct local *l, uint32_t client, struct block *block)
     c->wants_write = true;
 }
 
-void local_pause(struct local *l, uint32_t client, bool hold)
+void local_pause(struct local *l, uint32_t client, bool is_paused)
 {
-    touch_client(l, client)->hold = hold;
+    touch_client(l, client)->is_paused = is_paused;
 }
 
-void local_end(struct local *l, uint32_t client)
+void local_disconnect(struct local *l, uint32_t client)
 {
     struct local_client *c = touch_client(l, client);
 
-    c->ending = true;
+    c->is_closing = true;
     if (outbox_is_empty(&c->out)) {
         c->wants_close = true;
     }
@@ -459,48 +461,50 @@ void local_written(struct local *l, uint32_t client, size_t bytes)
 {
     struct local_client *c = touch_client(l, client);
 
-    c->activity_seq = ++l->feeds;
+    c->activity_seq = ++l->last_activity_seq;
     outbox_advance(&c->out, bytes);
-    if (c->ending && outbox_is_empty(&c->out)) {
+    if (c->is_closing && outbox_is_empty(&c->out)) {
         c->wants_close = true;
     }
 }
 
 /* Returns true if slots or memory are so scarce that slow clients could keep others out. */
-static bool is_crowded(const struct local *l)
+static bool is_overloaded(const struct local *l)
 {
     return local_is_full(l) || l->answers.used_bytes > LOCAL_ANSWERS_BYTES / 2;
 }
 
 /* How long the client may still take to send its first frame, or to take an answer;
  * UINT64_MAX if it does neither. */
-static uint64_t limit_ms(const struct local *l, const struct local_client *c)
+static uint64_t timeout_ms(const struct local *l, const struct local_client *c)
 {
     bool is_new = c->role == LOCAL_NEW;
 
-    if (c->wants_close ||
-            (!is_new && (c->role != LOCAL_CALLER || is_staying(c) || outbox_is_empty(&c->out)))) {
+    if (c->wants_close || (!is_new && (c->role != LOCAL_CALLER || is_long_lived(c) ||
+                                              outbox_is_empty(&c->out)))) {
         return UINT64_MAX;
     }
-    return is_crowded(l) ? LOCAL_CROWDED_MS : is_new ? LOCAL_FIRST_FRAME_MS : LOCAL_ANSWER_MS;
+    return is_overloaded(l) ? LOCAL_OVERLOAD_TIMEOUT_MS
+           : is_new         ? LOCAL_FIRST_FRAME_MS
+                            : LOCAL_ANSWER_MS;
 }
 
 void local_tick(struct local *l, uint64_t now_ms)
 {
-    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NOBODY;
-            i = l->clients[i].places[LOCAL_TIMED].next) {
+    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NO_CLIENT;
+            i = l->clients[i].links[LOCAL_TIMED].next) {
         struct local_client *c = &l->clients[i];
-        uint64_t limit = limit_ms(l, c);
+        uint64_t limit = timeout_ms(l, c);
 
         if (limit == UINT64_MAX) {
             continue;
         }
-        if (c->role == LOCAL_CALLER && c->seen != c->activity_seq) {
-            c->seen = c->activity_seq;
+        if (c->role == LOCAL_CALLER && c->checked_activity_seq != c->activity_seq) {
+            c->checked_activity_seq = c->activity_seq;
             c->since_ms = now_ms;
         }
         if (now_ms >= c->since_ms + limit) {
-            c->ending = true;
+            c->is_closing = true;
             c->wants_close = true;
             add_to_list(l, LOCAL_CHANGED, i);
         }
@@ -511,10 +515,10 @@ uint64_t local_deadline_ms(const struct local *l)
 {
     uint64_t deadline = UINT64_MAX;
 
-    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NOBODY;
-            i = l->clients[i].places[LOCAL_TIMED].next) {
+    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NO_CLIENT;
+            i = l->clients[i].links[LOCAL_TIMED].next) {
         const struct local_client *c = &l->clients[i];
-        uint64_t limit = limit_ms(l, c);
+        uint64_t limit = timeout_ms(l, c);
 
         if (limit != UINT64_MAX && c->since_ms + limit < deadline) {
             deadline = c->since_ms + limit;
@@ -527,7 +531,8 @@ uint64_t local_deadline_ms(const struct local *l)
 static bool next_action_of(struct local *l, uint32_t i, struct local_action *action)
 {
     struct local_client *c = &l->clients[i];
-    bool read = !c->hold && !c->starved && !c->refused && !c->ending && !has_unread_answers(c);
+    bool read = !c->is_paused && !c->waits_for_memory && !c->has_oversized_frame &&
+                !c->is_closing && !has_unread_answers(c);
 
     action->client = i;
     if (c->wants_close) {
@@ -540,10 +545,10 @@ static bool next_action_of(struct local *l, uint32_t i, struct local_action *act
         c->wants_write = false;
         return true;
     }
-    if (read != c->is_read_on) {
+    if (read != c->is_reading) {
         action->type = LOCAL_READ;
         action->on = read;
-        c->is_read_on = read;
+        c->is_reading = read;
         return true;
     }
     return false;
@@ -551,11 +556,11 @@ static bool next_action_of(struct local *l, uint32_t i, struct local_action *act
 
 /* Takes a client without an action off the lists. Its state may have changed since it was
  * put there. */
-static void settle(struct local *l, uint32_t i)
+static void update_lists(struct local *l, uint32_t i)
 {
-    unlist(l, LOCAL_CHANGED, i);
-    if (limit_ms(l, &l->clients[i]) == UINT64_MAX) {
-        unlist(l, LOCAL_TIMED, i);
+    remove_from_list(l, LOCAL_CHANGED, i);
+    if (timeout_ms(l, &l->clients[i]) == UINT64_MAX) {
+        remove_from_list(l, LOCAL_TIMED, i);
     } else {
         add_to_list(l, LOCAL_TIMED, i);
     }
@@ -565,11 +570,11 @@ bool local_next_action(struct local *l, struct local_action *action)
 {
     uint32_t first;
 
-    while ((first = l->lists[LOCAL_CHANGED].first) != LOCAL_NOBODY) {
+    while ((first = l->lists[LOCAL_CHANGED].first) != LOCAL_NO_CLIENT) {
         if (next_action_of(l, first, action)) {
             return true;
         }
-        settle(l, first);
+        update_lists(l, first);
     }
     return false;
 }

@@ -24,7 +24,7 @@
  * after it has granted credit for them.
  *
  * Slots. Long-lived clients (attached programs, watches, waits for members) may use
- * LOCAL_STAYING_MAX of the LOCAL_CLIENTS_MAX slots, so that a short request finds
+ * LOCAL_LONG_LIVED_MAX of the LOCAL_CLIENTS_MAX slots, so that a short request finds
  * one. When the last slot is taken, the caller that has been idle longest is
  * closed. If there is none, new connections wait in the listen backlog. The table of
  * clients grows with the highest number in use.
@@ -34,7 +34,7 @@
  *
  * Time. A caller that reads none of its answer for LOCAL_ANSWER_MS is ended, unless it
  * is long-lived. While all slots or half of the memory for long answers are in use,
- * LOCAL_CROWDED_MS replaces both that limit and the limit for the first frame, so that slow
+ * LOCAL_OVERLOAD_TIMEOUT_MS replaces both that limit and the limit for the first frame, so that slow
  * programs cannot block other clients. Sources and sinks may be idle or slow for any time. */
 #pragma once
 
@@ -45,8 +45,8 @@
 #include "shuffle/wire/wire.h"
 
 enum {
-    LOCAL_STAYING_MAX = 1024,
-    LOCAL_CLIENTS_MAX = LOCAL_STAYING_MAX + 8,
+    LOCAL_LONG_LIVED_MAX = 1024,
+    LOCAL_CLIENTS_MAX = LOCAL_LONG_LIVED_MAX + 8,
     LOCAL_QUEUE_BYTES = 64 * 1024 * 1024, /* queued for one client */
     LOCAL_ANSWERS_BYTES = 128 * 1024 * 1024, /* long answers to all clients */
     LOCAL_RESERVE_BYTES = 4 * 1024 * 1024,
@@ -57,10 +57,10 @@ enum {
     LOCAL_FIRST_FRAME_MS = 5000,
     LOCAL_ANSWER_MS = 60000, /* The limit for a caller that reads none of its answer. */
     /* Replaces both time limits while slots or memory are scarce. */
-    LOCAL_CROWDED_MS = 1000,
+    LOCAL_OVERLOAD_TIMEOUT_MS = 1000,
     LOCAL_PREFIX_BYTES = 255, /* the longest prefix that a client can watch */
     LOCAL_STASH_BYTES = 512 * 1024, /* more than one read can bring */
-    LOCAL_NOBODY = LOCAL_CLIENTS_MAX, /* A client number that refers to no client. */
+    LOCAL_NO_CLIENT = LOCAL_CLIENTS_MAX, /* A client number that refers to no client. */
 };
 
 enum local_role {
@@ -75,29 +75,29 @@ enum local_role {
 enum local_wait {
     LOCAL_WAIT_NONE,
     LOCAL_WAIT_ACTIVE, /* until the node is active; its frames are stored */
-    LOCAL_WAIT_MEMBERS, /* until `wait_count` members are live and active */
+    LOCAL_WAIT_MEMBERS, /* until `wait_number` members are live and active */
     LOCAL_WAIT_LEFT, /* until the node has left */
     LOCAL_WAIT_CHECKPOINT, /* until the checkpoint it requested has ended */
-    LOCAL_WAIT_KEYS, /* for changes of keys with `prefix` */
-    LOCAL_WAIT_NODE, /* for the answer of `wait_node` to question `wait_count` */
+    LOCAL_WAIT_KV_CHANGES, /* for changes of keys with `wait_text` */
+    LOCAL_WAIT_NODE, /* for the answer of `wait_node` to question `wait_number` */
     LOCAL_WAIT_EVENTS, /* for changes of members, keys and checkpoints */
-    LOCAL_WAIT_DISK, /* until change `wait_count` of the persistent KV entries is stored */
-    /* until the name in `prefix` is removed; `wait_count` is the epoch at the request */
-    LOCAL_WAIT_FORGET,
-    LOCAL_WAIT_VOTERS, /* until the nodes in `forget` are no longer voters */
-    LOCAL_WAIT_STATUS, /* until it disconnects; `prefix` is "STAGE TEXT", set at `wait_count` ms */
+    LOCAL_WAIT_DISK, /* until change `wait_number` of the persistent KV entries is stored */
+    /* until the name in `wait_text` is removed; `wait_number` is the epoch at the request */
+    LOCAL_WAIT_FORGET_SOURCE,
+    LOCAL_WAIT_FORGET_NODE, /* until the nodes in `forget` are no longer voters */
+    LOCAL_WAIT_STATUS, /* until it disconnects; `wait_text` is "STAGE TEXT", set at `wait_number` ms */
 };
 
 /* Neighbours in a list of clients, by number. */
-struct local_place {
+struct local_list_link {
     bool is_listed;
-    uint32_t next; /* or LOCAL_NOBODY */
-    uint32_t before;
+    uint32_t next; /* or LOCAL_NO_CLIENT */
+    uint32_t previous;
 };
 
 /* A list of clients, in the order in which they were added. */
 struct local_list {
-    uint32_t first; /* or LOCAL_NOBODY */
+    uint32_t first; /* or LOCAL_NO_CLIENT */
     uint32_t last;
 };
 
@@ -116,19 +116,19 @@ struct local_forget {
 
 struct local_client {
     enum local_role role;
-    struct local_place places[LOCAL_LISTS];
-    bool ending; /* close after all output is written */
-    bool refused; /* its latest frame was too long: no more input is read */
-    bool hold; /* the node has paused reading it */
-    bool starved; /* a long frame waits for memory */
+    struct local_list_link links[LOCAL_LISTS];
+    bool is_closing; /* close after all output is written */
+    bool has_oversized_frame; /* its latest frame was too long: no more input is read */
+    bool is_paused; /* the node has paused reading it */
+    bool waits_for_memory; /* a long frame waits for memory */
     bool is_laminar; /* a source whose long frames are taken over, not copied */
-    bool is_read_on; /* the latest LOCAL_READ action enabled reading */
+    bool is_reading; /* the latest LOCAL_READ action enabled reading */
     bool wants_write; /* output was queued since the latest WRITE action */
     bool wants_close;
     uint64_t since_ms; /* when it was accepted, or seen to be active */
     /* serial number of its latest input or output among all clients */
     uint64_t activity_seq;
-    uint64_t seen; /* `activity_seq` at since_ms */
+    uint64_t checked_activity_seq; /* `activity_seq` at since_ms */
     struct inbox in;
     struct outbox out;
     /* frames received before the node was active, or NULL */
@@ -136,11 +136,11 @@ struct local_client {
 
     enum local_wait wait;
     uint32_t wait_call;
-    uint64_t wait_count;
+    uint64_t wait_number;
     uint64_t wait_node;
     uint64_t wait_until_ms;
-    uint8_t prefix[LOCAL_PREFIX_BYTES];
-    size_t prefix_bytes;
+    uint8_t wait_text[LOCAL_PREFIX_BYTES];
+    size_t wait_text_bytes;
     struct local_forget forget;
 };
 
@@ -159,13 +159,13 @@ struct local_action {
 struct local {
     struct block_pool *blocks; /* for long incoming frames */
     struct budget reserve;
-    struct block_pool shorts; /* for short answers, from the reserve */
+    struct block_pool short_blocks; /* for short answers, from the reserve */
     struct budget input;
-    struct block_pool inputs; /* for incomplete frames */
+    struct block_pool input_blocks; /* for incomplete frames */
     struct budget answers;
-    struct block_pool longs; /* for long answers */
+    struct block_pool long_blocks; /* for long answers */
     size_t max_frame_bytes;
-    uint64_t feeds;
+    uint64_t last_activity_seq;
     struct local_client *clients; /* by number */
     uint32_t clients_count; /* the size of the table, including free slots */
     uint32_t used_count;
@@ -183,20 +183,20 @@ int local_accept(struct local *l, uint64_t now_ms);
 bool local_is_full(const struct local *l);
 
 /* Returns true if a client in this wait counts as long-lived. */
-bool local_wait_stays(enum local_wait wait);
+bool local_wait_is_long_lived(enum local_wait wait);
 
-/* Returns true if fewer than LOCAL_STAYING_MAX other clients are long-lived. */
-bool local_may_stay(const struct local *l, uint32_t client);
+/* Returns true if fewer than LOCAL_LONG_LIVED_MAX other clients are long-lived. */
+bool local_has_long_lived_slot(const struct local *l, uint32_t client);
 
 /* Supplies bytes that were read from a client. They are borrowed until local_next_frame returns
- * LOCAL_MORE. The client must not be waiting for memory; it is not read while it does. */
+ * LOCAL_NEED_MORE. The client must not be waiting for memory; it is not read while it does. */
 void local_feed(struct local *l, uint32_t client, struct bytes bytes);
 
 enum local_input {
     LOCAL_FRAME, /* `frame` is set, valid until the next call */
-    LOCAL_MORE, /* no complete frame is left */
+    LOCAL_NEED_MORE, /* no complete frame is left */
     LOCAL_TOO_LONG, /* a source's frame is too long: the caller ends the client */
-    LOCAL_BROKEN, /* protocol error: the client is being ended */
+    LOCAL_PROTOCOL_ERROR, /* protocol error: the client is being ended */
 };
 
 /* Returns the client's next frame, if its role allows that frame. The first frame sets the role. */
@@ -204,7 +204,7 @@ enum local_input local_next_frame(struct local *l, uint32_t client, struct frame
 
 /* Takes over the memory of the long frame that `local_next` returned last; NULL if
  * it is shared. */
-struct block *local_take(struct local *l, uint32_t client);
+struct block *local_take_frame_block(struct local *l, uint32_t client);
 
 /* Stores a frame for later. A client that sends more than LOCAL_STASH_BYTES of them
  * is ended. */
@@ -214,7 +214,7 @@ void local_stash(struct local *l, uint32_t client, const struct frame *frame);
 struct block *local_unstash(struct local *l, uint32_t client);
 
 /* Retries a reservation that has failed; true if local_next_frame can continue. */
-bool local_retry(struct local *l, uint32_t client);
+bool local_retry_reservation(struct local *l, uint32_t client);
 
 /* Queues a frame: a short one, a part of a long answer, or a block of whole frames,
  * of which it takes ownership. A client without room for it is ended. */
@@ -225,10 +225,10 @@ void local_push_long(
 void local_push_block(struct local *l, uint32_t client, struct block *block);
 
 /* Pauses or resumes reading the client. */
-void local_pause(struct local *l, uint32_t client, bool hold);
+void local_pause(struct local *l, uint32_t client, bool is_paused);
 
 /* Ends the client after its output has been written. */
-void local_end(struct local *l, uint32_t client);
+void local_disconnect(struct local *l, uint32_t client);
 
 /* Frees the client after its connection has been closed. */
 void local_remove(struct local *l, uint32_t client);

@@ -13,15 +13,14 @@
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
 
-static void add_mistake(
-        struct settings *s, const char *section, const char *key, const char *mistake)
+static void add_error(struct settings *s, const char *section, const char *key, const char *message)
 {
     const struct conf_setting *setting = conf_find(section, key);
     char origin[CONF_ORIGIN_BYTES];
 
     conf_report_add(&s->report, "%s: %s.%s: %s",
             conf_origin_text(&s->conf, setting, s->conf.origins[setting - conf_table], origin),
-            section, key, mistake);
+            section, key, message);
 }
 
 /* --- secrets --- */
@@ -41,7 +40,7 @@ static void check_token(struct settings *s)
 
     if (file[0] != '\0' && key_file_read_token(file, token, &err) != 0) {
         (void)error_prefix(&err, 0, "\"%s\" ", file);
-        add_mistake(s, "admin", "token_file", err.text);
+        add_error(s, "admin", "token_file", err.text);
     }
     keyring_wipe(token, sizeof(token));
 }
@@ -85,7 +84,7 @@ static void check_group(struct settings *s)
     gid_t group;
 
     if (socket_group(s->conf.node.socket_group, &group, &err) != 0) {
-        add_mistake(s, "node", "socket_group", err.text);
+        add_error(s, "node", "socket_group", err.text);
     }
 }
 
@@ -93,7 +92,7 @@ static void check_group(struct settings *s)
 static void check_data_dir(struct settings *s)
 {
     char dir[CONF_DIR_BYTES];
-    char mistake[2 * CONF_DIR_BYTES + 120];
+    char message[2 * CONF_DIR_BYTES + 120];
     char *slash;
     struct stat st;
 
@@ -107,11 +106,11 @@ static void check_data_dir(struct settings *s)
     }
     *slash = '\0';
     if (stat(dir, &st) != 0 && errno == ENOENT) {
-        (void)snprintf(mistake, sizeof(mistake),
+        (void)snprintf(message, sizeof(message),
                 "\"%s\" cannot be created, because its parent directory \"%s\" "
                 "does not exist; create the parent first",
                 s->conf.node.data_dir, dir);
-        add_mistake(s, "node", "data_dir", mistake);
+        add_error(s, "node", "data_dir", message);
     }
 }
 
@@ -119,7 +118,7 @@ static void check_data_dir(struct settings *s)
 static void check_writable(struct settings *s)
 {
     const char *dir = s->conf.node.data_dir;
-    char mistake[CONF_DIR_BYTES + 80];
+    char message[CONF_DIR_BYTES + 80];
     struct stat st;
     int reason;
 
@@ -128,9 +127,9 @@ static void check_writable(struct settings *s)
     }
     reason = !S_ISDIR(st.st_mode) ? ENOTDIR : access(dir, W_OK) != 0 && errno == EROFS ? EROFS : 0;
     if (reason != 0) {
-        (void)snprintf(mistake, sizeof(mistake), "cannot create files in \"%s\": %s", dir,
+        (void)snprintf(message, sizeof(message), "cannot create files in \"%s\": %s", dir,
                 strerror(reason));
-        add_mistake(s, "node", "data_dir", mistake);
+        add_error(s, "node", "data_dir", message);
     }
 }
 
@@ -141,7 +140,7 @@ static void check_ports(struct settings *s)
     const struct addr *shuffle = &s->conf.shuffle.bind;
 
     if (admin->port != 0 && addr_equal(admin, shuffle)) {
-        add_mistake(s, "admin", "bind",
+        add_error(s, "admin", "bind",
                 "shuffle.bind uses the same address; give each a different port");
     }
 }

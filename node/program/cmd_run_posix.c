@@ -61,7 +61,7 @@ int cmd_check_config(const struct cli *cli)
 {
     bool is_shown = cli->flag[CLI_SHOW].given;
     struct settings *s;
-    bool is_right;
+    bool is_valid;
 
     if (start_hint_has_service()) {
         (void)setenv("CREDENTIALS_DIRECTORY", CHECK_CREDENTIALS, 0);
@@ -70,10 +70,10 @@ int cmd_check_config(const struct cli *cli)
     conf_env_warn(environ, stderr);
     conf_check(&s->conf, &s->report);
     check_machine(s);
-    is_right = s->report.mistakes == 0;
+    is_valid = s->report.mistakes == 0;
     if (cli_is_json(cli)) {
         print_check_json(s);
-    } else if (!is_right) {
+    } else if (!is_valid) {
         (void)fputs(conf_report_text(&s->report), is_shown ? stderr : stdout);
     } else if (is_shown) {
         conf_show(&s->conf, stdout);
@@ -83,5 +83,5 @@ int cmd_check_config(const struct cli *cli)
         (void)printf("%s: the configuration is valid\n", s->conf.file);
     }
     settings_close(s);
-    return cmd_finish(is_right ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);
+    return cmd_finish(is_valid ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);
 }

@@ -51,7 +51,7 @@ static void load(struct sim *sim, struct conf_report *report)
         conf_read_file(&sim->conf, cli->flag[CLI_CONFIG].text, report);
     }
     scenario_read(&sim->scenario, &sim->conf, cli->arguments[0], NULL, report);
-    scenario_settle(&sim->scenario, cli->sets, cli->sets_count);
+    scenario_apply_flags(&sim->scenario, cli->sets, cli->sets_count);
     sim->like = node_options_of(&sim->conf);
 }
 
@@ -78,7 +78,7 @@ static int choose_seed(struct sim *sim)
     return CLI_EXIT_DONE;
 }
 
-static int choose(struct sim *sim)
+static int apply_flags(struct sim *sim)
 {
     const struct cli_value *flag = sim->cli->flag;
     struct scenario *s = &sim->scenario;
@@ -106,7 +106,7 @@ static int choose(struct sim *sim)
 /* --- runs ---------------------------------------------------------------------------- */
 
 /* Runs this worker's share of the seeds, which are assigned round-robin. */
-static void work(const struct sim *sim, size_t number, FILE *out)
+static void run_worker(const struct sim *sim, size_t number, FILE *out)
 {
     const struct cli_value *flag = sim->cli->flag;
     bool has_trace = flag[CLI_TRACE].given || flag[CLI_UNTIL].given;
@@ -137,7 +137,7 @@ static int start_worker(struct sim *sim, size_t number)
         FILE *out = fdopen(ends[1], "wb");
 
         if (out != NULL && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent) {
-            work(sim, number, out);
+            run_worker(sim, number, out);
         }
         exit(EXIT_SUCCESS);
     }
@@ -241,7 +241,7 @@ static int print(struct sim *sim)
 
 int cmd_sim(const struct cli *cli)
 {
-    static int (*const steps[])(struct sim *) = {choose, start_workers, read_results, print};
+    static int (*const steps[])(struct sim *) = {apply_flags, start_workers, read_results, print};
     struct sim *sim = xcalloc(1, sizeof(*sim));
     struct conf_report report;
     int code = CLI_EXIT_DONE;

@@ -38,7 +38,7 @@ static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
 
 /* Buffers standard error by line, so that each message is one write and messages of
  * several processes do not mix. */
-static void gather_messages(void)
+static void buffer_stderr_by_line(void)
 {
     static char line[16 << 10];
 
@@ -56,7 +56,7 @@ int main(int argc, char **argv)
     struct error err;
     struct cli cli;
 
-    gather_messages();
+    buffer_stderr_by_line();
     cmd_hold_closed_files();
     if (argc <= 1) {
         cli_help(&(struct cli){0}, stdout);

@@ -5,7 +5,7 @@
 enum {
     END_MS = 2000, /* time that a checkpoint may take beyond its deadline */
     LATE_US = 20000, /* time by which a turn may begin after its timer is due */
-    LEDGER_CHECKED = 4, /* how many of the latest history entries are checked */
+    HISTORY_CHECKED = 4, /* how many of the latest history entries are checked */
 };
 
 /* --- attempts ----------------------------------------------------------------------- */
@@ -78,7 +78,7 @@ static void on_prepare(
 /* --- outcomes ------------------------------------------------------------------------ */
 
 /* With `expect` and durable disks, an epoch is committed once in the whole cluster. */
-static void check_number(const struct world *w, const struct world_attempt *a)
+static void check_epoch_is_unique(const struct world *w, const struct world_attempt *a)
 {
     bool is_expected = false;
     bool was_lost = !w->options.has_disk;
@@ -109,7 +109,7 @@ static void on_commit(struct world *w, const struct world_attempt *a)
         w->committed_epoch = a->epoch;
     }
     check_quorum(w, a);
-    check_number(w, a);
+    check_epoch_is_unique(w, a);
     for (size_t i = 0; i < w->programs_count; i++) {
         world_check_cut(w, w->programs[i], checkpoint);
     }
@@ -254,7 +254,7 @@ void world_check_key(struct world *w, struct world_node *n, const struct kv_entr
 
 /* --- ledgers ----------------------------------------------------------------------------- */
 
-static void check_time(
+static void check_deadline(
         struct world *w, const struct world_node *n, const struct checkpoint_entry *e)
 {
     uint64_t began_us = e->prepared_us - n->clock_us;
@@ -276,11 +276,11 @@ void world_check_checkpoints(struct world *w, struct world_node *n)
     if (w->shares_ids) {
         return;
     }
-    for (size_t age = 0; age < LEDGER_CHECKED && age < l->count; age++) {
+    for (size_t age = 0; age < HISTORY_CHECKED && age < l->count; age++) {
         const struct checkpoint_entry *e = checkpoint_history_at(l, age);
 
         if (e->is_running) {
-            check_time(w, n, e);
+            check_deadline(w, n, e);
         } else {
             on_outcome(w, find_or_add(w, e->checkpoint_id, e->leader, e->epoch), e->outcome,
                     "the ledger", n->number);

@@ -38,7 +38,7 @@ void world_bytes_drop(struct world_bytes *b, size_t size)
 
 /* --- reachability --------------------------------------------------------------- */
 
-struct world_endpoint *world_other(const struct world_endpoint *end)
+struct world_endpoint *world_peer_endpoint(const struct world_endpoint *end)
 {
     return &end->conn->ends[end == &end->conn->ends[0] ? 1 : 0];
 }
@@ -52,7 +52,7 @@ static bool is_orphaned(const struct world *w, const struct world_endpoint *end)
 /* Bytes from this endpoint arrive at no system, or at one that does not answer. */
 static bool is_unreachable(const struct world *w, const struct world_endpoint *end)
 {
-    const struct world_endpoint *other = world_other(end);
+    const struct world_endpoint *other = world_peer_endpoint(end);
     uint64_t there = w->at[other->address];
 
     return is_orphaned(w, end) || there == 0 || world_is_tcp_cut_between(w, end->node, there) ||
@@ -82,10 +82,10 @@ static void add_end(struct world_node *n, struct world_endpoint *end)
 static void on_answer(struct world *w, const struct world_event *event)
 {
     struct world_endpoint *end = event->end;
-    struct world_endpoint *other = world_other(end);
+    struct world_endpoint *other = world_peer_endpoint(end);
     struct world_node *target;
 
-    if (end->state != WORLD_END_CALLING) {
+    if (end->state != WORLD_END_CONNECTING) {
         return; /* the node has given up connecting */
     }
     if (is_unreachable(w, end) || is_unreachable(w, other)) {
@@ -95,11 +95,11 @@ static void on_answer(struct world *w, const struct world_event *event)
     target = w->nodes[w->at[other->address]];
     other->node = target->number;
     if (!target->is_up || world_random_bool(w, world_link_of(w, end->node, other->node)->refused)) {
-        other->state = WORLD_END_GONE;
+        other->state = WORLD_END_CLOSED;
         end->state = WORLD_END_REFUSED;
     } else {
         other->state = WORLD_END_BACKLOG;
-        end->state = WORLD_END_ANSWERED;
+        end->state = WORLD_END_CONNECTED;
         add_end(target, other);
         world_wake(w, target);
     }
@@ -137,12 +137,12 @@ static void drop_output(struct world_endpoint *end)
 
 static void on_reset(struct world *w, const struct world_event *event)
 {
-    if (is_unreachable(w, world_other(event->end))) {
+    if (is_unreachable(w, world_peer_endpoint(event->end))) {
         return; /* The reset is lost, and the endpoint's next data will provoke another. */
     }
     drop_output(event->end);
     event->end->is_reset = true;
-    if (event->end->state != WORLD_END_GONE) {
+    if (event->end->state != WORLD_END_CLOSED) {
         world_wake(w, w->nodes[event->end->node]);
     }
 }
@@ -151,19 +151,19 @@ static void on_reset(struct world *w, const struct world_event *event)
 static void send_reset(struct world *w, struct world_endpoint *to)
 {
     drop_output(to);
-    if (to->state != WORLD_END_GONE) {
-        schedule(
-                w, w->now_us + world_delay_us(w, world_other(to)->node, to->node), on_reset, to, 0);
+    if (to->state != WORLD_END_CLOSED) {
+        schedule(w, w->now_us + world_delay_us(w, world_peer_endpoint(to)->node, to->node),
+                on_reset, to, 0);
     }
 }
 
 /* --- bytes ----------------------------------------------------------------------------- */
 
-size_t world_room(const struct world *w, const struct world_endpoint *end)
+size_t world_send_space(const struct world *w, const struct world_endpoint *end)
 {
     size_t used = end->outbound.size;
 
-    if (is_unreachable(w, world_other(end))) {
+    if (is_unreachable(w, world_peer_endpoint(end))) {
         used += end->unacked_bytes;
     }
     return used < w->options.buffer_bytes ? w->options.buffer_bytes - used : 0;
@@ -177,7 +177,7 @@ static size_t least(size_t a, size_t b)
 /* Moves what has arrived into the other end's buffer, as far as there is room. */
 static void deliver(struct world *w, struct world_endpoint *end)
 {
-    struct world_endpoint *other = world_other(end);
+    struct world_endpoint *other = world_peer_endpoint(end);
     struct bytes bytes = world_bytes_view(&end->outbound);
 
     bytes.size = least(bytes.size, end->arrived_bytes);
@@ -202,7 +202,7 @@ static void deliver(struct world *w, struct world_endpoint *end)
 static void on_arrival(struct world *w, const struct world_event *event)
 {
     struct world_endpoint *end = event->end;
-    const struct world_endpoint *other = world_other(end);
+    const struct world_endpoint *other = world_peer_endpoint(end);
 
     end->arrived_bytes += event->bytes;
     if (w->now_us < end->retry_at_us) {
@@ -213,7 +213,7 @@ static void on_arrival(struct world *w, const struct world_event *event)
         schedule(w, end->retry_at_us, on_arrival, end, 0);
         return;
     }
-    if (is_orphaned(w, other) || other->state == WORLD_END_GONE || other->is_reset) {
+    if (is_orphaned(w, other) || other->state == WORLD_END_CLOSED || other->is_reset) {
         send_reset(w, end);
     } else {
         deliver(w, end);
@@ -223,7 +223,7 @@ static void on_arrival(struct world *w, const struct world_event *event)
 /* Schedules the arrival of the next bytes. */
 static void transmit(struct world *w, struct world_endpoint *end, size_t bytes)
 {
-    uint64_t to = world_other(end)->node;
+    uint64_t to = world_peer_endpoint(end)->node;
     uint64_t bytes_per_s = world_link_of(w, end->node, to)->bytes_per_s;
     uint64_t due_us;
 
@@ -249,7 +249,7 @@ void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes
     }
 }
 
-void world_finish(struct world *w, struct world_endpoint *end)
+void world_shutdown_output(struct world *w, struct world_endpoint *end)
 {
     if (!end->has_ended) {
         end->has_ended = true;
@@ -257,9 +257,9 @@ void world_finish(struct world *w, struct world_endpoint *end)
     }
 }
 
-void world_has_read(struct world *w, struct world_endpoint *end, size_t bytes)
+void world_consume_input(struct world *w, struct world_endpoint *end, size_t bytes)
 {
-    struct world_endpoint *other = world_other(end);
+    struct world_endpoint *other = world_peer_endpoint(end);
 
     world_bytes_drop(&end->inbound, bytes);
     if (other->arrived_bytes > 0) {
@@ -285,14 +285,14 @@ static void remove_end(struct world *w, struct world_endpoint *end)
     if (*at == end) {
         *at = end->next;
     }
-    if (end->state == WORLD_END_CALLING) {
-        world_other(end)->state = WORLD_END_GONE;
+    if (end->state == WORLD_END_CONNECTING) {
+        world_peer_endpoint(end)->state = WORLD_END_CLOSED;
     }
-    end->state = WORLD_END_GONE;
+    end->state = WORLD_END_CLOSED;
 }
 
 /* Output is still delivered, but unread input causes a reset. */
-void world_close_end(struct world *w, struct world_endpoint *end)
+void world_close_endpoint(struct world *w, struct world_endpoint *end)
 {
     bool is_unread = end->inbound.size > 0;
 
@@ -300,13 +300,13 @@ void world_close_end(struct world *w, struct world_endpoint *end)
     close_bytes(&end->inbound);
     if (is_unread) {
         drop_output(end);
-        send_reset(w, world_other(end));
+        send_reset(w, world_peer_endpoint(end));
     } else if (!end->is_reset) {
-        world_finish(w, end);
+        world_shutdown_output(w, end);
     }
 }
 
-void world_lose_end(struct world *w, struct world_endpoint *end)
+void world_discard_endpoint(struct world *w, struct world_endpoint *end)
 {
     remove_end(w, end);
     drop_output(end);
@@ -320,8 +320,8 @@ void world_free_conns(struct world *w)
     while (*at != NULL) {
         struct world_conn *c = *at;
 
-        if (c->events > 0 || c->ends[0].state != WORLD_END_GONE ||
-                c->ends[1].state != WORLD_END_GONE) {
+        if (c->events > 0 || c->ends[0].state != WORLD_END_CLOSED ||
+                c->ends[1].state != WORLD_END_CLOSED) {
             at = &c->next;
             continue;
         }

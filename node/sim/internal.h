@@ -84,13 +84,13 @@ struct world_event {
 /* --- connections --- */
 
 enum world_endpoint_state {
-    WORLD_END_CALLING,
-    WORLD_END_ANSWERED, /* connected; the node must be notified */
+    WORLD_END_CONNECTING,
+    WORLD_END_CONNECTED, /* connected; the node must be notified */
     WORLD_END_REFUSED, /* refused; the node must be notified */
     WORLD_END_BACKLOG, /* waits to be accepted */
     WORLD_END_UP,
-    WORLD_END_OVER, /* closed or refused by the other side, and the node knows */
-    WORLD_END_GONE, /* closed here, or the process has died */
+    WORLD_END_PEER_CLOSED, /* closed or refused by the other side, and the node knows */
+    WORLD_END_CLOSED, /* closed here, or the process has died */
 };
 
 struct world_endpoint {
@@ -415,7 +415,7 @@ void world_wake_at(struct world *w, struct world_node *n, uint64_t at_us);
 uint64_t world_delay_us(struct world *w, uint64_t from, uint64_t to);
 /* Returns true if a datagram that is sent now will arrive. Sets `due_us` to its arrival time,
  * and `again_us` to that of a duplicate, or to 0 if there is none. */
-bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size, uint64_t *due_us,
+bool world_plan_delivery(struct world *w, uint64_t from, uint64_t to, size_t size, uint64_t *due_us,
         uint64_t *again_us);
 
 /* Converts an address number to 10.a.b.c with the gossip or shuffle port. */
@@ -428,19 +428,19 @@ void world_send(
 
 /* --- connections.c --- */
 
-struct world_endpoint *world_other(const struct world_endpoint *end);
+struct world_endpoint *world_peer_endpoint(const struct world_endpoint *end);
 void world_connect(struct world *w, struct world_node *from, uint32_t link, const struct addr *to);
 /* Free bytes in the send buffer. */
-size_t world_room(const struct world *w, const struct world_endpoint *end);
+size_t world_send_space(const struct world *w, const struct world_endpoint *end);
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes);
 /* Shuts down the sending side after the bytes that have been written. */
-void world_finish(struct world *w, struct world_endpoint *end);
+void world_shutdown_output(struct world *w, struct world_endpoint *end);
 /* The node has read `bytes`. */
-void world_has_read(struct world *w, struct world_endpoint *end, size_t bytes);
+void world_consume_input(struct world *w, struct world_endpoint *end, size_t bytes);
 /* As close(2). */
-void world_close_end(struct world *w, struct world_endpoint *end);
+void world_close_endpoint(struct world *w, struct world_endpoint *end);
 /* Discards an endpoint without notifying the other side, because its host is lost. */
-void world_lose_end(struct world *w, struct world_endpoint *end);
+void world_discard_endpoint(struct world *w, struct world_endpoint *end);
 /* Frees closed connections. */
 void world_free_conns(struct world *w);
 

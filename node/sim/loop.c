@@ -71,7 +71,7 @@ static void feed_sigterm(struct world *w, struct world_node *n, void *unused)
 
 static bool has_input(const struct world_endpoint *end)
 {
-    return end->state == WORLD_END_ANSWERED || end->state == WORLD_END_REFUSED ||
+    return end->state == WORLD_END_CONNECTED || end->state == WORLD_END_REFUSED ||
            end->state == WORLD_END_BACKLOG ||
            (end->state == WORLD_END_UP && end->is_read &&
                    (end->inbound.size > 0 || end->is_at_end || end->is_reset));
@@ -79,7 +79,7 @@ static bool has_input(const struct world_endpoint *end)
 
 static void close_link(struct world_node *n, struct world_endpoint *end, const char *why)
 {
-    end->state = WORLD_END_OVER;
+    end->state = WORLD_END_PEER_CLOSED;
     shuffle_pool_unsent(
             &n->core.pool, end->link, end->outbound.size, end->outbound.size + end->unacked_bytes);
     shuffle_pool_closed(&n->core.pool, world_clock_ms(n), end->link, why);
@@ -87,11 +87,11 @@ static void close_link(struct world_node *n, struct world_endpoint *end, const c
 
 static void accept_link(struct world *w, struct world_node *n, struct world_endpoint *end)
 {
-    struct addr from = world_shuffle_addr(world_other(end)->address);
+    struct addr from = world_shuffle_addr(world_peer_endpoint(end)->address);
 
     from.port = 40000;
     if (shuffle_pool_accepted(&n->core.pool, world_clock_ms(n), &from, &end->link) != 0) {
-        world_close_end(w, end);
+        world_close_endpoint(w, end);
         return;
     }
     end->state = WORLD_END_UP;
@@ -117,7 +117,7 @@ static void read_link(struct world *w, struct world_node *n, struct world_endpoi
         to = n->input = xrealloc(n->input, size);
     }
     memcpy(to, waiting.data, size);
-    world_has_read(w, end, size);
+    world_consume_input(w, end, size);
     shuffle_pool_received(&n->core.pool, world_clock_ms(n), end->link, bytes_of(to, size));
 }
 
@@ -126,12 +126,12 @@ static void feed_link(struct world *w, struct world_node *n, void *about)
     struct world_endpoint *end = about;
 
     switch (end->state) {
-    case WORLD_END_ANSWERED:
+    case WORLD_END_CONNECTED:
         end->state = WORLD_END_UP;
         shuffle_pool_connected(&n->core.pool, world_clock_ms(n), end->link);
         break;
     case WORLD_END_REFUSED:
-        end->state = WORLD_END_OVER;
+        end->state = WORLD_END_PEER_CLOSED;
         shuffle_pool_connect_failed(
                 &n->core.pool, world_clock_ms(n), end->link, true, "connection refused");
         break;
@@ -145,9 +145,9 @@ static void feed_link(struct world *w, struct world_node *n, void *about)
             close_link(n, end, end->is_reset ? "connection reset by peer" : NULL);
         }
         break;
-    case WORLD_END_CALLING:
-    case WORLD_END_OVER:
-    case WORLD_END_GONE:
+    case WORLD_END_CONNECTING:
+    case WORLD_END_PEER_CLOSED:
+    case WORLD_END_CLOSED:
         assert(false);
     }
 }
@@ -262,7 +262,7 @@ static void write_link(struct world *w, struct world_node *n, struct world_endpo
     struct bytes pieces[PIECES_MAX];
     size_t count =
             shuffle_pool_output(&n->core.pool, end->link, pieces, PIECES_MAX, WORLD_READ_BYTES);
-    struct bytes bytes = join_pieces(w, pieces, count, world_room(w, end));
+    struct bytes bytes = join_pieces(w, pieces, count, world_send_space(w, end));
 
     world_write(w, end, bytes);
     shuffle_pool_written(&n->core.pool, world_clock_ms(n), end->link, bytes.size);
@@ -275,7 +275,7 @@ static bool write_one_link(struct world *w, struct world_node *n)
     struct world_endpoint *end = n->ends;
 
     while (end != NULL && (end->state != WORLD_END_UP || !end->has_output ||
-                                  (!end->is_reset && world_room(w, end) == 0))) {
+                                  (!end->is_reset && world_send_space(w, end) == 0))) {
         end = end->next;
     }
     if (end == NULL) {
@@ -294,7 +294,7 @@ static bool write_one_link(struct world *w, struct world_node *n)
 
 /* Returns the free space in a program's receive buffer. The buffer grows to hold a larger frame
  * that the program has begun to read. */
-static size_t room_of(const struct world_program *c)
+static size_t receive_space(const struct world_program *c)
 {
     size_t most = WORLD_LOCAL_BYTES;
     struct frame frame;
@@ -310,7 +310,7 @@ static size_t room_of(const struct world_program *c)
 static bool write_client(struct world *w, struct world_node *n, struct world_program *c)
 {
     struct bytes pieces[PIECES_MAX];
-    size_t room = room_of(c);
+    size_t room = receive_space(c);
     size_t count;
     struct bytes bytes;
 
@@ -342,7 +342,7 @@ static bool write_one_client(struct world *w, struct world_node *n)
 }
 
 /* Clients still receive the output that the node has queued. */
-static void write_last(struct world *w, struct world_node *n)
+static void flush_clients(struct world *w, struct world_node *n)
 {
     for (struct world_program *c = n->first_client; c != NULL; c = c->next) {
         while (c->is_accepted && write_client(w, n, c)) {
@@ -369,10 +369,10 @@ static void perform_pool(
     }
     switch (action->type) {
     case SHUFFLE_POOL_CLOSE:
-        world_close_end(w, end);
+        world_close_endpoint(w, end);
         break;
     case SHUFFLE_POOL_FINISH:
-        world_finish(w, end);
+        world_shutdown_output(w, end);
         break;
     case SHUFFLE_POOL_WRITE:
         end->has_output = true;
@@ -440,7 +440,7 @@ static void perform_simulated(
         break;
     case NODE_STOPPED:
         world_trace(w, n->number, "has ended with %d", action->exit_code);
-        write_last(w, n);
+        flush_clients(w, n);
         world_end_process(w, n, WORLD_STOP);
         break;
     }

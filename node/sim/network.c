@@ -92,10 +92,10 @@ uint64_t world_delay_us(struct world *w, uint64_t from, uint64_t to)
  * with probability 1/burst, and begins with the probability that yields the average `loss`. */
 static bool is_lost_in_burst(struct world *w, const struct world_link *link, bool *is_in_burst)
 {
-    double turns =
+    double switch_probability =
             *is_in_burst ? 1.0 / link->burst : link->loss / ((1.0 - link->loss) * link->burst);
 
-    if (world_random_bool(w, turns)) {
+    if (world_random_bool(w, switch_probability)) {
         *is_in_burst = !*is_in_burst;
     }
     return *is_in_burst;
@@ -109,8 +109,8 @@ static bool is_lost(struct world *w, const struct world_link *link, bool *is_in_
 
 /* Queues a datagram on a link with limited bandwidth, and sets `from_us` to when it has been
  * sent. Returns false if the queue is full. */
-static bool queues(const struct world *w, const struct world_link *link, uint64_t *free_us,
-        size_t size, uint64_t *from_us)
+static bool enqueue_datagram(const struct world *w, const struct world_link *link,
+        uint64_t *free_us, size_t size, uint64_t *from_us)
 {
     uint64_t most = link->queue_bytes > 0 ? link->queue_bytes : (uint64_t)WORLD_QUEUE_BYTES;
     uint64_t waiting;
@@ -129,7 +129,7 @@ static bool queues(const struct world *w, const struct world_link *link, uint64_
     return true;
 }
 
-bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size, uint64_t *due_us,
+bool world_plan_delivery(struct world *w, uint64_t from, uint64_t to, size_t size, uint64_t *due_us,
         uint64_t *again_us)
 {
     const struct world_link *link = world_link_of(w, from, to);
@@ -138,7 +138,7 @@ bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size, uin
 
     if ((link->datagram_max_bytes > 0 && size > link->datagram_max_bytes) ||
             is_lost(w, link, &pair->is_in_burst) ||
-            !queues(w, link, &pair->free_us, size, &from_us)) {
+            !enqueue_datagram(w, link, &pair->free_us, size, &from_us)) {
         return false;
     }
     *due_us = from_us + delay_us(w, link);
@@ -178,7 +178,7 @@ uint64_t world_address_of(const struct world *w, const struct addr *addr)
 
 /* --- datagrams --------------------------------------------------------------------------- */
 
-static void arrive(struct world *w, const struct world_event *event)
+static void on_arrival(struct world *w, const struct world_event *event)
 {
     struct world_packet *packet = event->packet;
     uint64_t target = w->at[packet->to_address];
@@ -193,7 +193,7 @@ static void arrive(struct world *w, const struct world_event *event)
     world_wake(w, n);
 }
 
-static void launch(struct world *w, const struct world_node *from, uint64_t to_address,
+static void schedule_arrival(struct world *w, const struct world_node *from, uint64_t to_address,
         struct bytes datagram, uint64_t due_us)
 {
     struct world_packet *packet = xmalloc(sizeof(*packet) + datagram.size);
@@ -203,7 +203,7 @@ static void launch(struct world *w, const struct world_node *from, uint64_t to_a
     packet->to_address = to_address;
     packet->size = datagram.size;
     memcpy(packet->bytes, datagram.data, datagram.size);
-    world_at(w, due_us, arrive)->packet = packet;
+    world_at(w, due_us, on_arrival)->packet = packet;
 }
 
 void world_send(
@@ -220,11 +220,11 @@ void world_send(
     from->traffic.packets++;
     from->traffic.bytes += datagram.size;
     if (target == 0 || to->port != GOSSIP_PORT ||
-            !world_carries(w, from->number, target, datagram.size, &due_us, &again_us)) {
+            !world_plan_delivery(w, from->number, target, datagram.size, &due_us, &again_us)) {
         return;
     }
-    launch(w, from, address, datagram, due_us);
+    schedule_arrival(w, from, address, datagram, due_us);
     if (again_us != 0) {
-        launch(w, from, address, datagram, again_us);
+        schedule_arrival(w, from, address, datagram, again_us);
     }
 }

@@ -151,9 +151,9 @@ static void drop_connections(struct world *w, struct world_node *n)
 {
     while (n->ends != NULL) {
         if (n->is_lost) {
-            world_lose_end(w, n->ends);
+            world_discard_endpoint(w, n->ends);
         } else {
-            world_close_end(w, n->ends);
+            world_close_endpoint(w, n->ends);
         }
     }
 }
@@ -323,7 +323,7 @@ static void store(struct world_store *s, struct world_write *write)
 
 static void on_written(struct world *w, const struct world_event *event)
 {
-    static void (*const kept[])(struct node *, uint64_t, const char *) = {
+    static void (*const report_stored[])(struct node *, uint64_t, const char *) = {
             [NODE_STORE_DECISION] = node_decision_stored,
             [NODE_STORE_RESERVATION] = node_reservation_stored,
             [NODE_STORE_COMMITS] = node_commits_stored,
@@ -345,7 +345,7 @@ static void on_written(struct world *w, const struct world_event *event)
     free(write.text);
     if (is_running) {
         world_set_clock(w, n);
-        kept[write.type](
+        report_stored[write.type](
                 &n->core, world_clock_ms(n), event->is_good ? NULL : "no space left on device");
         world_settle(w, n);
     }

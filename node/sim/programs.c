@@ -375,7 +375,7 @@ static void write_record(struct writer *payload, const struct world_program *c)
     }
 }
 
-static bool has_due(const struct world *w, const struct world_program *c)
+static bool has_record_due(const struct world *w, const struct world_program *c)
 {
     return c->sent < c->records_max && c->next_us <= w->now_us;
 }
@@ -397,7 +397,7 @@ static void send_batch(struct world *w, struct world_program *c)
         c->sent++;
         origin->last = c->sent > origin->last ? c->sent : origin->last;
         c->next_us += c->pace_us;
-    } while (has_due(w, c) && c->sent < end &&
+    } while (has_record_due(w, c) && c->sent < end &&
              payload.size + SHUFFLE_HASHED_HEAD_BYTES + c->record_bytes <= SHUFFLE_DATA_FRAME_MAX);
     assert(!payload.failed);
     world_put_frame(w, c, SHUFFLE_TAG_DATA, writer_bytes(&payload));
@@ -420,7 +420,7 @@ static void put_position(struct world *w, struct world_program *c)
 
 static void step_source(struct world *w, struct world_program *c)
 {
-    while (has_due(w, c) && c->to_node.size < WORLD_LOCAL_BYTES / 2) {
+    while (has_record_due(w, c) && c->to_node.size < WORLD_LOCAL_BYTES / 2) {
         send_batch(w, c);
         if (c->name[0] != '\0') {
             put_position(w, c);

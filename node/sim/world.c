@@ -57,8 +57,8 @@ void world_free(struct world *w)
     world_free_events(w);
     for (struct world_conn *c = w->conns; c != NULL; c = c->next) {
         c->events = 0;
-        world_lose_end(w, &c->ends[0]);
-        world_lose_end(w, &c->ends[1]);
+        world_discard_endpoint(w, &c->ends[0]);
+        world_discard_endpoint(w, &c->ends[1]);
     }
     world_free_conns(w);
     world_free_programs(w);
@@ -209,7 +209,7 @@ void world_set(struct world *w, uint64_t node, const char *key, const char *valu
 
 /* Returns true if every member that the node considers live is up, in the generation that the
  * node knows. */
-static bool finds_all(const struct world *w, const struct node *n)
+static bool has_no_stale_members(const struct world *w, const struct node *n)
 {
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
@@ -236,7 +236,7 @@ bool world_agrees(struct world *w, uint64_t unused)
         const struct node *n = world_node(w, i);
 
         if (n != NULL && (n->state != NODE_ACTIVE || gossip_live_count(&n->gossip) + 1 != up ||
-                                 node_active_count(n) != up || !finds_all(w, n))) {
+                                 node_active_count(n) != up || !has_no_stale_members(w, n))) {
             return false;
         }
     }

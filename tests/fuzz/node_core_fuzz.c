@@ -344,13 +344,13 @@ static void answer_attempts(struct fuzz *f)
     for (size_t link = 0; link < LINKS; link++) {
         struct world_endpoint *end = n->ends;
 
-        while (end != NULL &&
-                (end->state != WORLD_END_CALLING || world_other(end)->address != STRANGER)) {
+        while (end != NULL && (end->state != WORLD_END_CONNECTING ||
+                                      world_peer_endpoint(end)->address != STRANGER)) {
             end = end->next;
         }
         if (end != NULL && f->links[link] == 0) {
             f->links[link] = end->link;
-            world_lose_end(f->w, end);
+            world_discard_endpoint(f->w, end);
             shuffle_pool_connected(&n->core.pool, now_ms(f, n), f->links[link]);
             world_settle(f->w, n);
         }
@@ -694,7 +694,7 @@ static void check(struct world_node *n)
     shuffle_streams_check(&n->core.streams);
     checkpoint_check(&n->core.checkpoint);
     assert(n->core.budget.used_bytes <= BUDGET_BYTES);
-    assert(n->core.own.count <= 2 * NODE_OWN_MAX);
+    assert(n->core.own.count <= 2 * NODE_QUEUED_ACTIONS_MAX);
     (void)node_is_healthy(&n->core, &reason);
 }
 

@@ -57,7 +57,7 @@ static void take_frames(struct fuzz *f, uint32_t client, bool stashes)
     }
     if (input == LOCAL_TOO_LONG) {
         assert(f->local.clients[client].role == LOCAL_SOURCE);
-        local_end(&f->local, client); /* behind a frame of the node */
+        local_disconnect(&f->local, client); /* behind a frame of the node */
     }
 }
 
@@ -65,7 +65,7 @@ static void receive(struct fuzz *f, uint32_t client, struct bytes bytes)
 {
     uint8_t *copy;
 
-    if (f->local.clients[client].starved) {
+    if (f->local.clients[client].waits_for_memory) {
         return; /* The node does not read from a client whose frame is waiting for memory. */
     }
     copy = fuzz_copy(bytes);
@@ -157,7 +157,7 @@ static void wait(struct fuzz *f, size_t ms)
 static void retry_all(struct fuzz *f)
 {
     for (uint32_t i = 0; i < LOCAL_CLIENTS_MAX; i++) {
-        if (local_retry(&f->local, i)) {
+        if (local_retry_reservation(&f->local, i)) {
             take_frames(f, i, false);
         }
     }
@@ -187,7 +187,7 @@ static void step_of(struct fuzz *f, uint32_t client, struct reader *r)
         break;
     case 7:
         if (fuzz_is(r)) {
-            local_end(&f->local, client);
+            local_disconnect(&f->local, client);
         } else {
             local_remove(&f->local, client);
             f->is_there[client] = false;

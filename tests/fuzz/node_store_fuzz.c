@@ -91,7 +91,7 @@ static void live(const char *dir, struct reader *r)
         return;
     }
     assert(s.decisions_count <= STORE_DECISIONS_MAX);
-    assert(store_save(&s, 1 + fuzz_below(r, 9), fuzz_number(r), &err) == 0);
+    assert(store_write_identity(&s, 1 + fuzz_below(r, 9), fuzz_number(r), &err) == 0);
     if (store_write_decision(&s, &decision, &err) == 0) {
         assert(is_same(&s.decisions[s.decisions_count - 1], &decision));
     }

@@ -42,7 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     scenario_read(s, conf, "f.ini", &text, &report);
     if (report.mistakes == 0) {
         check(s);
-        scenario_settle(s, NULL, 0);
+        scenario_apply_flags(s, NULL, 0);
     } else {
         assert(strncmp(conf_report_text(&report), "f.ini", 5) == 0);
     }

@@ -65,7 +65,7 @@ const struct gossip_member *node_duplicate(const struct node *n)
     return node_find_claim(n, &claimant) == NODE_CLAIM_LIVE ? claimant : NULL;
 }
 
-bool node_has_own_id(const struct node *n)
+bool node_id_is_uncontested(const struct node *n)
 {
     const struct gossip_member *claimant;
 
@@ -80,6 +80,6 @@ bool node_may_announce(const struct node *n)
         return true; /* no node to ask */
     }
     return n->gossip.counters.exchanges > 0
-                   ? node_has_own_id(n)
+                   ? node_id_is_uncontested(n)
                    : age_ms >= UNANSWERED_INTERVALS * n->options.gossip.interval_ms;
 }

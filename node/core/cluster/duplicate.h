@@ -10,7 +10,7 @@
 const struct gossip_member *node_duplicate(const struct node *n);
 
 /* Returns true if no other member has, or may turn out to have, a claim on this node's id. */
-bool node_has_own_id(const struct node *n);
+bool node_id_is_uncontested(const struct node *n);
 
 /* Returns true if the node may advertise itself: it has no seeds, or a member has answered and
  * no other member claims its id, or no member has answered in time. */

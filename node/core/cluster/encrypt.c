@@ -111,19 +111,19 @@ static void note_encrypted(struct node *n, const struct addr *from, struct bytes
         if (node_is_alone(n)) {
             report_unknown_key(n, key);
         }
-    } else if (key != 0 && node_asks_caller(n, from, key)) {
+    } else if (key != 0 && node_should_challenge_sender(n, from, key)) {
         (void)gossip_send_syn(&n->gossip, &(struct gossip_pending_syn){.to = *from});
     }
 }
 
 /* A message of one byte is enough to provoke a refusal. The reply is then shorter than the
  * datagram that it answers, so two nodes cannot keep answering each other forever. */
-static void ask_caller(struct node *n, const struct addr *from, size_t datagram_bytes,
+static void challenge_sender(struct node *n, const struct addr *from, size_t datagram_bytes,
         struct gossip_opened *opened)
 {
     if (opened->why == GOSSIP_ENVELOPE_UNKNOWN_KEY && opened->answer.size > 0 &&
             datagram_bytes > GOSSIP_ENVELOPE_BYTES + 1 &&
-            node_asks_caller(n, from, opened->key_id)) {
+            node_should_challenge_sender(n, from, opened->key_id)) {
         opened->answer = gossip_seal(&n->sealing, &n->keys.keys[0], from, bytes_text("?"));
     }
 }
@@ -152,7 +152,7 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
     opened = gossip_open(&n->sealing, n->now_ms, from, *datagram, n->options.is_insecure);
     note_refusal(n, from, datagram->size, &opened);
     report_refused(n, from, &opened);
-    ask_caller(n, from, datagram->size, &opened);
+    challenge_sender(n, from, datagram->size, &opened);
     if (opened.answer.size > 0) {
         n->encryption.token_answer = opened.answer;
         n->encryption.token_answer_to = *from;

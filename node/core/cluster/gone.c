@@ -6,7 +6,7 @@
 #include "node/core/cluster/members.h"
 
 enum {
-    MISSED_MS = 7 * 24 * 3600 * 1000,
+    REMEMBERED_MS = 7 * 24 * 3600 * 1000,
 };
 
 static void drop(struct node *n, uint64_t id)
@@ -47,11 +47,11 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
 
 /* An unconfirmed member does not count as having returned, because any datagram can mention a
  * member. */
-static bool is_missed(const struct node *n, const struct node_gone *gone)
+static bool is_still_missing(const struct node *n, const struct node_gone *gone)
 {
     const struct gossip_member *m = node_member(n, gone->id);
 
-    return n->now_ms - gone->removed_ms < MISSED_MS &&
+    return n->now_ms - gone->removed_ms < REMEMBERED_MS &&
            (m == NULL || gossip_member_is_unconfirmed(m));
 }
 
@@ -60,7 +60,7 @@ const struct node_gone *node_next_gone(const struct node *n, size_t *next)
     while (*next < n->gone.count) {
         const struct node_gone *gone = &n->gone.members[(*next)++];
 
-        if (is_missed(n, gone)) {
+        if (is_still_missing(n, gone)) {
             return gone;
         }
     }

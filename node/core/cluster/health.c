@@ -15,7 +15,7 @@ enum {
     REFUSED_MS = 30000, /* A refusal stays relevant for this long, */
     REFUSED_INTERVALS = 20, /* plus this many gossip intervals. */
     /* For this long after the start, a sender with an unknown key may be the node's own cluster. */
-    CALLED_MS = 60000,
+    CHALLENGE_WINDOW_MS = 60000,
     LOST_TEXT_BYTES = 400, /* of the names of lost members */
     CONNECTED_MS = 10000, /* No probe is sent for this long after a peer has connected. */
     PROBE_INTERVAL_MS = 3000, /* The time between unanswered probes. */
@@ -48,7 +48,8 @@ void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
     const struct gossip_versions *known = &n->gossip.versions;
 
     if (key == 0 ? gossip_versions_is_seed(known, from)
-                 : gossip_versions_has(known, from) || addr_equal(from, &n->health.caller)) {
+                 : gossip_versions_has(known, from) ||
+                            addr_equal(from, &n->health.unknown_key_sender)) {
         *refusal_row(n, from) =
                 (struct node_refusal){.from = *from, .key = key, .at_ms = n->now_ms};
     }
@@ -102,19 +103,19 @@ static const struct node_refusal *find_refusal(const struct node *n)
 /* A first node without seeds sends gossip to no other node, so none can refuse its key. If the
  * cluster has changed the key while this node was away, the others send gossip to it soon after
  * its start. Gossip that comes later is from unknown senders, and does not make it unhealthy. */
-bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key)
+bool node_should_challenge_sender(struct node *n, const struct addr *from, uint64_t key)
 {
     if (!node_is_alone(n)) {
         return false;
     }
-    n->health.called_key = key;
-    n->health.called_ms = n->now_ms;
-    if (n->now_ms - n->life.started_ms > CALLED_MS && find_refusal(n) == NULL) {
+    n->health.unknown_key = key;
+    n->health.unknown_key_ms = n->now_ms;
+    if (n->now_ms - n->life.started_ms > CHALLENGE_WINDOW_MS && find_refusal(n) == NULL) {
         return false;
     }
-    n->health.caller = *from;
-    n->health.is_caller_asked = !n->health.is_caller_asked;
-    return n->health.is_caller_asked;
+    n->health.unknown_key_sender = *from;
+    n->health.was_challenged = !n->health.was_challenged;
+    return n->health.was_challenged;
 }
 
 static void explain_refusal(
@@ -197,7 +198,7 @@ static void send_probe(struct node *n)
             &n->pool, n->now_ms, id, SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL);
 }
 
-static bool is_unconnected(const struct node *n)
+static bool are_probes_failing(const struct node *n)
 {
     unsigned asked_max = gossip_reach_is_lossy(&n->gossip.reach) ? PROBES_LOSSY_MAX : PROBES_MAX;
 
@@ -206,7 +207,7 @@ static bool is_unconnected(const struct node *n)
 
 /* Returns the error message of a peer that refused this node because shuffle.vnodes differs, or
  * NULL. */
-static const char *find_other_vnodes(const struct node *n)
+static const char *find_vnodes_mismatch(const struct node *n)
 {
     struct shuffle_info row;
     const char *found = NULL;
@@ -219,13 +220,13 @@ static const char *find_other_vnodes(const struct node *n)
 
 static void explain_unconnected(const struct node *n, struct error *reason)
 {
-    const char *other_vnodes = find_other_vnodes(n);
+    const char *mismatch = find_vnodes_mismatch(n);
     char text[ADDR_TEXT_BYTES];
 
-    if (other_vnodes != NULL) {
+    if (mismatch != NULL) {
         (void)error_set(reason, 0,
                 "other nodes cannot connect to this node: %s; set the same number on all nodes",
-                other_vnodes);
+                mismatch);
     } else {
         (void)error_set(reason, 0,
                 "other nodes cannot connect to this node at its advertised address %s; set "
@@ -302,7 +303,7 @@ static struct lost find_lost(const struct node *n)
     return lost;
 }
 
-bool node_is_unanswered(const struct node *n)
+bool node_seeds_never_answered(const struct node *n)
 {
     return n->options.has_seeds && node_is_alone(n) && n->gossip.counters.exchanges == 0;
 }
@@ -311,24 +312,24 @@ static void explain_alone(const struct node *n, const char *more, struct error *
 {
     struct lost lost = find_lost(n);
     char key[KEYRING_ID_TEXT_BYTES];
-    char called[96] = "";
+    char key_hint[96] = "";
     char unnamed[32] = "";
 
     if (lost.unnamed > 0) {
         (void)snprintf(unnamed, sizeof(unnamed), " and %zu more", lost.unnamed);
     }
-    if (n->health.called_ms != 0 && n->health.called_ms >= recent_ms(n)) {
-        (void)snprintf(called, sizeof(called),
+    if (n->health.unknown_key_ms != 0 && n->health.unknown_key_ms >= recent_ms(n)) {
+        (void)snprintf(key_hint, sizeof(key_hint),
                 "; other nodes use cluster key %s, which this node does not have",
-                keyring_id_text(n->health.called_key, key));
+                keyring_id_text(n->health.unknown_key, key));
     }
     if (lost.count > 0) {
         (void)error_set(
                 reason, 0, "active alone: lost contact with %s%s%s", lost.text, unnamed, more);
     } else {
         (void)error_set(reason, 0, "active alone: %s%s%s",
-                node_is_unanswered(n) ? "no seed has answered yet" : "no other node is live",
-                called, more);
+                node_seeds_never_answered(n) ? "no seed has answered yet" : "no other node is live",
+                key_hint, more);
     }
 }
 
@@ -350,7 +351,7 @@ static bool is_active(const struct node *n, struct error *reason)
 }
 
 /* Returns false, and sets the reason, if other nodes refuse this node or cannot reach it. */
-static bool is_included(const struct node *n, struct error *reason)
+static bool is_accepted_by_peers(const struct node *n, struct error *reason)
 {
     const struct node_refusal *refusal = find_refusal(n);
     char text[ADDR_TEXT_BYTES];
@@ -367,7 +368,7 @@ static bool is_included(const struct node *n, struct error *reason)
                 addr_format(&n->options.gossip_addr, text));
         return false;
     }
-    if (is_unconnected(n)) {
+    if (are_probes_failing(n)) {
         explain_unconnected(n, reason);
         return false;
     }
@@ -395,7 +396,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
                 "this node was paused, and is checking whether the others declared it dead");
         return false;
     }
-    if (!is_included(n, reason)) {
+    if (!is_accepted_by_peers(n, reason)) {
         return false;
     }
     if (node_is_alone(n)) {
@@ -416,8 +417,8 @@ void node_check_health(struct node *n)
         return;
     }
     send_probe(n);
-    if ((gossip_is_unreachable(&n->gossip) || is_unconnected(n)) && !node_is_healthy(n, &reason) &&
-            node_may_log_again(n, &n->health.unreached_logged_ms)) {
+    if ((gossip_is_unreachable(&n->gossip) || are_probes_failing(n)) &&
+            !node_is_healthy(n, &reason) && node_may_log_again(n, &n->health.unreached_logged_ms)) {
         node_log(n, NODE_WARNING, "%s", reason.text);
     }
     if (had_others && !n->health.has_others && find_lost(n).count > 0) {

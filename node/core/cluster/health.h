@@ -19,10 +19,10 @@ void node_note_refusal(struct node *n, const struct addr *from, uint64_t key);
 /* Records gossip that uses a cluster key that this node does not have. Returns true if the node
  * should reply with a datagram that the sender will refuse, which confirms the mismatch. It does
  * so only every other time, because the sender may be waiting for a refusal too. */
-bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key);
+bool node_should_challenge_sender(struct node *n, const struct addr *from, uint64_t key);
 
 /* Returns true if the node has seeds and none has ever answered. */
-bool node_is_unanswered(const struct node *n);
+bool node_seeds_never_answered(const struct node *n);
 
 /* Restarts the check that peers can connect, because the node advertises a new shuffle address. */
 void node_reset_probes(struct node *n);

@@ -15,19 +15,19 @@ enum {
     RETRY_MS = 1000,
     SILENT_MS = 3000,
     REPORT_MS = 10000,
-    GIVEN_UP_MS = 3000, /* after the latest request of the waiting command */
+    ABANDONED_MS = 3000, /* after the latest request of the waiting command */
 };
 
 /* --- this node's disk --- */
 
-void node_keys_failed(struct node *n, const char *why)
+void node_note_keys_write_failed(struct node *n, const char *why)
 {
     node_log(n, NODE_ERROR, "%s", why);
     node_publish(n, OBSTACLE, why);
     n->key_changes.retry_ms = n->now_ms + RETRY_MS;
 }
 
-void node_keys_recovered(struct node *n)
+void node_note_keys_written(struct node *n)
 {
     if (n->key_changes.retry_ms != 0) {
         n->key_changes.retry_ms = 0;
@@ -39,7 +39,7 @@ void node_keys_recovered(struct node *n)
 /* --- rotations --- */
 
 /* "node 1 (loom) at 10.0.0.1:7741" */
-static void name_orderer(const struct node *n, char text[static NODE_PEER_BYTES + 64])
+static void describe_requester(const struct node *n, char text[static NODE_PEER_BYTES + 64])
 {
     const struct gossip_member *m =
             n->key_history.ordered_by == 0 ? NULL : node_member(n, n->key_history.ordered_by);
@@ -69,7 +69,7 @@ static void log_rotation(struct node *n)
             !node_may_log_again(n, &n->key_changes.rotation_logged_ms)) {
         return;
     }
-    name_orderer(n, by);
+    describe_requester(n, by);
     node_log(n, NODE_NOTICE, "now encrypting with cluster key %s instead of %s, as requested by %s",
             keyring_id_text(key, ids[0]), keyring_id_text(n->key_changes.logged_key, ids[1]), by);
     n->key_changes.logged_key = key;
@@ -116,7 +116,7 @@ void node_key_obstacle(
     }
 }
 
-void node_key_ordered(struct node *n, const struct node_key_order *order)
+void node_note_key_order(struct node *n, const struct node_key_order *order)
 {
     struct node_key_wait *w = &n->key_changes.wait;
 
@@ -132,13 +132,13 @@ void node_key_ordered(struct node *n, const struct node_key_order *order)
 }
 
 /* The first node that has not carried out the order, or NULL. */
-static const struct gossip_member *find_late(const struct node *n)
+static const struct gossip_member *find_pending_member(const struct node *n)
 {
     const struct gossip_member *m;
     size_t next = 0;
 
     while ((m = node_next_key_holder(n, &next)) != NULL &&
-            node_key_is_done(
+            node_key_order_is_done(
                     m, (enum node_key_verb)n->key_changes.wait.verb, n->key_changes.wait.key)) {
     }
     return m;
@@ -147,20 +147,20 @@ static const struct gossip_member *find_late(const struct node *n)
 static void check_order(struct node *n)
 {
     struct node_key_wait *w = &n->key_changes.wait;
-    const struct gossip_member *late = w->key == 0 ? NULL : find_late(n);
+    const struct gossip_member *pending = w->key == 0 ? NULL : find_pending_member(n);
     char text[NODE_OBSTACLE_BYTES];
 
     if (w->key == 0) {
         return;
     }
-    if (late == NULL || n->now_ms >= w->asked_ms + GIVEN_UP_MS) {
+    if (pending == NULL || n->now_ms >= w->asked_ms + ABANDONED_MS) {
         if (w->is_reported) {
             node_log(n, NODE_NOTICE, "the cluster key change %s",
-                    late == NULL ? "is no longer blocked" : "was abandoned");
+                    pending == NULL ? "is no longer blocked" : "was abandoned");
         }
         *w = (struct node_key_wait){.key = 0};
     } else if (!w->is_reported && n->now_ms >= w->since_ms + REPORT_MS) {
-        node_key_obstacle(n, late, text);
+        node_key_obstacle(n, pending, text);
         node_log(n, NODE_WARNING, "the cluster key change has been blocked for 10 s: %s", text);
         w->is_reported = true;
     }
@@ -170,9 +170,9 @@ void node_check_keys(struct node *n)
 {
     if (n->key_changes.retry_ms != 0 && n->now_ms >= n->key_changes.retry_ms) {
         n->key_changes.retry_ms = n->now_ms + RETRY_MS;
-        node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
+        node_queue_action(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
-    node_follow_keys(n);
+    node_adopt_primary_key(n);
     log_rotation(n);
     check_order(n);
 }

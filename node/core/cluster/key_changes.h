@@ -12,13 +12,13 @@ enum {
 };
 
 /* Reports that the cluster keys could not be stored, and schedules a retry. */
-void node_keys_failed(struct node *n, const char *why);
+void node_note_keys_write_failed(struct node *n, const char *why);
 
 /* Reports that the cluster keys were stored, which ends any retries. */
-void node_keys_recovered(struct node *n);
+void node_note_keys_written(struct node *n);
 
 /* Records that a local program has given or repeated this order. */
-void node_key_ordered(struct node *n, const struct node_key_order *order);
+void node_note_key_order(struct node *n, const struct node_key_order *order);
 
 /* Writes a sentence that explains why the member has not carried out an order. */
 void node_key_obstacle(
@@ -30,7 +30,7 @@ void node_check_keys(struct node *n);
 
 /* Switches to the cluster key that the other nodes use, if none of them has this node's primary
  * key. */
-void node_follow_keys(struct node *n);
+void node_adopt_primary_key(struct node *n);
 
 /* Reads the fingerprint of one of the member's cluster keys; index 0 is its primary key. Returns
  * false if the member has no key at that index. */

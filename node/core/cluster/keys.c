@@ -146,7 +146,7 @@ const struct gossip_member *node_next_key_holder(const struct node *n, size_t *n
 
 /* --- orders --- */
 
-bool node_key_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key)
+bool node_key_order_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key)
 {
     enum node_key_relation relation = node_key_relation(m, key);
 
@@ -220,14 +220,14 @@ static int apply_order(struct node *n, const struct node_key_order *order, struc
 {
     int code = change_ring(n, order, err);
 
-    if (code == 0 && !node_key_is_done(n->gossip.self, order->verb, order->key)) {
-        node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
+    if (code == 0 && !node_key_order_is_done(n->gossip.self, order->verb, order->key)) {
+        node_queue_action(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
     return code;
 }
 
 /* A node that was paused may have got a new key, and missed the order to use it. */
-void node_follow_keys(struct node *n)
+void node_adopt_primary_key(struct node *n)
 {
     const struct gossip_member *m;
     size_t next = 0;
@@ -356,11 +356,11 @@ int node_order_keys(struct node *n, const struct node_key_order *order, struct e
     if (code == 0) {
         n->key_history.ordered_by = 0;
         code = apply_order(n, order, err);
-        node_key_ordered(n, order);
+        node_note_key_order(n, order);
     }
     next = 0;
     while (code == 0 && (m = node_next_key_holder(n, &next)) != NULL) {
-        if (!m->is_self && !node_key_is_done(m, order->verb, order->key) &&
+        if (!m->is_self && !node_key_order_is_done(m, order->verb, order->key) &&
                 gossip_member_node_id(m, &id)) {
             send_order(n, id, order);
         }
@@ -381,7 +381,7 @@ static int read_order(struct node_key_order *order, struct bytes text, struct er
     return ERR_INVALID;
 }
 
-void node_take_key_order(
+void node_receive_key_order(
         struct node *n, const struct shuffle_pool_action *action, struct bytes text)
 {
     struct node_key_order order;

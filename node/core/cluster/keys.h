@@ -51,10 +51,10 @@ int node_key_order_read(
         struct node_key_order *order, enum node_key_verb verb, struct bytes key, struct error *err);
 
 /* Carries out an order, and sends it to all other nodes. The caller repeats the order until
- * node_key_is_done is true for every node. */
+ * node_key_order_is_done is true for every node. */
 int node_order_keys(struct node *n, const struct node_key_order *order, struct error *err);
-bool node_key_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key);
+bool node_key_order_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key);
 
 /* Carries out an order that another node has sent. */
-void node_take_key_order(
+void node_receive_key_order(
         struct node *n, const struct shuffle_pool_action *action, struct bytes text);

@@ -32,14 +32,15 @@ static uint64_t published_session(const struct gossip_member *m)
 
 /* Returns true if the copy of the member's keys may lack its session: a node that publishes one
  * writes weft:gossip first and weft:protocol last. */
-static bool is_undecided(const struct gossip_member *m)
+static bool is_session_unknown(const struct gossip_member *m)
 {
     return !node_member_speaks_weft(m) && (kv_state_first(&m->state, bytes_text("")) == NULL ||
                                                   node_member_value(m, "weft:gossip").size > 0);
 }
 
 /* The next older generation of the same node, or NULL. */
-static const struct gossip_member *older(const struct node *n, const struct gossip_member *m)
+static const struct gossip_member *previous_generation(
+        const struct node *n, const struct gossip_member *m)
 {
     size_t at = gossip_members_index(&n->gossip.members, &m->id);
     const struct gossip_member *before = at == 0 ? NULL : n->gossip.members.list[at - 1];
@@ -47,16 +48,16 @@ static const struct gossip_member *older(const struct node *n, const struct goss
     return before != NULL && bytes_equal(before->id.node_id, m->id.node_id) ? before : NULL;
 }
 
-const struct gossip_member *node_session_keys(
+const struct gossip_member *node_session_member(
         const struct node *n, const struct gossip_member *newest)
 {
     const struct gossip_member *m = newest;
 
-    while (m != NULL && is_undecided(newest)) {
+    while (m != NULL && is_session_unknown(newest)) {
         if (gossip_member_is_live(m) && node_member_speaks_weft(m) && published_session(m) != 0) {
             return m;
         }
-        m = older(n, m);
+        m = previous_generation(n, m);
     }
     return newest;
 }
@@ -67,7 +68,7 @@ uint64_t node_session_of(const struct node *n, const struct gossip_member *m)
     const struct shuffle_member_entry *known;
     uint64_t id;
 
-    if (session != 0 || !is_undecided(m) || !gossip_member_node_id(m, &id)) {
+    if (session != 0 || !is_session_unknown(m) || !gossip_member_node_id(m, &id)) {
         return session != 0 ? session : m->id.generation;
     }
     known = shuffle_members_find(&n->streams.members, id);
@@ -81,12 +82,12 @@ bool node_session_is_live(const struct node *n, const struct gossip_member *newe
 
     while (m != NULL &&
             !(gossip_member_is_live(m) && (m == newest || published_session(m) == session))) {
-        m = older(n, m);
+        m = previous_generation(n, m);
     }
     return m != NULL;
 }
 
-bool node_all_know_sessions(const struct node *n)
+bool node_all_support_sessions(const struct node *n)
 {
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];

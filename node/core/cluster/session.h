@@ -13,7 +13,7 @@ bool node_member_speaks_weft(const struct gossip_member *m);
 
 /* Returns the generation whose KV entries describe the node. That is normally `newest`. After an
  * address change it is the previous generation, until gossip has copied all entries of `newest`. */
-const struct gossip_member *node_session_keys(
+const struct gossip_member *node_session_member(
         const struct node *n, const struct gossip_member *newest);
 
 /* Returns the generation with which the member's session began, or the member's own generation
@@ -26,4 +26,4 @@ uint64_t node_session_of(const struct node *n, const struct gossip_member *m);
 bool node_session_is_live(const struct node *n, const struct gossip_member *newest);
 
 /* Returns true if all live Weft nodes publish their sessions. */
-bool node_all_know_sessions(const struct node *n);
+bool node_all_support_sessions(const struct node *n);

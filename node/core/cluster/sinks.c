@@ -10,8 +10,8 @@
 static const char *const KEYS[NODE_SINK_LISTS] = {
         "weft:sinks", "weft:sinks:2", "weft:sinks:3", "weft:sinks:4"};
 
-static_assert((int)NODE_SINK_LISTS * CONTROL_STAGES_MAX >= (int)LOCAL_STAYING_MAX &&
-                      (int)SHUFFLE_STAGES_MAX >= (int)LOCAL_STAYING_MAX,
+static_assert((int)NODE_SINK_LISTS * CONTROL_STAGES_MAX >= (int)LOCAL_LONG_LIVED_MAX &&
+                      (int)SHUFFLE_STAGES_MAX >= (int)LOCAL_LONG_LIVED_MAX,
         "all programs can be sinks");
 
 static void publish_list(

@@ -68,7 +68,7 @@ static void put_family(struct writer *w, const char *name, const char *type, con
 }
 
 /* These metrics have the standard names that Prometheus client libraries use. */
-static void put_process(struct writer *w, const struct node_process_facts *p)
+static void put_process(struct writer *w, const struct node_process_stats *p)
 {
     put(w,
             "# HELP process_start_time_seconds Start time of the process, in seconds since 1970.\n"

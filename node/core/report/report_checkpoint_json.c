@@ -131,7 +131,7 @@ void report_add_checkpoint(struct json_object *object, const struct node *n)
     json_add(object, "watermark_ms", watermark.is_set ? json_object_new_int64(watermark.ms) : NULL);
     add_suspended(json_add_array(object, "suspended"), n);
     dropped = json_add_object(object, "dropped");
-    json_add_number(dropped, "record", n->control_refused);
+    json_add_number(dropped, "record", n->invalid_control_count);
     json_add_number(dropped, "contradicting", n->checkpoint.contradictions);
     json_add_number(dropped, "unannounced", n->streams.barriers->discarded);
 }

@@ -30,7 +30,7 @@ static bool has_recovered(const struct commit_roster *roster, const struct commi
            (command->is_recovery || roster->former_history != 0);
 }
 
-char *report_forgotten(const struct node *n, const struct local_forget *forget)
+char *report_forgotten_nodes(const struct node *n, const struct local_forget *forget)
 {
     struct json_object *object = json_object_new_object();
     struct json_object *removed = json_add_array(object, "removed");

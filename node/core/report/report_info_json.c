@@ -177,7 +177,7 @@ static void add_name(struct json_object *row, const struct shuffle_name *name)
     json_add_digits_or_null(row, "ended", name->ended);
 }
 
-char *report_name(const struct shuffle_name *name)
+char *report_source_name(const struct shuffle_name *name)
 {
     struct json_object *object = json_object_new_object();
 
@@ -218,7 +218,7 @@ static void add_programs(struct json_object *object, const struct node *n)
 
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
-        struct bytes text = bytes_of(c->prefix, c->prefix_bytes);
+        struct bytes text = bytes_of(c->wait_text, c->wait_text_bytes);
         struct json_object *row;
 
         if (c->role != LOCAL_CALLER || c->wait != LOCAL_WAIT_STATUS) {
@@ -228,7 +228,7 @@ static void add_programs(struct json_object *object, const struct node *n)
         row = json_append_object(rows);
         json_add_bytes(row, "stage", bytes_cut(&text, ' '));
         json_add_bytes(row, "status", text);
-        json_add_number(row, "age_ms", n->now_ms - c->wait_count);
+        json_add_number(row, "age_ms", n->now_ms - c->wait_number);
     }
 }
 

@@ -50,7 +50,7 @@ char *report_state(enum node_state state)
     return json_finish(object);
 }
 
-char *report_outcome(const struct node *n, enum shuffle_outcome_code outcome)
+char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outcome)
 {
     struct json_object *object = json_object_new_object();
 
@@ -65,7 +65,7 @@ char *report_outcome(const struct node *n, enum shuffle_outcome_code outcome)
     return json_finish(object);
 }
 
-char *report_ended(const struct node *n, struct bytes stage)
+char *report_ended_sources(const struct node *n, struct bytes stage)
 {
     const struct shuffle_stage *found = shuffle_stage_find(&n->streams, stage);
     const struct shuffle_sink *sink = found == NULL ? NULL : found->sink;
@@ -80,7 +80,7 @@ char *report_ended(const struct node *n, struct bytes stage)
 
 /* --- streams --- */
 
-char *report_summary(const struct shuffle_summary_row *rows, size_t count)
+char *report_source_summary(const struct shuffle_summary_row *rows, size_t count)
 {
     struct json_object *array = json_object_new_array();
 

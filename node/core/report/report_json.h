@@ -31,10 +31,10 @@ char *report_checkpoints(const struct node *n);
 char *report_checkpoint(const struct node *n, const struct checkpoint_entry *entry);
 
 /* An entry of the table of source names, as `info` lists it. */
-char *report_name(const struct shuffle_name *name);
+char *report_source_name(const struct shuffle_name *name);
 
 /* What `forget_node` has done, and the voters after it. */
-char *report_forgotten(const struct node *n, const struct local_forget *forget);
+char *report_forgotten_nodes(const struct node *n, const struct local_forget *forget);
 
 /* {"error": sentence} */
 char *report_error(const char *sentence);
@@ -42,12 +42,12 @@ char *report_error(const char *sentence);
 char *report_state(enum node_state state);
 
 /* The outcome of an epoch of an exactly-once stage. */
-char *report_outcome(const struct node *n, enum shuffle_outcome_code outcome);
+char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outcome);
 
 /* The sources that have ended for the sink of a stage, and that its next sink would not count. */
-char *report_ended(const struct node *n, struct bytes stage);
+char *report_ended_sources(const struct node *n, struct bytes stage);
 
-struct report_key {
+struct report_kv_entry {
     uint64_t node; /* 0 = the owner has no node id */
     struct bytes key;
     bool has_value; /* otherwise the key was deleted */
@@ -55,7 +55,7 @@ struct report_key {
     uint64_t version; /* 0 = unknown */
 };
 
-char *report_key(const struct report_key *key);
+char *report_kv_entry(const struct report_kv_entry *key);
 
 /* The cluster's keys that this node has, and the nodes that use, hold or lack each. */
 char *report_keyring(const struct node *n);
@@ -66,15 +66,15 @@ struct node_key_order;
 char *report_key_order(const struct node *n, const struct node_key_order *order);
 
 /* Selects the keys to list. */
-struct report_keys_filter {
+struct report_kv_filter {
     struct bytes prefix;
     const struct gossip_member *owner; /* NULL = all members */
     bool dead; /* also keys of members that are not live */
 };
 
-char *report_keys(const struct node *n, const struct report_keys_filter *filter);
+char *report_kv_entries(const struct node *n, const struct report_kv_filter *filter);
 
 /* The result of each stream of a source. */
-char *report_summary(const struct shuffle_summary_row *rows, size_t count);
+char *report_source_summary(const struct shuffle_summary_row *rows, size_t count);
 
 void report_free(char *report);

@@ -84,7 +84,7 @@ char *report_key_order(const struct node *n, const struct node_key_order *order)
     uint64_t id;
 
     while ((m = node_next_key_holder(n, &next)) != NULL) {
-        if (!node_key_is_done(m, order->verb, order->key) && gossip_member_node_id(m, &id)) {
+        if (!node_key_order_is_done(m, order->verb, order->key) && gossip_member_node_id(m, &id)) {
             json_append_id(ids, id);
             if (obstacle[0] == '\0') {
                 node_key_obstacle(n, m, obstacle);

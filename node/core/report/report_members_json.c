@@ -10,7 +10,7 @@
 #include "node/core/report/report_internal.h"
 
 enum {
-    KEY_FIELDS_BYTES = 128, /* of a key's row, without the key and the value */
+    ENTRY_FIELDS_BYTES = 128, /* of a key's row, without the key and the value */
     JSON_BYTES_PER_BYTE = 6, /* as in \u001f */
 };
 
@@ -170,9 +170,9 @@ static void write_digits_or_null(struct writer *w, uint64_t number)
 
 /* Writes the JSON text directly instead of building an object, because a cluster can have very
  * many KV entries. */
-static void write_key(struct writer *w, const struct report_key *key)
+static void write_entry(struct writer *w, const struct report_kv_entry *key)
 {
-    reserve_text(w, KEY_FIELDS_BYTES + JSON_BYTES_PER_BYTE * (key->key.size + key->value.size));
+    reserve_text(w, ENTRY_FIELDS_BYTES + JSON_BYTES_PER_BYTE * (key->key.size + key->value.size));
     json_write(w, "{\"node\":");
     write_digits_or_null(w, key->node);
     json_write(w, ",\"key\":");
@@ -196,29 +196,29 @@ static char *terminate_text(struct writer *w)
     return (char *)w->data;
 }
 
-char *report_key(const struct report_key *key)
+char *report_kv_entry(const struct report_kv_entry *key)
 {
     struct writer w = {.data = NULL};
 
-    write_key(&w, key);
+    write_entry(&w, key);
     return terminate_text(&w);
 }
 
-static void list_keys(struct writer *w, const struct gossip_member *m, struct bytes prefix)
+static void list_entries(struct writer *w, const struct gossip_member *m, struct bytes prefix)
 {
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
             e = kv_state_next(&m->state, e, prefix)) {
-        struct report_key key = {
+        struct report_kv_entry key = {
                 .key = e->node.key, .has_value = true, .value = e->value, .version = e->version};
 
         (void)gossip_member_node_id(m, &key.node);
         reserve_text(w, 1);
         json_write(w, w->size == 0 ? "[" : ",");
-        write_key(w, &key);
+        write_entry(w, &key);
     }
 }
 
-char *report_keys(const struct node *n, const struct report_keys_filter *filter)
+char *report_kv_entries(const struct node *n, const struct report_kv_filter *filter)
 {
     struct writer w = {.data = NULL};
     size_t count;
@@ -228,7 +228,7 @@ char *report_keys(const struct node *n, const struct report_keys_filter *filter)
         const struct gossip_member *m = members[i];
 
         if (filter->owner == NULL ? filter->dead || gossip_member_is_live(m) : filter->owner == m) {
-            list_keys(&w, m, filter->prefix);
+            list_entries(&w, m, filter->prefix);
         }
     }
     free(members);

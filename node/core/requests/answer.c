@@ -68,22 +68,22 @@ void node_answer_error(
 
 bool node_admit_long_lived(struct node *n, uint32_t client, struct error *why)
 {
-    bool may_stay = local_may_stay(&n->local, client);
-    char most[SHUFFLE_COUNT_BYTES];
+    bool has_slot = local_has_long_lived_slot(&n->local, client);
+    char limit[SHUFFLE_COUNT_BYTES];
 
-    (void)shuffle_count_text(LOCAL_STAYING_MAX, most);
-    if (!may_stay) {
+    (void)shuffle_count_text(LOCAL_LONG_LIVED_MAX, limit);
+    if (!has_slot) {
         (void)error_set(why, ERR_FULL,
-                "this node is at its limit of %s attached programs; stop one first", most);
+                "this node is at its limit of %s attached programs; stop one first", limit);
         if (!n->client_limit_logged) {
             node_log(n, NODE_WARNING,
                     "this node is at its limit of %s attached programs, and refuses more until one "
                     "exits",
-                    most);
+                    limit);
         }
     }
-    n->client_limit_logged = !may_stay;
-    return may_stay;
+    n->client_limit_logged = !has_slot;
+    return has_slot;
 }
 
 bool node_is_waiting(const struct node *n, uint32_t client, enum local_wait wait)
@@ -105,7 +105,7 @@ bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, u
         node_answer_error(n, client, call, 1, &err);
         return false;
     }
-    if (local_wait_stays(wait) && !node_admit_long_lived(n, client, &err)) {
+    if (local_wait_is_long_lived(wait) && !node_admit_long_lived(n, client, &err)) {
         node_answer_error(n, client, call, 1, &err);
         return false;
     }

@@ -42,7 +42,7 @@ static void send_event(struct node *n, const char *kind, char *report)
             continue;
         }
         if (c->out.queued_bytes > BACKLOG_BYTES) {
-            local_end(&n->local, i);
+            local_disconnect(&n->local, i);
         } else {
             node_answer(n, i, c->wait_call, 0, false, event);
         }
@@ -58,10 +58,10 @@ void node_event_member(struct node *n, const struct gossip_member *m)
     }
 }
 
-void node_event_key(struct node *n, const struct report_key *key)
+void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry)
 {
     if (has_listener(n)) {
-        send_event(n, "key", report_key(key));
+        send_event(n, "key", report_kv_entry(entry));
     }
 }
 

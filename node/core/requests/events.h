@@ -7,8 +7,8 @@
 /* Reports a change of a member, other than of its heartbeat or load. `m` may be NULL. */
 void node_event_member(struct node *n, const struct gossip_member *m);
 
-struct report_key;
-void node_event_key(struct node *n, const struct report_key *key);
+struct report_kv_entry;
+void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry);
 
 /* Counts and reports a checkpoint whose outcome this node has just learned. */
 void node_event_checkpoint(struct node *n, const struct shuffle_cut_outcome *outcome);

@@ -10,13 +10,13 @@
 
 static bool is_forgetting(const struct local_client *c)
 {
-    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_FORGET;
+    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_FORGET_SOURCE;
 }
 
 /* The name that a waiting client wants to remove. It is stored as "STAGE NAME". */
 static struct shuffle_name wanted_by(const struct local_client *c)
 {
-    struct shuffle_name name = {.name = bytes_of(c->prefix, c->prefix_bytes)};
+    struct shuffle_name name = {.name = bytes_of(c->wait_text, c->wait_text_bytes)};
 
     name.stage = bytes_cut(&name.name, ' ');
     return name;
@@ -25,14 +25,14 @@ static struct shuffle_name wanted_by(const struct local_client *c)
 void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struct bytes name)
 {
     struct local_client *c = &n->local.clients[client];
-    struct writer w = writer_of(c->prefix, sizeof(c->prefix));
+    struct writer w = writer_of(c->wait_text, sizeof(c->wait_text));
 
     writer_put(&w, stage);
     writer_put(&w, bytes_text(" "));
     writer_put(&w, name);
     assert(!w.failed);
-    c->prefix_bytes = w.size;
-    c->wait_count = commit_log_head(&n->commit.log);
+    c->wait_text_bytes = w.size;
+    c->wait_number = commit_log_head(&n->commit.log);
     node_schedule_forgetting(n);
 }
 
@@ -42,7 +42,7 @@ bool node_continue_forgetting_name(struct node *n, uint32_t client)
     struct shuffle_name name = wanted_by(c);
     struct error err;
 
-    if (commit_forget_name(&n->commit, n->now_ms, &name, c->wait_count, &err) != 0) {
+    if (commit_forget_name(&n->commit, n->now_ms, &name, c->wait_number, &err) != 0) {
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
     }
@@ -71,7 +71,7 @@ void node_name_removed(struct node *n, const struct shuffle_name *name, enum com
 {
     log_removal(n, name, removal);
     shuffle_streams_name_removed(&n->streams, n->now_ms, name);
-    node_count_ended(n);
+    node_update_ended_sources(n);
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
         struct shuffle_name wanted;
@@ -81,12 +81,12 @@ void node_name_removed(struct node *n, const struct shuffle_name *name, enum com
         }
         wanted = wanted_by(c);
         if (bytes_equal(wanted.stage, name->stage) && bytes_equal(wanted.name, name->name)) {
-            node_end_waiting(n, i, 0, report_name(name));
+            node_end_waiting(n, i, 0, report_source_name(name));
         }
     }
 }
 
-void node_count_ended(struct node *n)
+void node_update_ended_sources(struct node *n)
 {
     for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
         if (sink->ended.counts_names) {

@@ -4,7 +4,7 @@
 
 #include "node/core/state/state.h"
 
-/* Begins to remove the name for a client that waits with LOCAL_WAIT_FORGET. */
+/* Begins to remove the name for a client that waits with LOCAL_WAIT_FORGET_SOURCE. */
 void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struct bytes name);
 
 /* Repeats the client's request to the leader. Returns false once it has answered with an error. */
@@ -15,4 +15,4 @@ void node_name_removed(
         struct node *n, const struct shuffle_name *name, enum commit_removal removal);
 
 /* Tells each sink that counts named sources how many of them have ended. */
-void node_count_ended(struct node *n);
+void node_update_ended_sources(struct node *n);

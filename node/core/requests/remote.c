@@ -33,10 +33,10 @@ void node_query_member(struct node *n, uint32_t client, uint64_t peer)
     struct error err;
     char text[24];
 
-    c->wait_count = ++n->last_question;
+    c->wait_number = ++n->last_query_number;
     c->wait_node = peer;
     c->wait_until_ms = n->now_ms + ANSWER_MS;
-    (void)snprintf(text, sizeof(text), "%" PRIu64, n->last_question);
+    (void)snprintf(text, sizeof(text), "%" PRIu64, n->last_query_number);
     if (shuffle_pool_control(
                 &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
         (void)error_prefix(&err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
@@ -71,7 +71,7 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
     report_free(info);
 }
 
-void node_take_query_answer(struct node *n, uint64_t peer, struct bytes text)
+void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
 {
     const uint8_t *space = text.size == 0 ? NULL : memchr(text.data, ' ', text.size);
     size_t at = space == NULL ? 0 : (size_t)(space - text.data);
@@ -92,7 +92,7 @@ void node_take_query_answer(struct node *n, uint64_t peer, struct bytes text)
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
 
-        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE && c->wait_count == number &&
+        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE && c->wait_number == number &&
                 c->wait_node == peer) {
             c->wait = LOCAL_WAIT_NONE;
             node_answer(n, i, c->wait_call, strncmp(json, error_head, sizeof(error_head) - 1) == 0,
@@ -102,7 +102,7 @@ void node_take_query_answer(struct node *n, uint64_t peer, struct bytes text)
     free(json);
 }
 
-void node_expire_questions(struct node *n)
+void node_expire_queries(struct node *n)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];

@@ -9,7 +9,7 @@
 /* Asks the peer for its `info` on behalf of a client, which waits for the answer. */
 void node_query_member(struct node *n, uint32_t client, uint64_t peer);
 void node_answer_query(struct node *n, uint64_t peer, struct bytes question);
-void node_take_query_answer(struct node *n, uint64_t peer, struct bytes text);
+void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text);
 
 /* Sends an error to each client whose peer has not answered in time. */
-void node_expire_questions(struct node *n);
+void node_expire_queries(struct node *n);

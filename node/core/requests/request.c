@@ -25,7 +25,7 @@ enum {
 };
 
 /* Prefixes of keys that the node publishes itself; programs must not write them. */
-static const char *const own_prefixes[] = {
+static const char *const reserved_prefixes[] = {
         "node:", "load:", "partitions:", "shuffle:", "control:", "weft:"};
 
 /* --- members --- */
@@ -43,7 +43,7 @@ void node_answer_members(struct node *n)
         if (active == UINT64_MAX) {
             active = node_shown_active_count(n);
         }
-        if (c->wait_count <= active) {
+        if (c->wait_number <= active) {
             c->wait = LOCAL_WAIT_NONE;
             node_answer_report(n, i, c->wait_call, 0, report_members(n));
         }
@@ -55,7 +55,7 @@ static void request_members(struct node *n, uint32_t client, uint32_t call, cons
     if (r->wait == 0) {
         node_answer_report(n, client, call, 0, report_members(n));
     } else if (node_begin_waiting(n, client, LOCAL_WAIT_MEMBERS, call)) {
-        n->local.clients[client].wait_count = r->wait;
+        n->local.clients[client].wait_number = r->wait;
         node_answer_members(n);
     }
 }
@@ -97,7 +97,7 @@ static void request_barrier(struct node *n, uint32_t client, uint32_t call)
 }
 
 /* The exit code of `weft barrier`: 1 for aborted, 5 for unknown. */
-static int barrier_exit(const struct checkpoint_entry *entry)
+static int barrier_exit_code(const struct checkpoint_entry *entry)
 {
     switch (entry->outcome) {
     case SHUFFLE_OUTCOME_COMMITTED:
@@ -122,35 +122,35 @@ void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
     if (answer->entry == NULL) {
         node_answer_report(n, client, c->wait_call, 5, report_error(answer->text));
     } else {
-        node_answer_report(n, client, c->wait_call, barrier_exit(answer->entry),
+        node_answer_report(n, client, c->wait_call, barrier_exit_code(answer->entry),
                 report_barrier(answer->entry));
     }
 }
 
 /* --- keys --- */
 
-static struct report_key key_of(uint64_t node, const struct kv_entry *entry)
+static struct report_kv_entry describe_entry(uint64_t node, const struct kv_entry *entry)
 {
-    return (struct report_key){.node = node,
+    return (struct report_kv_entry){.node = node,
             .key = entry->node.key,
             .has_value = true,
             .value = entry->value,
             .version = entry->version};
 }
 
-static void answer_key(
+static void answer_entry(
         struct node *n, uint32_t client, uint32_t call, uint64_t node, const struct kv_entry *entry)
 {
-    struct report_key key = key_of(node, entry);
+    struct report_kv_entry key = describe_entry(node, entry);
 
-    node_answer_report(n, client, call, 0, report_key(&key));
+    node_answer_report(n, client, call, 0, report_kv_entry(&key));
 }
 
 const char *node_reserved_prefix(struct bytes key)
 {
-    for (size_t i = 0; i < COUNT_OF(own_prefixes); i++) {
-        if (bytes_starts_with(key, bytes_text(own_prefixes[i]))) {
-            return own_prefixes[i];
+    for (size_t i = 0; i < COUNT_OF(reserved_prefixes); i++) {
+        if (bytes_starts_with(key, bytes_text(reserved_prefixes[i]))) {
+            return reserved_prefixes[i];
         }
     }
     return NULL;
@@ -184,7 +184,7 @@ static const struct gossip_member *find_owner(
 }
 
 /* The KV entry often belongs to another node, in which case the message names that node. */
-static void explain_missing_key(const struct node *n, const struct request *r, struct error *err)
+static void explain_missing_entry(const struct node *n, const struct request *r, struct error *err)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
     struct gossip_kv_found found;
@@ -218,9 +218,9 @@ static void request_get(struct node *n, uint32_t client, uint32_t call, const st
     struct error err;
 
     if (entry != NULL) {
-        answer_key(n, client, call, r->node == 0 ? n->options.id : r->node, entry);
+        answer_entry(n, client, call, r->node == 0 ? n->options.id : r->node, entry);
     } else if (owner != NULL) {
-        explain_missing_key(n, r, &err);
+        explain_missing_entry(n, r, &err);
         node_answer_error(n, client, call, 1, &err);
     }
 }
@@ -237,9 +237,9 @@ static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const 
     }
     c->wait = LOCAL_WAIT_DISK;
     c->wait_call = call;
-    c->wait_count = change;
-    c->prefix_bytes = r->key.size;
-    memcpy(c->prefix, r->key.data, r->key.size);
+    c->wait_number = change;
+    c->wait_text_bytes = r->key.size;
+    memcpy(c->wait_text, r->key.data, r->key.size);
     return true;
 }
 
@@ -251,7 +251,7 @@ static void request_set(struct node *n, uint32_t client, uint32_t call, const st
 
     if (code == 0 && r->keep) {
         code = r->ttl ? error_set(&err, ERR_INVALID, "a KV entry cannot have both --keep and --ttl")
-                      : node_check_kept_value(n, r->key, r->value, &err);
+                      : node_check_persistent_value(n, r->key, r->value, &err);
     }
     if (code == 0) {
         code = r->ttl ? gossip_kv_set_with_ttl(&n->gossip, n->now_ms, r->key, r->value, &err)
@@ -262,13 +262,13 @@ static void request_set(struct node *n, uint32_t client, uint32_t call, const st
         return;
     }
     if (!wait_for_disk(n, client, call, r)) {
-        answer_key(n, client, call, n->options.id, kv_state_get(&self->state, r->key));
+        answer_entry(n, client, call, n->options.id, kv_state_get(&self->state, r->key));
     }
 }
 
 static void request_del(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    const struct report_key key = {.node = n->options.id, .key = r->key};
+    const struct report_kv_entry key = {.node = n->options.id, .key = r->key};
     struct error err;
     int code = check_key(r, &err);
 
@@ -280,7 +280,7 @@ static void request_del(struct node *n, uint32_t client, uint32_t call, const st
         return;
     }
     if (!wait_for_disk(n, client, call, r)) {
-        node_answer_report(n, client, call, 0, report_key(&key));
+        node_answer_report(n, client, call, 0, report_kv_entry(&key));
     }
 }
 
@@ -288,12 +288,12 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
-        struct report_key key = {
-                .node = n->options.id, .key = bytes_of(c->prefix, c->prefix_bytes)};
+        struct report_kv_entry key = {
+                .node = n->options.id, .key = bytes_of(c->wait_text, c->wait_text_bytes)};
         const struct kv_entry *entry;
         struct error err;
 
-        if (!node_is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_count > change) {
+        if (!node_is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_number > change) {
             continue;
         }
         c->wait = LOCAL_WAIT_NONE;
@@ -303,52 +303,52 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
                     "the KV entry was changed, but could not be saved to disk: %s", why);
             node_answer_error(n, i, c->wait_call, 1, &err);
         } else if (entry != NULL) {
-            answer_key(n, i, c->wait_call, n->options.id, entry);
+            answer_entry(n, i, c->wait_call, n->options.id, entry);
         } else {
-            node_answer_report(n, i, c->wait_call, 0, report_key(&key));
+            node_answer_report(n, i, c->wait_call, 0, report_kv_entry(&key));
         }
     }
 }
 
 static void request_ls(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    struct report_keys_filter filter = {
+    struct report_kv_filter filter = {
             .prefix = r->prefix,
             .owner = r->all ? NULL : find_owner(n, client, call, r),
             .dead = r->dead,
     };
 
     if (r->all || filter.owner != NULL) {
-        node_answer_report(n, client, call, 0, report_keys(n, &filter));
+        node_answer_report(n, client, call, 0, report_kv_entries(n, &filter));
     }
 }
 
-static void send_key(struct node *n, uint32_t client, const struct report_key *key)
+static void send_entry(struct node *n, uint32_t client, const struct report_kv_entry *key)
 {
-    char *report = report_key(key);
+    char *report = report_kv_entry(key);
 
     node_answer(n, client, n->local.clients[client].wait_call, 0, false, report);
     report_free(report);
 }
 
 /* Sends a change to the clients that watch the key. */
-static void notify_watches(struct node *n, const struct report_key *key)
+static void notify_watches(struct node *n, const struct report_kv_entry *key)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
 
-        if (node_is_waiting(n, i, LOCAL_WAIT_KEYS) &&
-                bytes_starts_with(key->key, bytes_of(c->prefix, c->prefix_bytes))) {
-            send_key(n, i, key);
+        if (node_is_waiting(n, i, LOCAL_WAIT_KV_CHANGES) &&
+                bytes_starts_with(key->key, bytes_of(c->wait_text, c->wait_text_bytes))) {
+            send_entry(n, i, key);
         }
     }
-    node_event_key(n, key);
+    node_event_kv_entry(n, key);
 }
 
-void node_notify_key_changed(struct node *n, const struct gossip_action *event)
+void node_notify_kv_changed(struct node *n, const struct gossip_action *event)
 {
     const struct gossip_member *m = event->member;
-    struct report_key key = key_of(0, event->entry);
+    struct report_kv_entry key = describe_entry(0, event->entry);
 
     key.has_value = kv_entry_is_visible(event->entry);
     if (gossip_member_is_live(m) && gossip_member_node_id(m, &key.node) &&
@@ -371,7 +371,7 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
     newest = node_member(n, id);
     for (const struct kv_entry *e = kv_state_first(&m->state, all); e != NULL;
             e = kv_state_next(&m->state, e, all)) {
-        struct report_key key = key_of(id, e);
+        struct report_kv_entry key = describe_entry(id, e);
 
         key.has_value = newest != NULL && gossip_member_is_live(newest) &&
                         kv_state_get(&newest->state, e->node.key) != NULL;
@@ -382,7 +382,7 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
 }
 
 /* Sends the current keys of all live nodes. */
-static void send_keys(struct node *n, uint32_t client, struct bytes prefix)
+static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
     struct gossip_kv_found found;
@@ -392,9 +392,9 @@ static void send_keys(struct node *n, uint32_t client, struct bytes prefix)
 
         for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
                 e = kv_state_next(&m->state, e, prefix)) {
-            struct report_key key = key_of(found.node_id, e);
+            struct report_kv_entry key = describe_entry(found.node_id, e);
 
-            send_key(n, client, &key);
+            send_entry(n, client, &key);
         }
     }
 }
@@ -410,12 +410,12 @@ static void request_watch(struct node *n, uint32_t client, uint32_t call, const 
         node_answer_error(n, client, call, 1, &err);
         return;
     }
-    if (!node_begin_waiting(n, client, LOCAL_WAIT_KEYS, call)) {
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_KV_CHANGES, call)) {
         return;
     }
-    memcpy(c->prefix, r->prefix.data, r->prefix.size);
-    c->prefix_bytes = r->prefix.size;
-    send_keys(n, client, r->prefix);
+    memcpy(c->wait_text, r->prefix.data, r->prefix.size);
+    c->wait_text_bytes = r->prefix.size;
+    send_entries(n, client, r->prefix);
 }
 
 /* --- keys of the cluster --- */
@@ -448,7 +448,7 @@ static void request_outcome(struct node *n, uint32_t client, uint32_t call, cons
     if (r->epoch > commit_log_head(&n->commit.log)) {
         commit_want_outcome(&n->commit, n->now_ms, r->epoch);
     }
-    node_answer_report(n, client, call, 0, report_outcome(n, outcome));
+    node_answer_report(n, client, call, 0, report_epoch_outcome(n, outcome));
 }
 
 static void request_forget_source(
@@ -466,7 +466,7 @@ static void request_forget_source(
                 "this node has no node.data_dir, so it does not know the names of sources; use a "
                 "node that has one");
         node_answer_error(n, client, call, 1, &err);
-    } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET, call)) {
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_SOURCE, call)) {
         node_forget_name(n, client, r->stage, r->name);
     }
 }
@@ -484,7 +484,7 @@ static void request_forget_node(
         node_answer_error(n, client, call, 1, &err);
     } else if (node_forget_voters(n, &forget, r, &err) != 0) {
         node_answer_error(n, client, call, 1, &err);
-    } else if (node_begin_waiting(n, client, LOCAL_WAIT_VOTERS, call)) {
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_NODE, call)) {
         n->local.clients[client].forget = forget;
     }
 }
@@ -496,8 +496,9 @@ void node_repeat_forgetting(struct node *n)
     }
     n->forget_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if ((node_is_waiting(n, i, LOCAL_WAIT_FORGET) && node_continue_forgetting_name(n, i)) ||
-                (node_is_waiting(n, i, LOCAL_WAIT_VOTERS) &&
+        if ((node_is_waiting(n, i, LOCAL_WAIT_FORGET_SOURCE) &&
+                    node_continue_forgetting_name(n, i)) ||
+                (node_is_waiting(n, i, LOCAL_WAIT_FORGET_NODE) &&
                         node_continue_forgetting_voters(n, i))) {
             n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
         }
@@ -508,7 +509,7 @@ void node_repeat_forgetting(struct node *n)
 static void request_status(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];
-    struct writer w = writer_of(c->prefix, sizeof(c->prefix));
+    struct writer w = writer_of(c->wait_text, sizeof(c->wait_text));
     struct bytes text = r->value;
     struct error err;
 
@@ -522,13 +523,13 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     }
     writer_put(&w, r->key);
     writer_put(&w, bytes_text(" "));
-    if (text.size > sizeof(c->prefix) - w.size) {
-        text = bytes_trim_partial_utf8(bytes_of(text.data, sizeof(c->prefix) - w.size));
+    if (text.size > sizeof(c->wait_text) - w.size) {
+        text = bytes_trim_partial_utf8(bytes_of(text.data, sizeof(c->wait_text) - w.size));
     }
     writer_put(&w, text);
-    c->prefix_bytes = w.size;
-    c->wait_count = n->now_ms;
-    node_answer_report(n, client, call, 0, report_ended(n, r->key));
+    c->wait_text_bytes = w.size;
+    c->wait_number = n->now_ms;
+    node_answer_report(n, client, call, 0, report_ended_sources(n, r->key));
 }
 
 /* --- dispatch --- */

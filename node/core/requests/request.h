@@ -22,7 +22,7 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why);
 void node_answer_left(struct node *n);
 
 /* Sends a changed KV entry to the clients that watch it. */
-void node_notify_key_changed(struct node *n, const struct gossip_action *event);
+void node_notify_kv_changed(struct node *n, const struct gossip_action *event);
 
 /* Sends the KV entries of a member that has become live or dead to the clients that watch them. */
 void node_notify_liveness(struct node *n, const struct gossip_member *m);

@@ -12,7 +12,7 @@
 enum {
     RETRY_MS = 1000,
     ESCAPED_MAX = 6, /* bytes of JSON for one of text */
-    AROUND_BYTES = 8, /* quotes, colon, comma, NUL */
+    PUNCTUATION_BYTES = 8, /* quotes, colon, comma, NUL */
 };
 
 static const struct bytes ALL = {NULL, 0};
@@ -30,8 +30,8 @@ static void add_name(struct node *n, struct bytes key)
     (void)code;
 }
 
-/* Sets the keys of a JSON object. `room` has the size of its text. */
-static bool restore(struct node *n, struct bytes stored, uint8_t *room)
+/* Sets the keys of a JSON object. `buffer` has the size of its text. */
+static bool restore(struct node *n, struct bytes stored, uint8_t *buffer)
 {
     struct json_walk walk;
     struct bytes name;
@@ -41,9 +41,9 @@ static bool restore(struct node *n, struct bytes stored, uint8_t *room)
         return false;
     }
     while (json_walk_next(&walk, &name, &text)) {
-        struct writer key = writer_of(room, stored.size);
+        struct writer key = writer_of(buffer, stored.size);
         bool is_text = json_walk_text(name, &key);
-        struct writer value = writer_of(room + key.size, stored.size - key.size);
+        struct writer value = writer_of(buffer + key.size, stored.size - key.size);
 
         if (!is_text || !json_walk_text(text, &value) ||
                 gossip_kv_set(&n->gossip, writer_bytes(&key), writer_bytes(&value), NULL) != 0) {
@@ -63,12 +63,12 @@ void node_values_init(struct node *n)
 int node_values_restore(struct node *n, struct error *err)
 {
     struct bytes stored = bytes_text(n->options.values == NULL ? "{}" : n->options.values);
-    uint8_t *room = xmalloc(stored.size + 1);
+    uint8_t *buffer = xmalloc(stored.size + 1);
     bool is_restored;
 
     n->options.values = NULL;
-    is_restored = restore(n, stored, room);
-    free(room);
+    is_restored = restore(n, stored, buffer);
+    free(buffer);
     if (!is_restored) {
         return error_set(err, ERR_INVALID,
                 "the file \"values\" in node.data_dir is damaged; move it away to start without "
@@ -101,10 +101,10 @@ static size_t bytes_without(const struct node *n, struct bytes key)
     return bytes;
 }
 
-static char *format(const struct node *n)
+static char *format_values(const struct node *n)
 {
     size_t size =
-            ESCAPED_MAX * bytes_without(n, ALL) + AROUND_BYTES * (n->values.names.visible + 1);
+            ESCAPED_MAX * bytes_without(n, ALL) + PUNCTUATION_BYTES * (n->values.names.visible + 1);
     char *text = xmalloc(size);
     struct writer w = writer_of((uint8_t *)text, size);
     const char *before = "{";
@@ -127,15 +127,15 @@ static char *format(const struct node *n)
     return text;
 }
 
-static void write(struct node *n)
+static void start_write(struct node *n)
 {
     free(n->values.text);
-    n->values.text = format(n);
+    n->values.text = format_values(n);
     n->values.writing = n->values.changes;
-    node_act(n, &(struct node_action){.type = NODE_STORE_VALUES, .text = n->values.text});
+    node_queue_action(n, &(struct node_action){.type = NODE_STORE_VALUES, .text = n->values.text});
 }
 
-int node_check_kept_value(
+int node_check_persistent_value(
         const struct node *n, struct bytes key, struct bytes value, struct error *err)
 {
     if (!n->options.checkpoint.has_disk) {
@@ -151,12 +151,12 @@ int node_check_kept_value(
     return 0;
 }
 
-uint64_t node_value_changed(struct node *n, struct bytes key, bool stays)
+uint64_t node_value_changed(struct node *n, struct bytes key, bool is_persistent)
 {
-    if (!stays && kv_state_get(&n->values.names, key) == NULL) {
+    if (!is_persistent && kv_state_get(&n->values.names, key) == NULL) {
         return 0;
     }
-    if (stays) {
+    if (is_persistent) {
         add_name(n, key);
     } else {
         (void)kv_state_delete(&n->values.names, key, n->now_ms);
@@ -164,7 +164,7 @@ uint64_t node_value_changed(struct node *n, struct bytes key, bool stays)
     }
     n->values.changes++;
     if (n->values.writing == 0) {
-        write(n);
+        start_write(n);
     }
     return n->values.changes;
 }
@@ -177,13 +177,13 @@ void node_values_written(struct node *n, const char *why)
     n->values.retry_ms = why == NULL ? 0 : n->now_ms + RETRY_MS;
     node_answer_stored(n, written, why);
     if (n->values.changes > written) {
-        write(n);
+        start_write(n);
     }
 }
 
 void node_check_values(struct node *n)
 {
     if (n->values.retry_ms != 0 && n->now_ms >= n->values.retry_ms && n->values.writing == 0) {
-        write(n);
+        start_write(n);
     }
 }

@@ -22,13 +22,13 @@ void node_check_values(struct node *n);
 
 /* Returns an error if the node has no data directory, or if the entry would exceed the size
  * limit. */
-int node_check_kept_value(
+int node_check_persistent_value(
         const struct node *n, struct bytes key, struct bytes value, struct error *err);
 
-/* Reports that a KV entry was set or deleted; `stays` is true if it was set with --keep. Returns
+/* Reports that a KV entry was set or deleted; `is_persistent` is true if it was set with --keep. Returns
  * the number of the change that must reach the disk, or 0 if the entry neither is nor was
  * persistent. */
-uint64_t node_value_changed(struct node *n, struct bytes key, bool stays);
+uint64_t node_value_changed(struct node *n, struct bytes key, bool is_persistent);
 
 /* Handles the end of a write: answers the clients that waited for it, and starts the next write if
  * there were more changes. `why` is NULL on success. */

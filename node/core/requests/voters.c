@@ -31,7 +31,7 @@ bool node_continue_forgetting_voters(struct node *n, uint32_t client)
         return false;
     }
     if (is_done) {
-        node_end_waiting(n, client, 0, report_forgotten(n, forget));
+        node_end_waiting(n, client, 0, report_forgotten_nodes(n, forget));
     }
     return !is_done;
 }

@@ -4,7 +4,7 @@
 #include "clients/protocol/request.h"
 #include "node/core/state/state.h"
 
-/* Checks a request, and prepares `forget` for a client that will wait with LOCAL_WAIT_VOTERS. */
+/* Checks a request, and prepares `forget` for a client that will wait with LOCAL_WAIT_FORGET_NODE. */
 int node_forget_voters(
         struct node *n, struct local_forget *forget, const struct request *r, struct error *err);
 

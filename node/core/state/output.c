@@ -8,25 +8,25 @@ enum {
     LOG_EVERY_MS = 60000,
 };
 
-void node_act(struct node *n, const struct node_action *action)
+void node_queue_action(struct node *n, const struct node_action *action)
 {
     *(struct node_action *)actions_push(&n->own) = *action;
 }
 
-void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
+void node_log(struct node *n, enum node_log_level urgency, const char *format, ...)
 {
     struct error line;
     va_list args;
 
-    if (n->own.count >= NODE_OWN_MAX) {
+    if (n->own.count >= NODE_QUEUED_ACTIONS_MAX) {
         return;
     }
     va_start(args, format);
     (void)vsnprintf(line.text, sizeof(line.text), format, args);
     va_end(args);
-    node_act(n, &(struct node_action){.type = NODE_LOG,
-                        .urgency = urgency,
-                        .text = actions_copy(&n->own, line.text, strlen(line.text) + 1)});
+    node_queue_action(n, &(struct node_action){.type = NODE_LOG,
+                                 .urgency = urgency,
+                                 .text = actions_copy(&n->own, line.text, strlen(line.text) + 1)});
 }
 
 bool node_may_log_again(const struct node *n, uint64_t *logged_ms)

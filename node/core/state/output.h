@@ -4,10 +4,10 @@
 #include "node/core/state/state.h"
 
 /* Queues an action of the node itself. */
-void node_act(struct node *n, const struct node_action *action);
+void node_queue_action(struct node *n, const struct node_action *action);
 
-/* Queues a log message, or drops it if NODE_OWN_MAX actions are already queued. */
-void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
+/* Queues a log message, or drops it if NODE_QUEUED_ACTIONS_MAX actions are already queued. */
+void node_log(struct node *n, enum node_log_level urgency, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
 /* Limits a log message to once a minute. Returns true, and sets `*logged_ms` to the current

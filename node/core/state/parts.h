@@ -14,7 +14,7 @@
 
 enum {
     /* While this many of the node's own actions are queued, log messages are dropped. */
-    NODE_OWN_MAX = 16,
+    NODE_QUEUED_ACTIONS_MAX = 16,
     /* The longest value of a KV entry that the node publishes, including the final NUL. */
     NODE_VALUE_BYTES = 64 * 1024,
     /* The placements that are read from one member, and the memory for their sinks. Further
@@ -53,7 +53,7 @@ struct node_scratch {
 /* --- measurements --- */
 
 /* The resources of the process, for metrics. They are zero until a client asks for them. */
-struct node_process_facts {
+struct node_process_stats {
     double start_s; /* Seconds since 1970. */
     double cpu_s;
     uint64_t resident_bytes;
@@ -62,7 +62,7 @@ struct node_process_facts {
 };
 
 /* Measurements of the event loop, and counts of failed system calls. */
-struct node_loop_facts {
+struct node_loop_stats {
     uint64_t turns;
     uint64_t busy_us; /* The total of all turns. */
     uint64_t longest_turn_us;
@@ -123,10 +123,10 @@ struct node_refusal {
 struct node_health {
     struct node_refusal refusals[NODE_REFUSALS_MAX];
     /* A caller is a peer that sends gossip with a cluster key that this node does not have. */
-    struct addr caller;
-    bool is_caller_asked; /* The caller's latest datagram was answered with a question. */
-    uint64_t called_key; /* The fingerprint of the key that the latest caller used. */
-    uint64_t called_ms; /* When a caller last sent gossip, or 0. */
+    struct addr unknown_key_sender;
+    bool was_challenged; /* The caller's latest datagram was answered with a question. */
+    uint64_t unknown_key; /* The fingerprint of the key that the latest caller used. */
+    uint64_t unknown_key_ms; /* When a caller last sent gossip, or 0. */
     bool has_others; /* Another member was live at the latest check. */
     /* A probe asks a member to connect to this node. */
     unsigned probes_unanswered;

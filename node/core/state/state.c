@@ -63,5 +63,5 @@ bool node_take_placement_changed(struct node *n)
 
 void node_count_invalid_control(struct node *n)
 {
-    n->control_refused++;
+    n->invalid_control_count++;
 }

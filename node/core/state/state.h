@@ -63,7 +63,7 @@ struct node_options {
     void *trace_owner;
 };
 
-enum node_urgency {
+enum node_log_level {
     NODE_ERROR,
     NODE_WARNING,
     NODE_NOTICE,
@@ -91,7 +91,7 @@ struct node_action {
     struct bytes datagram;
     struct shuffle_pool_action pool;
     struct local_action local;
-    enum node_urgency urgency;
+    enum node_log_level urgency;
     const char *text;
     uint64_t generation;
     struct checkpoint_decision decision;
@@ -128,7 +128,7 @@ struct node {
     bool is_stopping; /* Shutdown was requested, but draining may not have begun yet. */
     uint64_t stop_ms; /* When shutdown was requested. */
     bool placement_changed; /* The placement of some stages may be out of date. */
-    uint64_t control_refused; /* The number of invalid control messages. */
+    uint64_t invalid_control_count; /* The number of invalid control messages. */
 
     /* state/output.c */
     struct actions own; /* Actions of the node itself that node_next has yet to return. */
@@ -150,7 +150,7 @@ struct node {
     bool client_limit_logged; /* The limit on long-lived clients is reached, and was logged. */
 
     /* requests/remote.c */
-    uint64_t last_question; /* The number of the latest question to another node. */
+    uint64_t last_query_number; /* The number of the latest question to another node. */
 
     /* requests/request.c */
     uint64_t forget_ms; /* When to repeat requests to forget a name or node, or UINT64_MAX. */
@@ -181,8 +181,8 @@ struct node {
     uint64_t unreachable_logged_ms; /* When an unreachable member was last logged. */
 
     /* The process that runs the node writes these measurements. */
-    struct node_loop_facts loop;
-    struct node_process_facts process;
+    struct node_loop_stats loop;
+    struct node_process_stats process;
 };
 
 const char *node_state_name(enum node_state state);

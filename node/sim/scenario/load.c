@@ -118,7 +118,7 @@ static void end_keys(struct run *r)
             }
         }
     }
-    run_add(r, SCENARIO_STALE, k->worst_ms);
+    run_add_sample(r, SCENARIO_STALE, k->worst_ms);
     if (k->worst_ms > 0) {
         run_report(r, k->worst_at_ms, "keys",
                 "the longest that a KV entry of node %" PRIu64
@@ -257,9 +257,9 @@ static void end_records(struct run *r)
     for (size_t i = 0; i < r->scenario->stages_count; i++) {
         report_failures(r, i);
     }
-    run_add(r, SCENARIO_CONFIRMED, records->confirmed);
-    run_add(r, SCENARIO_LOST, records->lost);
-    run_add(r, SCENARIO_UNREPORTED, records->unreported);
+    run_add_sample(r, SCENARIO_CONFIRMED, records->confirmed);
+    run_add_sample(r, SCENARIO_LOST, records->lost);
+    run_add_sample(r, SCENARIO_UNREPORTED, records->unreported);
     run_report(r, run_now_ms(r), "records",
             "all sources have ended: %s records confirmed, %s reported lost, %s of sources whose "
             "nodes died",

@@ -16,7 +16,7 @@ static void add_declaration(struct run *r, uint64_t node, uint64_t dead)
     struct run_declared *f = &m->declared[dead];
     const struct run_declaration now = {run_now_ms(r), node};
 
-    if (scenario_count(&f->by) == 0) {
+    if (scenario_count_nodes(&f->by) == 0) {
         f->first = now;
     }
     f->last = now;
@@ -39,7 +39,7 @@ void run_members_on_gossip(struct run *r, uint64_t node, const struct gossip_act
 }
 
 /* Reports `dead` together with all other nodes that were declared dead by the same set of nodes. */
-static void report_alike(struct run *r, uint64_t dead)
+static void report_declared_together(struct run *r, uint64_t dead)
 {
     struct run_declared *declared = r->members.declared;
     struct run_declared all = declared[dead];
@@ -65,7 +65,7 @@ static void report_alike(struct run *r, uint64_t dead)
     run_report(r, all.last.at_ms, "members",
             "%s %s declared dead by %s: first by node %" PRIu64 " after %s, last by node %" PRIu64
             " after %s",
-            run_nodes_text(&alike, names), scenario_count(&alike) == 1 ? "is" : "are",
+            run_nodes_text(&alike, names), scenario_count_nodes(&alike) == 1 ? "is" : "are",
             run_nodes_text(&all.by, finders), all.first.by,
             format_ms(since(all.first.at_ms, r->event_ms), first), all.last.by,
             format_ms(since(all.last.at_ms, r->event_ms), last));
@@ -77,8 +77,8 @@ static void report_declarations(struct run *r)
     size_t false_deaths = r->world->false_deaths - m->false_deaths;
 
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
-        if (scenario_count(&m->declared[i].by) > 0) {
-            report_alike(r, i);
+        if (scenario_count_nodes(&m->declared[i].by) > 0) {
+            report_declared_together(r, i);
         }
     }
     if (false_deaths > 0) {
@@ -111,7 +111,7 @@ static void observe_dead(struct run *r)
         struct run_node *n = &r->nodes[i];
 
         if (n->died_ms > 0 && is_known_to_be_dead(r, i)) {
-            run_add(r, SCENARIO_DEAD_KNOWN, run_now_ms(r) - n->died_ms);
+            run_add_sample(r, SCENARIO_DEATH_DETECTION, run_now_ms(r) - n->died_ms);
             n->died_ms = 0;
         }
     }
@@ -122,7 +122,7 @@ static void observe_dead(struct run *r)
 void run_members_cut(struct run *r)
 {
     if (r->members.healed_ms > 0) {
-        run_add(r, SCENARIO_ONE_AGAIN, SCENARIO_NEVER);
+        run_add_sample(r, SCENARIO_RECONVERGENCE, SCENARIO_NEVER);
     }
     r->members.healed_ms = 0;
 }
@@ -146,7 +146,7 @@ static void observe_agreement(struct run *r)
     }
     m->agree = agree;
     if (agree && m->healed_ms > 0) {
-        run_add(r, SCENARIO_ONE_AGAIN, now_ms - m->healed_ms);
+        run_add_sample(r, SCENARIO_RECONVERGENCE, now_ms - m->healed_ms);
         m->healed_ms = 0;
     }
 }
@@ -171,7 +171,7 @@ static void leaders_text(const struct run *r, char text[static SCENARIO_TEXT_BYT
         for (uint64_t i = 1; i <= r->nodes_count; i++) {
             led.has[i] = r->nodes[i].leader == leader;
         }
-        count = scenario_count(&led);
+        count = scenario_count_nodes(&led);
         if (count > 0 && used < SCENARIO_TEXT_BYTES) {
             used += (size_t)snprintf(text + used, SCENARIO_TEXT_BYTES - used,
                     "%snode %" PRIu64 " leads %s", used > 0 ? ", " : "", leader,
@@ -224,7 +224,7 @@ void run_members_end(struct run *r)
     report_declarations(r);
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
         if (r->nodes[i].died_ms > 0) {
-            run_add(r, SCENARIO_DEAD_KNOWN, SCENARIO_NEVER);
+            run_add_sample(r, SCENARIO_DEATH_DETECTION, SCENARIO_NEVER);
         }
     }
     run_members_cut(r);
@@ -232,7 +232,7 @@ void run_members_end(struct run *r)
         run_report(r, run_now_ms(r), "members",
                 "end of the run: the nodes do not agree on the members");
     }
-    run_add(r, SCENARIO_FALSE_DEATHS, r->world->false_deaths);
+    run_add_sample(r, SCENARIO_FALSE_DEATHS, r->world->false_deaths);
 }
 
 /* --- checkpoints --------------------------------------------------------------------------- */
@@ -253,7 +253,7 @@ static void on_abort(struct run *r, uint64_t leader, const struct checkpoint_ent
 }
 
 /* Finds the checkpoints that this leader has aborted since the latest observation. */
-static void observe_ledger(struct run *r, uint64_t node)
+static void observe_history(struct run *r, uint64_t node)
 {
     const struct node *core = world_node(r->world, node);
     const struct checkpoint_history *l =
@@ -261,14 +261,14 @@ static void observe_ledger(struct run *r, uint64_t node)
     size_t age = 0;
 
     while (core != NULL && age < l->count &&
-            checkpoint_history_at(l, age)->prepared_us > r->nodes[node].ledger_us) {
+            checkpoint_history_at(l, age)->prepared_us > r->nodes[node].history_us) {
         age++;
     }
     while (age-- > 0) {
         const struct checkpoint_entry *e = checkpoint_history_at(l, age);
 
         if (!e->is_running && e->leader == node) {
-            r->nodes[node].ledger_us = e->prepared_us;
+            r->nodes[node].history_us = e->prepared_us;
             if (e->outcome == SHUFFLE_OUTCOME_ABORTED) {
                 on_abort(r, node, e);
             }
@@ -316,7 +316,7 @@ void run_checkpoints_observe(struct run *r)
         c->commit_ms = run_now_ms(r);
     }
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
-        observe_ledger(r, i);
+        observe_history(r, i);
     }
     if (r->world->commits != c->commits) {
         on_commit(r);
@@ -331,7 +331,7 @@ void run_checkpoints_end(struct run *r)
         return; /* checkpoints are made on request only */
     }
     (void)measure_gap(r);
-    run_add(r, SCENARIO_UNCOMMITTED, c->commits == 0 ? SCENARIO_NEVER : c->worst_ms);
+    run_add_sample(r, SCENARIO_UNCOMMITTED, c->commits == 0 ? SCENARIO_NEVER : c->worst_ms);
     run_report(r, run_now_ms(r), "checkpoint",
             "end of the run: %zu checkpoints have been committed", c->commits);
 }

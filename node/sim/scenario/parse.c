@@ -59,7 +59,7 @@ static void split(const char *text, struct words *words)
 
 /* --- nodes ------------------------------------------------------------------- */
 
-size_t scenario_count(const struct scenario_nodes *nodes)
+size_t scenario_count_nodes(const struct scenario_nodes *nodes)
 {
     size_t count = 0;
 
@@ -275,7 +275,7 @@ int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key, con
 
 /* clang-format off */
 /* scenario_apply relies on each being 8 bytes */
-static const struct field elements[SCENARIO_ELEMENTS] = {
+static const struct field link_properties[SCENARIO_LINK_PROPERTIES] = {
     {"delay", MICROSECONDS, AT(delay_us), 0, 0},
     {"jitter", MICROSECONDS, AT(jitter_us), 0, 0},
     {"loss", SHARE, AT(loss), 0, 0},
@@ -291,24 +291,24 @@ static const struct field elements[SCENARIO_ELEMENTS] = {
 };
 /* clang-format on */
 
-int scenario_parse_element(struct scenario_event *event, const char *key, const char *value,
+int scenario_parse_link_property(struct scenario_event *event, const char *key, const char *value,
         unsigned line, struct error *err)
 {
-    return set_field(
-            elements, SCENARIO_ELEMENTS, key, value, line, event->lines, &event->link, err);
+    return set_field(link_properties, SCENARIO_LINK_PROPERTIES, key, value, line, event->lines,
+            &event->link, err);
 }
 
 void scenario_apply(const struct scenario_event *event, struct world_link *link)
 {
-    for (size_t i = 0; i < SCENARIO_ELEMENTS; i++) {
+    for (size_t i = 0; i < SCENARIO_LINK_PROPERTIES; i++) {
         if (event->lines[i] != 0) {
-            memcpy((char *)link + elements[i].at, (const char *)&event->link + elements[i].at,
-                    sizeof(uint64_t));
+            memcpy((char *)link + link_properties[i].at,
+                    (const char *)&event->link + link_properties[i].at, sizeof(uint64_t));
         }
     }
 }
 
-bool scenario_joins(const struct scenario_event *event, uint64_t from, uint64_t to)
+bool scenario_affects_link(const struct scenario_event *event, uint64_t from, uint64_t to)
 {
     const bool *nodes = event->nodes.has;
     const bool *others = event->others.has;
@@ -429,7 +429,7 @@ static int parse_links(const struct scenario *s, char **words, size_t count,
         if (*value != '\0') {
             *value++ = '\0';
         }
-        rc = scenario_parse_element(event, words[i], value, event->line, err);
+        rc = scenario_parse_link_property(event, words[i], value, event->line, err);
         if (rc != 0) {
             (void)error_prefix(err, rc, "%s: ", words[i]);
         }

@@ -15,7 +15,7 @@ int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key, con
 /* Parses the name of a section: `link`, `link A B` or `link A > B`. */
 int scenario_parse_link(const struct scenario *s, const char *name, struct scenario_event *event,
         struct error *err);
-int scenario_parse_element(struct scenario_event *event, const char *key, const char *value,
+int scenario_parse_link_property(struct scenario_event *event, const char *key, const char *value,
         unsigned line, struct error *err);
 int scenario_parse_stage(const struct scenario *s, const char *value, struct scenario_stage *stage,
         struct error *err);

@@ -204,7 +204,7 @@ static int set(struct scenario *s, unsigned line, const char *section, const cha
     case GROUPS:
         return add_group(s, key, value, err);
     case LINK:
-        return scenario_parse_element(&s->events[s->events_count - 1], key, value, line, err);
+        return scenario_parse_link_property(&s->events[s->events_count - 1], key, value, line, err);
     case LOAD:
         return conf_is_named(key, "stage") ? add_stage(s, value, err)
                                            : scenario_parse_scalar(s, true, key, value, line, err);
@@ -265,7 +265,7 @@ static void check_load(const struct scenario *s)
     uint64_t writes = s->nodes * s->keys * (s->duration_ms / s->every_ms + 1);
 
     for (size_t i = 0; i < s->stages_count; i++) {
-        records += scenario_count(&s->stages[i].sources) * s->duration_ms * 1000 /
+        records += scenario_count_nodes(&s->stages[i].sources) * s->duration_ms * 1000 /
                    s->stages[i].pace_us;
     }
     if (records > SCENARIO_RECORDS_MAX) {
@@ -340,7 +340,7 @@ static void check_keys(const struct scenario *s, const struct conf *conf)
     }
 }
 
-void scenario_settle(const struct scenario *s, const char *const sets[], size_t sets_count)
+void scenario_apply_flags(const struct scenario *s, const char *const sets[], size_t sets_count)
 {
     for (size_t i = 0; i < sets_count; i++) {
         conf_set(s->conf, sets[i], s->report);

@@ -5,7 +5,7 @@
 
 /* --- writing ------------------------------------------------------------------------- */
 
-void run_add(struct run *r, enum scenario_measure measure, uint64_t value)
+void run_add_sample(struct run *r, enum scenario_measure measure, uint64_t value)
 {
     const int64_t sample[] = {measure, (int64_t)value};
 
@@ -21,7 +21,7 @@ void run_report(struct run *r, uint64_t at_ms, const char *kind, const char *for
     va_start(args, format);
     (void)vsnprintf(m.text, sizeof(m.text), format, args);
     va_end(args);
-    run_add(r, SCENARIO_MOMENT, at_ms);
+    run_add_sample(r, SCENARIO_MOMENT, at_ms);
     (void)fwrite(&m, sizeof(m), 1, r->out);
 }
 
@@ -31,7 +31,7 @@ const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static 
         SPARE_BYTES = 24, /* for a range or three dots */
     };
     size_t used = (size_t)snprintf(
-            text, RUN_NODES_BYTES, "node%s", scenario_count(nodes) == 1 ? "" : "s");
+            text, RUN_NODES_BYTES, "node%s", scenario_count_nodes(nodes) == 1 ? "" : "s");
     char comma = ' ';
     uint64_t last;
 
@@ -75,7 +75,7 @@ static void add_moment(struct scenario_result *all, const struct scenario_moment
 
 bool scenario_result_read(struct scenario_result *all, FILE *in)
 {
-    int64_t sample[2]; /* as run_add writes it */
+    int64_t sample[2]; /* as run_add_sample writes it */
     struct scenario_moment moment;
 
     while (fread(sample, sizeof(sample), 1, in) == 1) {

@@ -32,7 +32,7 @@ static void change_links(struct run *r, const struct scenario_event *e)
     }
     for (uint64_t from = 1; from <= r->nodes_count; from++) {
         for (uint64_t to = 1; to <= r->nodes_count; to++) {
-            if (from != to && scenario_joins(e, from, to)) {
+            if (from != to && scenario_affects_link(e, from, to)) {
                 change_link(r, e, from, to);
             }
         }
@@ -120,7 +120,7 @@ static uint64_t choose_victim(struct run *r, const struct scenario_event *e)
 /* Deaths are evenly spaced. */
 static uint64_t churn_gap_ms(const struct scenario_event *e)
 {
-    double a_minute = e->share * (double)scenario_count(&e->nodes);
+    double a_minute = e->share * (double)scenario_count_nodes(&e->nodes);
     double gap_ms = MINUTE_MS / a_minute;
 
     return gap_ms < 1.0 ? 1 : (uint64_t)gap_ms;
@@ -184,7 +184,7 @@ static void on_end(void *owner, uint64_t node, enum world_fault why)
     struct run_node *n = &r->nodes[node];
 
     n->active_ms = 0;
-    n->ledger_us = 0;
+    n->history_us = 0;
     r->members.have_changed = true;
     if (why == WORLD_STOP) {
         n->has_left = true;
@@ -263,7 +263,7 @@ static void report_traffic(struct run *r)
         bytes += r->world->nodes[i]->traffic.bytes;
     }
     if (r->up_ms > 0) {
-        run_add(r, SCENARIO_BYTES, bytes * 1000 / r->up_ms);
+        run_add_sample(r, SCENARIO_BYTES, bytes * 1000 / r->up_ms);
     }
 }
 
@@ -285,7 +285,7 @@ void scenario_run(const struct scenario *s, const struct world_options *options,
     run_checkpoints_end(&r);
     run_load_end(&r);
     world_check_end(r.world);
-    run_add(&r, SCENARIO_END, 0);
+    run_add_sample(&r, SCENARIO_END, 0);
     (void)fflush(out);
     close(&r);
 }

@@ -22,8 +22,8 @@ enum {
 
 /* The measures, which docs/simulation.md defines. Times are in milliseconds. */
 enum scenario_measure {
-    SCENARIO_DEAD_KNOWN, /* one sample for each death */
-    SCENARIO_ONE_AGAIN, /* one sample for each healed partition */
+    SCENARIO_DEATH_DETECTION, /* one sample for each death */
+    SCENARIO_RECONVERGENCE, /* one sample for each healed partition */
     /* This measure and the following ones have at most one sample per run. */
     SCENARIO_FALSE_DEATHS,
     SCENARIO_STALE,

@@ -12,7 +12,7 @@ struct run_node {
     uint64_t active_ms; /* when it became active; 0: it is not active */
     uint64_t returns_ms; /* when churn restarts it; 0: never */
     uint64_t leader; /* the leader that it follows */
-    uint64_t ledger_us; /* time of the latest processed entry of its checkpoint history */
+    uint64_t history_us; /* time of the latest processed entry of its checkpoint history */
     uint64_t died_ms; /* when it died; 0 once all nodes have noticed */
     bool has_left; /* it left gracefully, so declaring it dead is not reported */
     uint64_t interrupted_ms; /* the latest time that it was down or paused */
@@ -132,7 +132,7 @@ static inline bool run_is_running(const struct run *r, uint64_t node)
 
 /* --- result.c --- */
 
-void run_add(struct run *r, enum scenario_measure measure, uint64_t value);
+void run_add_sample(struct run *r, enum scenario_measure measure, uint64_t value);
 void run_report(struct run *r, uint64_t at_ms, const char *kind, const char *format, ...)
         __attribute__((format(printf, 4, 5)));
 /* "node 3" or "nodes 1-6,9". Returns `text`. */

@@ -1,7 +1,7 @@
 /* Scenario files: the input of `weft sim`, whose format is described in docs/simulation.md.
  *
  *     scenario_read(&s, &conf, "racks.ini", NULL, &report);
- *     scenario_settle(&s, sets, sets_count);
+ *     scenario_apply_flags(&s, sets, sets_count);
  *
  * A scenario is an INI file with the syntax of weft.ini. A name is defined above the lines
  * that use it. `conf` has the settings of the operator, or the defaults. The scenario
@@ -23,7 +23,7 @@ enum {
     SCENARIO_RUNS_MAX = 10000,
     SCENARIO_WRITES_MAX = 4000000, /* writes of KV entries in one run */
     SCENARIO_RECORDS_MAX = 4000000, /* records of all sources in one run */
-    SCENARIO_ELEMENTS = 12, /* number of properties of a link */
+    SCENARIO_LINK_PROPERTIES = 12, /* number of properties of a link */
 };
 
 /* A set of nodes, by number. */
@@ -71,7 +71,8 @@ struct scenario_event {
     struct scenario_nodes others;
     bool is_one_way;
     struct world_link link;
-    unsigned lines[SCENARIO_ELEMENTS]; /* the line that set each link property; 0: unchanged */
+    unsigned lines
+            [SCENARIO_LINK_PROPERTIES]; /* the line that set each link property; 0: unchanged */
     int64_t clock_ms; /* the clock step of SCENARIO_CLOCK */
     double share; /* for SCENARIO_CHURN: deaths per minute and node */
     uint64_t for_ms; /* how long SCENARIO_CHURN lasts */
@@ -116,18 +117,18 @@ struct scenario {
     size_t section;
 };
 
-/* Parses a scenario from `text`, or reads `file` if `text` is NULL. Then call scenario_settle,
+/* Parses a scenario from `text`, or reads `file` if `text` is NULL. Then call scenario_apply_flags,
  * which applies the --set flags and checks the resulting settings. */
 void scenario_read(struct scenario *s, struct conf *conf, const char *file,
         const struct bytes *text, struct conf_report *report);
-void scenario_settle(const struct scenario *s, const char *const sets[], size_t sets_count);
+void scenario_apply_flags(const struct scenario *s, const char *const sets[], size_t sets_count);
 
 /* Parses a list of numbers, ranges and groups, as in 1-6,rack-b. */
 int scenario_parse_nodes(const struct scenario *s, const char *text, struct scenario_nodes *nodes,
         struct error *err);
-size_t scenario_count(const struct scenario_nodes *nodes);
+size_t scenario_count_nodes(const struct scenario_nodes *nodes);
 
 /* Whether the event applies to the link from one node to the other. */
-bool scenario_joins(const struct scenario_event *event, uint64_t from, uint64_t to);
+bool scenario_affects_link(const struct scenario_event *event, uint64_t from, uint64_t to);
 /* Copies the link properties that the event sets into `link`. */
 void scenario_apply(const struct scenario_event *event, struct world_link *link);

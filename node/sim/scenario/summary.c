@@ -20,8 +20,10 @@ static const struct {
     const char *text;
     const char *(*format)(uint64_t value, char text[static FORMAT_TEXT_BYTES]);
 } measures[SCENARIO_MEASURES] = {
-        [SCENARIO_DEAD_KNOWN] = {"dead_known_ms", "until all nodes know of a death", format_ms},
-        [SCENARIO_ONE_AGAIN] = {"one_again_ms", "until all nodes agree after a healing", format_ms},
+        [SCENARIO_DEATH_DETECTION] = {"dead_known_ms", "until all nodes know of a death",
+                format_ms},
+        [SCENARIO_RECONVERGENCE] = {"one_again_ms", "until all nodes agree after a healing",
+                format_ms},
         [SCENARIO_FALSE_DEATHS] = {"false_deaths", "false declarations of death", format_count},
         [SCENARIO_STALE] = {"stale_ms", "longest time with an outdated key", format_ms},
         [SCENARIO_UNCOMMITTED] = {"uncommitted_ms", "longest time without a committed checkpoint",

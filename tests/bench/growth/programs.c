@@ -173,5 +173,5 @@ static double record_us(size_t others)
 void growth_programs(const struct bench_settings *settings)
 {
     growth_print(settings, &(struct growth){"record beside programs", "attached and idle", "us CPU",
-                                   {1, 32, 256, LOCAL_STAYING_MAX - 2}, record_us});
+                                   {1, 32, 256, LOCAL_LONG_LIVED_MAX - 2}, record_us});
 }

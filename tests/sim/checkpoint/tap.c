@@ -2,13 +2,13 @@
 #include "tests/sim/checkpoint/tap.h"
 
 bool __real_checkpoint_next(struct checkpoint *c, struct checkpoint_action *action);
-void __real_node_take_control(struct node *n, const struct shuffle_pool_action *action);
+void __real_node_receive_control(struct node *n, const struct shuffle_pool_action *action);
 void __real_checkpoint_report_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
 void __real_checkpoint_report_blockers(
         struct checkpoint *c, uint64_t at_us, const struct shuffle_cut_blockers *blockers);
 __typeof__(__real_checkpoint_next) __wrap_checkpoint_next;
-__typeof__(__real_node_take_control) __wrap_node_take_control;
+__typeof__(__real_node_receive_control) __wrap_node_receive_control;
 __typeof__(__real_checkpoint_report_cut) __wrap_checkpoint_report_cut;
 __typeof__(__real_checkpoint_report_blockers) __wrap_checkpoint_report_blockers;
 
@@ -103,8 +103,9 @@ static void on_due(struct world *w, const struct world_event *event)
     }
     world_set_clock(w, n);
     if (frame != NULL) {
-        __real_node_take_control(&n->core, &(struct shuffle_pool_action){.peer = frame->from,
-                                                   .payload = bytes_of(frame->bytes, frame->size)});
+        __real_node_receive_control(
+                &n->core, &(struct shuffle_pool_action){.peer = frame->from,
+                                  .payload = bytes_of(frame->bytes, frame->size)});
     } else {
         __real_checkpoint_report_cut(&n->core.checkpoint, n->loop_us, event->write.epoch,
                 SHUFFLE_CUT_WRITTEN, 0, NULL, 0);
@@ -130,7 +131,7 @@ static void receive(struct node *n, const struct shuffle_pool_action *action)
     struct world_packet *frame;
 
     if (ms == 0) {
-        __real_node_take_control(n, action);
+        __real_node_receive_control(n, action);
         return;
     }
     frame = xmalloc(sizeof(*frame) + action->payload.size);
@@ -140,10 +141,10 @@ static void receive(struct node *n, const struct shuffle_pool_action *action)
     delay(n->options.id, ms, frame, 0);
 }
 
-void __wrap_node_take_control(struct node *n, const struct shuffle_pool_action *action)
+void __wrap_node_receive_control(struct node *n, const struct shuffle_pool_action *action)
 {
     if (node_of(&n->checkpoint) == 0 || !is_about_checkpoints(action->payload)) {
-        __real_node_take_control(n, action);
+        __real_node_receive_control(n, action);
     } else if (!tap(action->peer)->drops_to[n->options.id] &&
                !world_random_bool(tapped, tap(action->peer)->loss)) {
         receive(n, action);

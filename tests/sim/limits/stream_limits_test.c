@@ -118,7 +118,7 @@ TEST(stopping_leader_hands_over_more_stages_than_a_checkpoint_lists)
 TEST(all_sinks_of_a_full_node_are_published_and_further_ones_are_refused)
 {
     struct world *w = begin(2);
-    const size_t count = LOCAL_STAYING_MAX + 4;
+    const size_t count = LOCAL_LONG_LIVED_MAX + 4;
     size_t first = start_sinks(w, 2, count);
 
     expect_count(w, first, count, WORLD_FAILED, 4);
@@ -128,6 +128,6 @@ TEST(all_sinks_of_a_full_node_are_published_and_further_ones_are_refused)
                     says(w, i, "1,024 attached programs"));
     }
     assert_int_equal(shuffle_members_find(&world_node(w, 1)->streams.members, 2)->facts.sinks_count,
-            LOCAL_STAYING_MAX);
+            LOCAL_LONG_LIVED_MAX);
     world_free(w);
 }

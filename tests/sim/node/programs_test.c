@@ -265,7 +265,7 @@ TEST(node_full_of_programs_still_answers)
     struct world *w = story_begin(1, NULL);
     struct shuffle_wire_result result;
 
-    for (uint32_t i = 0; i < LOCAL_STAYING_MAX; i++) {
+    for (uint32_t i = 0; i < LOCAL_LONG_LIVED_MAX; i++) {
         (void)attach_source(w, 1, "words");
     }
     world_run(w, 10);
@@ -294,7 +294,7 @@ TEST(info_reports_errors_of_the_system)
     struct shuffle_wire_result result;
     const char *json;
 
-    world_node(w, 1)->loop = (struct node_loop_facts){
+    world_node(w, 1)->loop = (struct node_loop_stats){
             .udp_receive = 1, .udp_refused = 2, .udp_send = 3, .udp_full = 4, .accept = 5};
     json = ask(w, 1, "{\"cmd\":\"info\"}", &result);
     for (size_t i = 0; i < 5; i++) {

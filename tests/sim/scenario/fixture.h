@@ -39,7 +39,7 @@ static inline void fixture_read(struct fixture *f, const char *text)
 static inline void fixture_parse(struct fixture *f, const char *text)
 {
     fixture_read(f, text);
-    scenario_settle(&f->scenario, NULL, 0);
+    scenario_apply_flags(&f->scenario, NULL, 0);
 }
 
 static inline void fixture_expect(const struct fixture *f, const char *report)

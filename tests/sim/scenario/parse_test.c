@@ -51,14 +51,14 @@ TEST(all_sections_are_parsed)
     assert_int_equal(s->runs, 20);
     assert_int_equal(s->seed, 7);
     assert_true(s->has_disk);
-    assert_int_equal(scenario_count(&s->groups[2].nodes), 6);
-    assert_int_equal(scenario_count(&s->groups[3].nodes), 12);
+    assert_int_equal(scenario_count_nodes(&s->groups[2].nodes), 6);
+    assert_int_equal(scenario_count_nodes(&s->groups[3].nodes), 12);
     assert_int_equal(s->keys, 20);
     assert_int_equal(s->value_bytes, 1024);
     assert_int_equal(s->every_ms, 5000);
     assert_string_equal(s->stages[0].name, "words");
     assert_int_equal(s->stages[0].pace_us, 10000);
-    assert_int_equal(scenario_count(&s->stages[0].sinks), 2);
+    assert_int_equal(scenario_count_nodes(&s->stages[0].sinks), 2);
     assert_int_equal(f->conf.gossip.interval_ms, 300);
     assert_int_equal(f->conf.gossip.min_mean_ms, 300);
     assert_int_equal(f->conf.checkpoint.interval_ms, 10000);
@@ -91,7 +91,7 @@ static struct world_link link_of(const struct scenario *s, uint64_t from, uint64
     struct world_link link = {0};
 
     for (size_t i = 0; i < 3; i++) {
-        if (scenario_joins(&s->events[i], from, to)) {
+        if (scenario_affects_link(&s->events[i], from, to)) {
             scenario_apply(&s->events[i], &link);
         }
     }
@@ -398,7 +398,7 @@ TEST(flags_override_the_scenario_and_that_the_operator)
     conf_set(&f->conf, "gossip.fanout=5", &f->report);
     conf_set(&f->conf, "gossip.phi=7", &f->report);
     fixture_read(f, HEAD "[gossip]\nphi = 8\ninterval = 300ms\n");
-    scenario_settle(&f->scenario, sets, 1);
+    scenario_apply_flags(&f->scenario, sets, 1);
     fixture_expect(f, "");
     assert_int_equal(f->conf.gossip.fanout, 5);
     assert_int_equal(f->conf.gossip.interval_ms, 300);
@@ -425,7 +425,7 @@ TEST(flags_without_effect_are_rejected)
     const char *sets[] = {"log.level=debug", "gossip.interval=0"};
 
     fixture_read(f, HEAD);
-    scenario_settle(&f->scenario, sets, 2);
+    scenario_apply_flags(&f->scenario, sets, 2);
     fixture_expect(f, "flag: gossip.interval: \"0\" must be a duration between 50ms and "
                       "1m\n"
                       "flag: log.level: has no effect in a simulation: remove it\n");

@@ -101,8 +101,8 @@ TEST(nothing_happens_to_a_cluster_that_is_left_alone)
     expect_moment(&f, "node 1 leads all nodes", 1, 10000);
     assert_int_equal(f.result.moments_count, 3);
     assert_int_equal(sample(&f, SCENARIO_FALSE_DEATHS), 0);
-    assert_int_equal(count(&f, SCENARIO_DEAD_KNOWN), 0);
-    assert_int_equal(count(&f, SCENARIO_ONE_AGAIN), 0);
+    assert_int_equal(count(&f, SCENARIO_DEATH_DETECTION), 0);
+    assert_int_equal(count(&f, SCENARIO_RECONVERGENCE), 0);
     assert_int_equal(count(&f, SCENARIO_STALE), 0);
     assert_int_equal(count(&f, SCENARIO_UNCOMMITTED), 0);
     assert_int_equal(count(&f, SCENARIO_CONFIRMED), 0);
@@ -116,7 +116,7 @@ TEST(a_death_is_known_to_all_in_time)
     struct run_fixture f;
 
     run(&f, "[events]\nat = 1m kill 3\nat = 90s restart 3\n", 2);
-    expect_between(sample(&f, SCENARIO_DEAD_KNOWN), 500, 1500);
+    expect_between(sample(&f, SCENARIO_DEATH_DETECTION), 500, 1500);
     expect_moment(&f, "kill 3", 60000, 60000);
     expect_moment(&f, "node 3 is declared dead by nodes 1-2", 60500, 61500);
     expect_moment(&f, "all 2 nodes agree on the members again", 60500, 61500);
@@ -129,7 +129,7 @@ TEST(a_death_that_is_over_too_soon_has_no_time)
     struct run_fixture f;
 
     run(&f, "[events]\nat = 1m kill 3\nat = 60200ms restart 3\n", 3);
-    assert_int_equal(count(&f, SCENARIO_DEAD_KNOWN), 0);
+    assert_int_equal(count(&f, SCENARIO_DEATH_DETECTION), 0);
     end(&f);
 }
 
@@ -138,7 +138,7 @@ TEST(a_death_at_the_end_is_never_known)
     struct run_fixture f;
 
     run(&f, "[events]\nat = 119s lose 3\n", 4);
-    assert_int_equal(sample(&f, SCENARIO_DEAD_KNOWN), SCENARIO_NEVER);
+    assert_int_equal(sample(&f, SCENARIO_DEATH_DETECTION), SCENARIO_NEVER);
     expect_moment(&f, "the nodes do not agree on the members", 120000, 120000);
     end(&f);
 }
@@ -151,7 +151,7 @@ TEST(a_cluster_is_one_again_after_a_healing)
             "[groups]\na = 1\nb = 2-3\n[events]\nat = 30s cut a b\n"
             "at = 1m heal\n",
             5);
-    expect_between(sample(&f, SCENARIO_ONE_AGAIN), 1, 10000);
+    expect_between(sample(&f, SCENARIO_RECONVERGENCE), 1, 10000);
     expect_moment(&f, "nodes 2-3 are declared dead by node 1", 33000, 40000);
     expect_moment(&f, "node 1 is declared dead by nodes 2-3", 33000, 40000);
     expect_moment(&f, "node 1 leads node 1, node 2 leads nodes 2-3", 33000, 40000);
@@ -167,7 +167,7 @@ TEST(a_healing_that_is_cut_short_never_came)
             "[events]\nat = 30s isolate 1\nat = 1m rejoin 1\n"
             "at = 60100ms isolate 1\n",
             6);
-    assert_int_equal(sample(&f, SCENARIO_ONE_AGAIN), SCENARIO_NEVER);
+    assert_int_equal(sample(&f, SCENARIO_RECONVERGENCE), SCENARIO_NEVER);
     end(&f);
 }
 
@@ -187,7 +187,7 @@ TEST(a_node_that_leaves_is_not_declared_dead)
 
     run(&f, "[events]\nat = 1m leave 3\n", 8);
     expect_moment(&f, "node 3 has drained and exited", 60000, 69000);
-    assert_int_equal(count(&f, SCENARIO_DEAD_KNOWN), 0);
+    assert_int_equal(count(&f, SCENARIO_DEATH_DETECTION), 0);
     assert_null(find(&f, "declared dead"));
     expect_moment(&f, "all 2 nodes agree on the members again", 60000, 75000);
     end(&f);

@@ -49,7 +49,7 @@ static struct fates send_many(const struct world_link *link, size_t size)
     for (size_t i = 0; i < DATAGRAMS; i++) {
         uint64_t due_us;
         uint64_t again_us;
-        bool is_lost = !world_carries(w, 1, 2, size, &due_us, &again_us);
+        bool is_lost = !world_plan_delivery(w, 1, 2, size, &due_us, &again_us);
 
         f.lost += is_lost ? 1 : 0;
         f.bursts += is_lost && !was_lost ? 1 : 0;

@@ -84,8 +84,8 @@ TEST(an_address_is_always_found_and_usable)
     struct advertise_choice ipv6 = advertise_auto(&ANY_IPV6, NULL, 0);
 
     assert_int_equal(ipv4.host.family, ADDR_IPV4);
-    assert_true(advertise_is_here(&ipv4.host));
-    assert_true(advertise_is_here(&ipv6.host));
+    assert_true(advertise_is_local_address(&ipv4.host));
+    assert_true(advertise_is_local_address(&ipv6.host));
     assert_false(addr_is_wildcard(&ipv6.host));
 }
 
@@ -125,7 +125,7 @@ TEST(only_a_node_that_is_its_own_seed_has_nobody_to_ask)
             seeds[j].port = j == 0 ? rows[i].port : 7741;
         }
         print_message("row %zu\n", i);
-        assert_int_equal(advertise_has_others(&bind, &told, seeds, count), rows[i].has_others);
+        assert_int_equal(advertise_has_other_seeds(&bind, &told, seeds, count), rows[i].has_others);
     }
 }
 
@@ -134,8 +134,8 @@ TEST(an_address_of_this_machine_is_here)
     struct addr ours = addr_ipv4(127, 0, 0, 1, 7741);
     struct addr nobodys = addr_ipv4(192, 0, 2, 1, 7741);
 
-    assert_true(advertise_is_here(&ours));
-    assert_false(advertise_is_here(&nobodys));
+    assert_true(advertise_is_local_address(&ours));
+    assert_false(advertise_is_local_address(&nobodys));
 }
 
 /* They reach the node at each of its addresses. */

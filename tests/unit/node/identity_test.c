@@ -9,15 +9,15 @@ TEST(the_id_comes_from_the_first_source_available)
     const uint64_t of_name = hash_xxh3(bytes_text("loom")) & UINT32_MAX;
     const struct {
         const char *name;
-        struct identity_facts facts;
+        struct identity_inputs facts;
         uint64_t id;
     } ROWS[] = {
-            {"configured", {.configured_id = 7, .stored_id = 8, .remembers = true}, 7},
-            {"kept", {.stored_id = 8, .remembers = true, .chance = 99}, 8},
-            {"drawn, lowest", {.remembers = true, .chance = 0}, 1},
-            {"drawn, highest", {.remembers = true, .chance = UINT32_MAX - 1}, UINT32_MAX},
-            {"drawn, wraps", {.remembers = true, .chance = UINT32_MAX}, 1},
-            {"by name", {.chance = 99, .name = bytes_text("loom")}, of_name},
+            {"configured", {.configured_id = 7, .stored_id = 8, .has_data_dir = true}, 7},
+            {"kept", {.stored_id = 8, .has_data_dir = true, .random = 99}, 8},
+            {"drawn, lowest", {.has_data_dir = true, .random = 0}, 1},
+            {"drawn, highest", {.has_data_dir = true, .random = UINT32_MAX - 1}, UINT32_MAX},
+            {"drawn, wraps", {.has_data_dir = true, .random = UINT32_MAX}, 1},
+            {"by name", {.random = 99, .name = bytes_text("loom")}, of_name},
     };
 
     for (size_t i = 0; i < COUNT_OF(ROWS); i++) {

@@ -91,7 +91,7 @@ static void feed_whole(struct fixture *f, uint32_t client, const uint8_t *data, 
 {
     size_t frames;
 
-    assert_int_equal(feed(f, client, bytes_of(data, size), &frames), LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_of(data, size), &frames), LOCAL_NEED_MORE);
     assert_int_equal(frames, 1);
 }
 
@@ -146,7 +146,7 @@ FIXTURE_TEST(the_first_frame_decides_the_role)
 
         printf("%s\n", ROWS[i].name);
         if (ROWS[i].taken == LOCAL_FREE) {
-            assert_int_equal(feed(f, client, bytes_of(bytes, size), &frames), LOCAL_BROKEN);
+            assert_int_equal(feed(f, client, bytes_of(bytes, size), &frames), LOCAL_PROTOCOL_ERROR);
             expect(f, LOCAL_CLOSE, client);
         } else {
             feed_whole(f, client, bytes, size);
@@ -184,7 +184,7 @@ FIXTURE_TEST(a_role_may_send_only_its_own_frames)
             feed_whole(f, client, bytes, size);
             size = frame_into(bytes, TAGS[i], bytes_of(NULL, 0), 40);
             assert_int_equal(feed(f, client, bytes_of(bytes, size), &frames),
-                    allowed ? LOCAL_MORE : LOCAL_BROKEN);
+                    allowed ? LOCAL_NEED_MORE : LOCAL_PROTOCOL_ERROR);
             assert_int_equal(frames, allowed ? 1 : 0);
             if (allowed) {
                 local_remove(&f->local, client);
@@ -209,7 +209,7 @@ FIXTURE_TEST(frames_are_reassembled_from_any_reads)
     for (size_t i = 0; i < size; i++) {
         size_t frames;
 
-        assert_int_equal(feed(f, client, bytes_of(bytes + i, 1), &frames), LOCAL_MORE);
+        assert_int_equal(feed(f, client, bytes_of(bytes + i, 1), &frames), LOCAL_NEED_MORE);
         total += frames;
     }
     assert_int_equal(total, 4);
@@ -231,7 +231,8 @@ FIXTURE_TEST(a_frame_beyond_its_bound_ends_the_client)
         size_t frames;
 
         printf("%s\n", ROWS[i].name);
-        assert_int_equal(feed(f, client, bytes_of(bytes, sizeof(bytes)), &frames), LOCAL_BROKEN);
+        assert_int_equal(
+                feed(f, client, bytes_of(bytes, sizeof(bytes)), &frames), LOCAL_PROTOCOL_ERROR);
         expect(f, LOCAL_CLOSE, client);
     }
 }
@@ -247,9 +248,9 @@ FIXTURE_TEST(a_sources_frame_beyond_its_bound_is_reported)
 
     feed_whole(f, client, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
     assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames), LOCAL_TOO_LONG);
-    assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames), LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames), LOCAL_NEED_MORE);
     expect(f, LOCAL_READ, client);
-    local_end(&f->local, client);
+    local_disconnect(&f->local, client);
     expect(f, LOCAL_CLOSE, client);
 }
 
@@ -277,21 +278,21 @@ FIXTURE_TEST(a_long_frame_waits_for_memory)
     }
     assert_true(budget_take(&f->budget, taken_bytes));
     memcpy(buffer, bytes, READ);
-    assert_int_equal(feed(f, client, bytes_of(buffer, READ), &frames), LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_of(buffer, READ), &frames), LOCAL_NEED_MORE);
     assert_false(expect(f, LOCAL_READ, client).on);
-    assert_false(local_retry(&f->local, client));
+    assert_false(local_retry_reservation(&f->local, client));
     expect_nothing(f);
     memset(buffer, 0xEE, READ); /* input of another client */
 
     budget_release(&f->budget, taken_bytes);
-    assert_true(local_retry(&f->local, client));
-    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_MORE);
+    assert_true(local_retry_reservation(&f->local, client));
+    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_NEED_MORE);
     assert_true(expect(f, LOCAL_READ, client).on);
     local_feed(&f->local, client, bytes_of(bytes + READ, size - READ));
     assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_FRAME);
     assert_int_equal(frame.payload.size, PAYLOAD);
     assert_memory_equal(frame.payload.data, bytes + FRAME_HEADER_BYTES, PAYLOAD);
-    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_MORE);
+    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_NEED_MORE);
     free(bytes);
 }
 
@@ -330,7 +331,7 @@ FIXTURE_TEST(a_long_frame_that_cannot_even_wait_ends_the_client)
         uint32_t client = connect_at(f, 0);
 
         assert_int_equal(feed(f, client, bytes_of(read, READ), &frames),
-                i < FIT ? LOCAL_MORE : LOCAL_BROKEN);
+                i < FIT ? LOCAL_NEED_MORE : LOCAL_PROTOCOL_ERROR);
     }
     budget_release(&f->budget, taken_bytes);
 }
@@ -354,18 +355,18 @@ FIXTURE_TEST(long_lived_clients_leave_slots_for_requests)
     uint8_t bytes[64];
     uint32_t late;
 
-    for (uint32_t i = 0; i < LOCAL_STAYING_MAX; i++) {
+    for (uint32_t i = 0; i < LOCAL_LONG_LIVED_MAX; i++) {
         uint32_t client = i == 0 ? first : connect_at(f, 0);
 
-        assert_true(local_may_stay(&f->local, client));
+        assert_true(local_has_long_lived_slot(&f->local, client));
         feed_whole(f, client, bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
     }
     assert_false(local_is_full(&f->local));
     late = connect_at(f, 0);
-    assert_false(local_may_stay(&f->local, late));
-    assert_true(local_may_stay(&f->local, first)); /* it does already */
+    assert_false(local_has_long_lived_slot(&f->local, late));
+    assert_true(local_has_long_lived_slot(&f->local, first)); /* it does already */
     local_remove(&f->local, first);
-    assert_true(local_may_stay(&f->local, late));
+    assert_true(local_has_long_lived_slot(&f->local, late));
 }
 
 static void call(struct fixture *f, uint32_t client)
@@ -402,8 +403,8 @@ FIXTURE_TEST(idle_programs_are_on_no_list)
     feed_whole(f, connect_at(f, 0), bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
     call(f, connect_at(f, 0));
     expect_nothing(f);
-    assert_int_equal(f->local.lists[LOCAL_CHANGED].first, LOCAL_NOBODY);
-    assert_int_equal(f->local.lists[LOCAL_TIMED].first, LOCAL_NOBODY);
+    assert_int_equal(f->local.lists[LOCAL_CHANGED].first, LOCAL_NO_CLIENT);
+    assert_int_equal(f->local.lists[LOCAL_TIMED].first, LOCAL_NO_CLIENT);
 }
 
 FIXTURE_TEST(a_silent_program_is_ended)
@@ -456,7 +457,7 @@ FIXTURE_TEST(a_caller_that_takes_no_answer_is_ended)
 
     call(f, caller);
     call(f, watch);
-    f->local.clients[watch].wait = LOCAL_WAIT_KEYS;
+    f->local.clients[watch].wait = LOCAL_WAIT_KV_CHANGES;
     push_answer(f, caller);
     push_answer(f, watch);
     local_tick(&f->local, 1000);
@@ -484,8 +485,8 @@ FIXTURE_TEST(slow_clients_end_earlier_while_all_slots_are_taken)
     for (uint32_t i = 2; i < LOCAL_CLIENTS_MAX; i++) {
         assert_int_equal(connect_at(f, 0), i);
     }
-    assert_int_equal(local_deadline_ms(&f->local), LOCAL_CROWDED_MS);
-    local_tick(&f->local, LOCAL_CROWDED_MS);
+    assert_int_equal(local_deadline_ms(&f->local), LOCAL_OVERLOAD_TIMEOUT_MS);
+    local_tick(&f->local, LOCAL_OVERLOAD_TIMEOUT_MS);
     for (uint32_t i = 1; i < LOCAL_CLIENTS_MAX; i++) {
         expect(f, LOCAL_CLOSE, i);
     }
@@ -504,7 +505,8 @@ FIXTURE_TEST(unread_answers_end_earlier_while_memory_is_short)
     for (uint32_t i = 0; i < 6; i++) {
         local_push_long(&f->local, i / 3, SHUFFLE_TAG_RESULT, bytes_text(""), bytes_of(part, size));
         local_tick(&f->local, 0);
-        assert_int_equal(local_deadline_ms(&f->local), i < 4 ? LOCAL_ANSWER_MS : LOCAL_CROWDED_MS);
+        assert_int_equal(
+                local_deadline_ms(&f->local), i < 4 ? LOCAL_ANSWER_MS : LOCAL_OVERLOAD_TIMEOUT_MS);
     }
     free(part);
 }
@@ -516,11 +518,11 @@ FIXTURE_TEST(a_client_ends_after_its_output)
     size_t frames;
 
     local_push(&f->local, client, SHUFFLE_TAG_STATE, bytes_text("ab"), bytes_text("cde"));
-    local_end(&f->local, client);
+    local_disconnect(&f->local, client);
     expect(f, LOCAL_WRITE, client);
     assert_false(expect(f, LOCAL_READ, client).on);
     expect_nothing(f);
-    assert_int_equal(feed(f, client, bytes_text("\0\0\0\0\0"), &frames), LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_text("\0\0\0\0\0"), &frames), LOCAL_NEED_MORE);
     assert_int_equal(frames, 0);
     assert_int_equal(write_all(f, client), FRAME_HEADER_BYTES + 5);
     expect(f, LOCAL_CLOSE, client);

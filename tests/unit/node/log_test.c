@@ -164,7 +164,7 @@ FIXTURE_TEST(a_repeated_error_is_one_line_with_a_count)
     log_line(&f->log, LOG_ERROR, "no space left");
     assert_int_equal(lines_of(said(f)), 1);
     log_tick(&f->log, 1000 + 3 * LOG_REPEAT_MS);
-    log_end(&f->log);
+    log_flush_repeats(&f->log);
     assert_string_equal(said(f), "");
 }
 
@@ -177,7 +177,7 @@ FIXTURE_TEST(another_epoch_is_no_other_message)
     }
     log_line(&f->log, LOG_WARN, "epoch 12 aborted: node 4, epoch 12");
     assert_int_equal(lines_of(said(f)), 2);
-    log_end(&f->log);
+    log_flush_repeats(&f->log);
     assert_contains(said(f), "warn  epoch 11 aborted: node 3, epoch 11 (repeated: 3)\n");
     assert_int_equal(lines_of(f->said), 1);
 }
@@ -191,7 +191,7 @@ FIXTURE_TEST(many_repeated_errors_lose_no_count)
         log_line(&f->log, LOG_ERROR, "mistake %d", i);
         log_line(&f->log, LOG_ERROR, "mistake %d", i);
     }
-    log_end(&f->log);
+    log_flush_repeats(&f->log);
     assert_int_equal(lines_of(said(f)), 4 * LOG_REPEATS_MAX);
     assert_contains(f->said, "mistake 0 (repeated: 1)\n");
 }

@@ -82,7 +82,7 @@ static void init(struct fixture *f)
 
 static void run_until_settled(struct fixture *f)
 {
-    while (!seeds_uv_settled(&f->seeds)) {
+    while (!seeds_uv_all_attempted(&f->seeds)) {
         assert_false(f->is_late);
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
@@ -97,7 +97,7 @@ FIXTURE_TEST(numeric_seeds_need_no_lookup)
     add(f, "10.0.0.2", 7741);
     add(f, "fd00::7", 7742);
     init(f);
-    assert_true(seeds_uv_settled(&f->seeds));
+    assert_true(seeds_uv_all_attempted(&f->seeds));
     assert_int_equal(seeds_uv_addrs(&f->seeds, addrs), 2);
     assert_true(addr_equal(&addrs[0], &wanted));
     assert_int_equal(addrs[1].family, ADDR_IPV6);
@@ -115,7 +115,7 @@ FIXTURE_TEST(a_name_becomes_its_addresses_with_our_port)
     add(f, "localhost", 7741);
     init(f);
     assert_int_equal(seeds_uv_addrs(&f->seeds, addrs), 0);
-    assert_false(seeds_uv_settled(&f->seeds));
+    assert_false(seeds_uv_all_attempted(&f->seeds));
     seeds_uv_start(&f->seeds);
     run_until_settled(f);
     count = seeds_uv_addrs(&f->seeds, addrs);
@@ -173,7 +173,7 @@ FIXTURE_TEST(an_unanswered_lookup_does_not_block)
     add(f, "localhost", 7741);
     init(f);
     seeds_uv_start(&f->seeds);
-    while (!seeds_uv_settled(&f->seeds) && !f->is_late) {
+    while (!seeds_uv_all_attempted(&f->seeds) && !f->is_late) {
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
     uv_sem_post(&held);

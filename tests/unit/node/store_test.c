@@ -92,7 +92,7 @@ FIXTURE_TEST(without_a_directory_nothing_is_stored)
 
     assert_int_equal(store_open(&f->s, "", &f->err), 0);
     assert_int_equal(f->s.id, 0);
-    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
+    assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
     store_close(&f->s);
     assert_int_equal(store_open(&f->s, "", &f->err), 0);
     assert_int_equal(f->s.id, 0);
@@ -106,8 +106,8 @@ FIXTURE_TEST(the_identity_is_read_again)
     open_store(f);
     assert_int_equal(f->s.id, 0);
     assert_int_equal(f->s.generation, 0);
-    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
-    assert_int_equal(store_save(&f->s, UINT64_MAX, UINT64_MAX, &f->err), 0);
+    assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
+    assert_int_equal(store_write_identity(&f->s, UINT64_MAX, UINT64_MAX, &f->err), 0);
     open_store(f);
     assert_true(f->s.id == UINT64_MAX);
     assert_true(f->s.generation == UINT64_MAX);
@@ -136,12 +136,12 @@ FIXTURE_TEST(the_first_generation_stays_until_the_id_changes)
     open_store(f);
     assert_int_equal(f->s.first_generation, 1000);
     for (uint64_t generation = 1001; generation < 1004; generation++) {
-        assert_int_equal(store_save(&f->s, 7, generation, &f->err), 0);
+        assert_int_equal(store_write_identity(&f->s, 7, generation, &f->err), 0);
         open_store(f);
         assert_int_equal(f->s.generation, generation);
         assert_int_equal(f->s.first_generation, 1000);
     }
-    assert_int_equal(store_save(&f->s, 8, 1004, &f->err), 0);
+    assert_int_equal(store_write_identity(&f->s, 8, 1004, &f->err), 0);
     assert_int_equal(f->s.first_generation, 1004);
 }
 
@@ -150,12 +150,12 @@ FIXTURE_TEST(a_crash_before_the_rename_leaves_the_former_text)
     struct fixture *f = *state;
 
     open_store(f);
-    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
+    assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
     store_close(&f->s);
     write_file(f, "identity.new", bytes_text("7 20"));
     open_store(f);
     assert_int_equal(f->s.generation, 1000);
-    assert_int_equal(store_save(&f->s, 7, 1001, &f->err), 0);
+    assert_int_equal(store_write_identity(&f->s, 7, 1001, &f->err), 0);
     open_store(f);
     assert_int_equal(f->s.generation, 1001);
 }
@@ -236,10 +236,10 @@ FIXTURE_TEST(system_errors_are_reported)
     assert_int_equal(store_open(&f->s, path, &f->err), ERR_IO);
     assert_contains(f->err.text, path);
     open_store(f);
-    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
+    assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
     snprintf(path, sizeof(path), "%s/identity.new", f->dir);
     assert_int_equal(mkdir(path, 0700), 0); /* in the way of the next one */
-    assert_int_equal(store_save(&f->s, 7, 1001, &f->err), ERR_IO);
+    assert_int_equal(store_write_identity(&f->s, 7, 1001, &f->err), ERR_IO);
     assert_int_equal(rmdir(path), 0);
     open_store(f);
     assert_int_equal(f->s.generation, 1000);
