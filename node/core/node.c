@@ -25,27 +25,28 @@
 #include "node/core/state/output.h"
 
 enum {
-    BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* free blocks kept for reuse */
-    ALONE_AFTER_MS = 10000, /* without an answer from any seed */
-    /* after the first exchange, to learn about all members */
+    BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
+    ALONE_AFTER_MS = 10000, /* The node runs alone if no seed has answered in this time. */
+    /* A joining node listens for this many gossip intervals, to learn about all members. */
     LISTEN_INTERVALS = 3,
-    DRAIN_MS = 6000, /* for running streams */
-    STOP_MS = 7800, /* for the whole shutdown */
+    DRAIN_MS = 6000, /* The time that running streams have to finish at shutdown. */
+    STOP_MS = 7800, /* The time limit for the whole shutdown. */
+    /* The node announces that it has left for this many gossip rounds. */
     LEFT_ROUNDS = 3,
 };
 
 static void set_state(struct node *n, enum node_state state)
 {
-    /* the drawing in node.h has one transition back */
+    /* States only advance, except that an active node may rejoin (see node.h). */
     assert(state > n->state || (state == NODE_JOINING && n->state == NODE_ACTIVE));
     n->state = state;
     node_publish(n, "node:state", node_state_name(state));
 }
 
-/* Publishes what a member of a LaminarDB cluster publishes, in its order. A member
- * without `node:rpc_addr` would be ignored there, so it is published empty.
- * weft:gossip is the first key: peers assume that a node whose keys lack it cannot
- * read spans. */
+/* Publishes the same KV entries as a member of a LaminarDB cluster, in the same order. LaminarDB
+ * ignores a member without `node:rpc_addr`, so that entry is published with an empty value.
+ * `weft:gossip` must come first, because peers assume that a node whose entries lack it cannot read
+ * spans. */
 static void publish_self(struct node *n)
 {
     char number[24];
@@ -180,7 +181,7 @@ void node_close(struct node *n)
     shuffle_waits_clear(&n->waits.logged);
     placement_close(&n->placement);
     node_checkpoint_close(n);
-    shuffle_pool_close(&n->pool); /* its queues have blocks of the streams */
+    shuffle_pool_close(&n->pool); /* Its queues hold blocks of the streams, so it closes first. */
     shuffle_streams_close(&n->streams);
     block_pool_close(&n->blocks);
     node_values_close(n);
@@ -260,7 +261,7 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
     node_publish_keys(n);
     while ((m = node_next_key_holder(n, &next)) != NULL) {
         if (gossip_member_node_id(m, &id)) {
-            node_update_member(n, id); /* with the key to use for it */
+            node_update_member(n, id); /* The key to use for this peer may have changed. */
         }
     }
 }
@@ -285,7 +286,7 @@ void node_begin_draining(struct node *n)
     set_state(n, NODE_DRAINING);
     node_queue_action(n, &(struct node_action){.type = NODE_DRAINING_BEGAN});
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, true);
-    node_attach_waiting(n); /* they are rejected with a message */
+    node_attach_waiting(n); /* This rejects the waiting programs with a message. */
     shuffle_streams_drain(&n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
 }
 
@@ -325,7 +326,7 @@ static void become_active(struct node *n)
     node_attach_waiting(n);
 }
 
-/* The streams have ended or their time is up: publishes `left`. */
+/* Publishes the state `left`, once the streams have finished or run out of time. */
 static void publish_left(struct node *n)
 {
     set_state(n, NODE_LEFT);
@@ -421,7 +422,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_check_values(n);
     local_tick(&n->local, now_ms);
     node_check_members(n);
-    node_answer_members(n); /* a suspension may have ended */
+    node_answer_members(n); /* A member's suspension may have ended. */
     node_retry_clients(n);
     node_expire_queries(n);
 }

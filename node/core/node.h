@@ -1,4 +1,5 @@
-/* A whole node: connects gossip, keys, shuffle, checkpoints and local clients.
+/* The node core, which connects gossip, the KV store, the shuffle, checkpoints, commits and local
+ * clients.
  *
  * Like the cores that it connects, it has no socket and no clock, so a simulator
  * can run many nodes in one process. Life cycle:
@@ -12,44 +13,44 @@
  *   node_stop        drain and leave
  *   node_close
  *
- * The cores do not know each other. The node reads what gossip reports about a
- * member (liveness, `shuffle:addr`, sinks) and passes it to pool, streams and
- * checkpoints; what these want to publish is written to the node's own keys. An
- * action borrows from its core until the next call: perform it at once.
+ * The cores do not know each other. The node reads what gossip reports about a member (liveness,
+ * `shuffle:addr`, sinks) and passes it to the connection pool, the streams and the checkpoint core.
+ * Whatever those cores want to publish is written to the node's own KV entries. An action borrows
+ * memory from its core until the next call, so the caller must perform it immediately.
  *
  *   JOINING ──► ACTIVE ──► DRAINING ──► LEFT ──► NODE_STOPPED
  *      │ ▲        │           ▲
  *      │ └─rejoin─┘           │
  *      └──────────────────────┘
  *
- * A node becomes active if it has no seed except itself; or three gossip intervals
- * after its start, once it has exchanged state with another member; or after ten
- * seconds without an answer.
+ * A node that has no seed other than itself becomes active immediately. Any other node becomes
+ * active three gossip intervals after its start, provided that it has exchanged state with another
+ * member, or after ten seconds if no member has answered.
  *
- * Shutdown. A leader first decides the running checkpoint and runs one more, which
- * moves its stages to other nodes (checkpoint.h); any other member asks the leader
- * for that. While draining, the node accepts no new streams, and running ones have
- * until six seconds after the signal. Then it closes its connections and publishes
- * `left` for three gossip rounds. The whole shutdown takes at most eight seconds.
+ * Shutdown. A leader first decides the running checkpoint and runs one more, which moves its stages
+ * to other nodes (checkpoint.h); any other member asks the leader for such a checkpoint. While
+ * draining, the node accepts no new streams, and running streams must finish within six seconds of
+ * the signal. Then it closes its connections and publishes `left` for three gossip rounds. The
+ * whole shutdown takes at most eight seconds.
  *
  * Pauses. After a pause (SIGSTOP, suspend, VM migration) that is long enough for
  * others to declare the node dead, it delivers no records until another member
  * confirms that they have not. If they have, its streams fail and it rejoins with a
  * higher generation.
  *
- * Changes of address. The address is part of a member's identity, so a change gives the
- * node a higher generation. Its *session* continues: streams, checkpoints and commits
- * identify a node by the generation with which its session began, which it publishes as
- * `weft:session`, and so for them only connections break. A session ends with the
- * process, or when the node rejoins. Earlier releases assume that a higher generation
- * is a new process, so in a cluster with such a node an address change causes a rejoin. It
- * also causes one while the node is not active, or is checking whether it was declared dead.
- * If no peer has received anything yet, only the address changes.
+ * Changes of address. The address is part of a member's identity, so a change gives the node a
+ * higher generation. Its *session* continues: streams, checkpoints and commits identify a node by
+ * the generation with which its session began, which it publishes as `weft:session`, so to them an
+ * address change looks like a broken connection. A session ends with the process, or when the node
+ * rejoins. Earlier releases assume that a higher generation is a new process, so in a cluster with
+ * such a node an address change causes a rejoin. An address change also causes a rejoin while the
+ * node is not active, or is checking whether it was declared dead. If no peer has received anything
+ * yet, only the address changes.
  *
- * Duplicate ids. If a live member has this node's id, a joining node exits, and an
- * active one is unhealthy and logs it once a minute. A silent member with this id and a
- * higher generation is an earlier run of this node, which continues above it. A
- * joining node asks for such members before it advertises itself. */
+ * Duplicate ids. If a live member has this node's id, a joining node exits, while an active node
+ * reports itself unhealthy and logs a warning once a minute. A silent member with this id and a
+ * higher generation is an earlier run of this node, so the node switches to a generation above it.
+ * A joining node asks for such members before it advertises itself. */
 #pragma once
 
 #include "node/core/cluster/health.h"
@@ -78,7 +79,9 @@ void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *go
 void node_set_address(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
         const struct addr *shuffle_addr);
 
+/* Delivers a gossip datagram that has arrived. */
 void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, struct bytes datagram);
+/* Sets the addresses of the seeds, which are the nodes to contact in order to join. */
 void node_seeds(struct node *n, const struct addr *addrs, size_t count);
 
 /* Updates `has_seeds` of the options after names were resolved. */
@@ -107,8 +110,8 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why);
  * call is optional, and comes before all other calls of a turn. */
 void node_clock(struct node *n, uint64_t now_us);
 
-/* The machine was suspended for `away_ms`, during which the clock stood still. Call
- * it before node_clock. */
+/* Reports that the machine was suspended for `away_ms`, during which the monotonic clock stood
+ * still. Call it before node_clock. */
 void node_suspended(struct node *n, uint64_t away_ms);
 
 /* Starts the shutdown, which takes at most eight seconds. */
@@ -119,6 +122,8 @@ void node_stop(struct node *n, uint64_t now_ms);
 /* Ends a turn of the event loop, and sends the records that were gathered during it. */
 void node_turn(struct node *n, uint64_t now_ms);
 
+/* Handles timeouts. Call it at the time that node_deadline_ms returns. */
 void node_tick(struct node *n, uint64_t now_ms);
 uint64_t node_deadline_ms(const struct node *n);
+/* Produces the next action for the process to perform. Returns false if there is none. */
 bool node_next(struct node *n, struct node_action *action);

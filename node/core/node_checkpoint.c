@@ -1,5 +1,5 @@
-/* Connects the checkpoint core to gossip, links and streams: passes their events to it,
- * and performs its actions. */
+/* Connects the checkpoint core to gossip, the connection pool and the streams. This file passes
+ * their events to the core, and performs the core's actions. */
 #include "node/core/node_internal.h"
 
 #include <assert.h>
@@ -16,9 +16,10 @@
 #include "shuffle/cut/rotate.h"
 #include "shuffle/link/info.h"
 
-/* Records of other members: their keys, and the kinds of CONTROL frames. */
+/* The kinds of checkpoint records that members exchange. A kind is both the kind of a CONTROL frame
+ * and an index into KEYS, which names the KV entry that carries the same record. */
 enum {
-    EPOCH_FLOOR = 0, /* which no frame carries */
+    EPOCH_FLOOR = 0, /* This record is only published as a KV entry. */
     KEYS_COUNT = SHUFFLE_CONTROL_ACK + 1,
 };
 
@@ -60,7 +61,8 @@ void node_checkpoint_close(struct node *n)
     }
 }
 
-/* Leaders read this before they list the node, and begin with an epoch above it. */
+/* A leader reads this entry before it includes the node in a checkpoint, and then chooses a higher
+ * epoch. */
 void node_publish_epoch_floor(struct node *n)
 {
     char number[24];
@@ -73,7 +75,8 @@ void node_publish_epoch_floor(struct node *n)
 
 /* --- gossip --- */
 
-/* Records come from keys, with a version, and from frames, with version 0. */
+/* Passes a record to the checkpoint core. `version` is the version of the KV entry that carried the
+ * record, or 0 if it arrived in a frame. */
 static void receive_record(
         struct node *n, uint64_t from, uint64_t version, unsigned kind, struct bytes text)
 {
@@ -112,7 +115,7 @@ void node_checkpoint_read_entry(
             !gossip_member_node_id(m, &id) || node_member(n, id) != m) {
         return;
     }
-    /* reports first whether the member speaks Weft */
+    /* The core must know whether the member speaks Weft before it sees the record. */
     (void)node_flush_member_changes(n);
     receive_record(n, id, e->version, kind, e->value);
 }
@@ -147,7 +150,8 @@ void node_receive_control(struct node *n, const struct shuffle_pool_action *acti
     } else if (control.kind == SHUFFLE_CONTROL_INFO) {
         node_receive_query_answer(n, action->peer, control.text);
     } else if (control.kind < SHUFFLE_CONTROL_ANNOUNCEMENT ||
-               control.kind > SHUFFLE_CONTROL_REQUEST) { /* a later version's */
+               /* This kind of message belongs to a later release. */
+               control.kind > SHUFFLE_CONTROL_REQUEST) {
         shuffle_pool_count_unused(&n->pool, action->link);
     } else {
         receive_record(n, action->peer, 0, control.kind, control.text);
@@ -166,8 +170,8 @@ void node_receive_barrier(struct node *n, const struct shuffle_pool_action *acti
     }
 }
 
-/* Reports the stages whose placement is out of date. Sinks of suspended nodes do not
- * belong in a placement, nor do ours when the node is to stop. */
+/* Reports the stages whose placement is out of date. A placement must not include the sinks of
+ * suspended nodes, nor this node's sinks once it is shutting down. */
 void node_update_rotation(struct node *n)
 {
     const struct checkpoint *c = &n->checkpoint;
@@ -199,8 +203,9 @@ static bool has_connection_from(const struct node *n, uint64_t id)
     return false;
 }
 
-/* A firewall may pass gossip and drop TCP: a missing connection then explains why a
- * barrier is missing. Entries that do not fit are omitted. */
+/* Adds a note for each blocking node that has not connected to this node. A firewall may pass
+ * gossip but drop TCP, which would explain the missing barrier. Notes that do not fit are
+ * omitted. */
 static void add_unconnected(struct node *n, struct shuffle_cut_blockers *blockers)
 {
     char address[ADDR_TEXT_BYTES];

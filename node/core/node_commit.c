@@ -13,8 +13,8 @@
 #include "node/core/state/output.h"
 #include "shuffle/endpoint/named.h"
 
-/* A node that joins starts no epoch for this many gossip intervals, since it may not
- * know all members yet. */
+/* After a node has become active, it waits this many gossip intervals before it starts an epoch,
+ * because it may not know all members yet. */
 enum {
     SETTLE_INTERVALS = 3
 };

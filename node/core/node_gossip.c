@@ -19,7 +19,7 @@
 #define PLACE_PREFIX "weft:place:"
 
 enum {
-    SHARED_INTERVALS = 10, /* for which two members must share an address */
+    SHARED_INTERVALS = 10, /* A member must be this old before it counts as sharing an address. */
     SHARED_SILENCE_INTERVALS = 5,
 };
 
@@ -60,7 +60,7 @@ static void update_pool(
     (void)shuffle_pool_peer(&n->pool, n->now_ms, &facts);
 }
 
-/* `session_member` is the generation that has the node's keys (node_session_member). */
+/* `session_member` is the generation whose KV entries describe the node (see session.h). */
 static void update_streams(struct node *n, uint64_t id, const struct gossip_member *newest,
         const struct gossip_member *session_member)
 {
@@ -212,8 +212,8 @@ static void log_leaving(struct node *n, const struct gossip_action *event)
     }
 }
 
-/* Returns true if the members at that address have been silent since the question was sent:
- * they are gone, not of an older version. */
+/* Returns true if all members at the address have been silent since they were asked. Their failure
+ * to answer then means that they are gone, and not that they run an older version. */
 static bool is_silent(const struct node *n, const struct addr *at)
 {
     uint64_t recent_ms = GOSSIP_SPREAD_INTERVALS * n->options.gossip.interval_ms;
@@ -266,8 +266,8 @@ static void log_foreign_seed(struct node *n, const struct addr *seed)
             addr_format(seed, addr), n->options.cluster);
 }
 
-/* Returns true if the member's heartbeat has risen for several intervals. A node that has
- * just taken over the address of a dead one does not share it. */
+/* Returns true if the member's heartbeat has risen for several intervals. This avoids a false
+ * warning about a node that has just taken over the address of a dead node. */
 static bool has_steady_heartbeat(const struct node *n, const struct gossip_member *m)
 {
     uint64_t interval_ms = n->options.gossip.interval_ms;

@@ -32,7 +32,7 @@ void node_return_to_joining(struct node *n);
  * request. */
 void node_begin_draining(struct node *n);
 
-/* Ends the process after all queued actions. */
+/* Makes the process exit once all queued actions have been performed. */
 void node_finish(struct node *n, int exit_code);
 
 /* Performs the state transition that is due, if any. Returns true if there was one. */
@@ -40,15 +40,16 @@ bool node_advance(struct node *n);
 
 /* --- node_gossip.c: from gossip to the other cores --- */
 
-/* Handles an event of gossip, except SEND. */
+/* Handles any gossip event other than GOSSIP_SEND. */
 void node_on_gossip(struct node *n, const struct gossip_action *event);
 
-/* Once per gossip interval: checks this node's id and health, and warns of two live nodes
- * that advertise the same address. Private addresses repeat, such as that of the first
- * container on each host. Compares one member with all others each time. */
+/* Runs the periodic checks, at most once per gossip interval. It checks this node's id and health,
+ * and warns if two live nodes advertise the same address. That happens with private addresses, such
+ * as the address of the first container on each host. Each call compares only one member with all
+ * the others. */
 void node_check_members(struct node *n);
 
-/* Passes the current facts about a member to pool, streams and checkpoints. */
+/* Passes the current state of a member to the pool, the streams and the checkpoint core. */
 void node_update_member(struct node *n, uint64_t id);
 
 /* Calls node_update_member for the member whose KV entries changed last. Gossip reports one
@@ -64,7 +65,7 @@ void node_report_silence(struct node *n);
 /* Connects to a member that may have been killed, to see whether its port is closed. */
 void node_check_port(struct node *n, uint64_t id);
 
-/* Performs an action of the pool; false if it is for the TCP adaptor. */
+/* Performs an action of the connection pool. Returns false if the TCP adaptor must perform it. */
 bool node_pool_action(struct node *n, const struct shuffle_pool_action *action);
 void node_streams_action(struct node *n, const struct shuffle_streams_action *action);
 
@@ -127,14 +128,14 @@ void node_update_commit(struct node *n);
 bool node_commit_action(
         struct node *n, const struct commit_action *action, struct node_action *for_process);
 
-/* --- node_placement.c: between the placement of plain stages and the other cores --- */
+/* --- node_placement.c: between the placement core and the other cores --- */
 
 void node_placement_init(struct node *n);
 
 /* Passes the text of a CONTROL frame to the placement core. */
 void node_receive_placing(struct node *n, uint64_t peer, struct bytes text);
 
-/* Performs all actions of the placement core; true if there were any. */
+/* Performs all pending actions of the placement core. Returns true if there were any. */
 bool node_drain_placement(struct node *n);
 
 /* --- node_local.c: local clients --- */
@@ -161,5 +162,6 @@ void node_rejoin(struct node *n);
  * process has written. */
 void node_on_cloned_identity(struct node *n);
 
-/* Ends a session that began at an earlier address, if a member does not know sessions. */
+/* Rejoins the cluster if this node's session has outlived an address change, and a live member runs
+ * a release that does not support sessions. */
 void node_check_session(struct node *n);

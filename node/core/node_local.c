@@ -48,6 +48,8 @@ static void wait_until_active(
     local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
 }
 
+/* An exactly-once sink that resumes an earlier run states the epoch at which that run began. Named
+ * sources that have ended since then count towards the end of its input. */
 static void resume_earlier_run(
         struct node *n, uint32_t client, const struct shuffle_wire_attach *attach)
 {
@@ -95,7 +97,7 @@ static void handle_call(struct node *n, uint32_t client, struct bytes payload)
     }
 }
 
-/* Takes ownership of `block`, the block that contains the frame, or NULL. */
+/* Handles one frame. Takes ownership of `block`, which contains the frame and may be NULL. */
 static void handle_client_frame(
         struct node *n, uint32_t client, const struct frame *frame, struct block *block)
 {

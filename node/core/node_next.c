@@ -1,5 +1,5 @@
-/* What happens between two events: `node_next` asks each core for its next action, until all
- * are quiet.
+/* The action dispatcher. After each event, node_next polls the cores for their actions until none
+ * has any left.
  *
  *     an event: a datagram, bytes of a connection or a program, the time
  *        │
@@ -28,8 +28,8 @@
 
 enum step {
     QUIET,
-    PASSED_ON, /* to another core, which may have actions now */
-    RETURNED, /* `action` is for the process */
+    PASSED_ON, /* An action was passed to another core, which may now have actions of its own. */
+    RETURNED, /* The process must perform `action`. */
 };
 
 /* The pool and gossip are asked for actions only while the queue has room for log messages, so

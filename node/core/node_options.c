@@ -1,7 +1,7 @@
 #include "node/core/node_options.h"
 
 enum {
-    POOL_RESERVE_BYTES = 8 * 1024 * 1024, /* for short frames of peers */
+    POOL_RESERVE_BYTES = 8 * 1024 * 1024, /* Reserved for short frames on peer connections. */
 };
 
 static const enum gossip_protocol protocols[] = {

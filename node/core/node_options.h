@@ -4,6 +4,7 @@
 #include "conf/conf.h"
 #include "node/core/node.h"
 
-/* The caller fills in the rest: identity, addresses, facts about the machine, and
- * seeds. Texts are borrowed from `conf`. */
+/* Returns the options that follow from the settings. The caller must add the node's identity, its
+ * addresses, the properties of the machine and the random seed. Strings are borrowed from
+ * `conf`. */
 struct node_options node_options_of(const struct conf *conf);

@@ -35,8 +35,8 @@ static int send_text(struct node *n, uint64_t peer, struct bytes text)
                                bytes_of(&kind, 1), text);
 }
 
-/* A message with more than 1,000 sinks may not fit. It is then not sent, and the peer times out
- * and continues without it. */
+/* A message with more than 1,000 sinks may not fit. It is then not sent, and the peer times out and
+ * continues without the message. */
 static void send_placing_step(struct node *n, const struct placement_action *action)
 {
     if (control_write_placing(&action->message, n->scratch->value, sizeof(n->scratch->value)) ==

@@ -9,7 +9,8 @@
 #include "node/core/state/output.h"
 
 enum {
-    CLONE_DISTANCE_MAX = 1000, /* distance of the generations that two clones choose */
+    /* The range of the random step that a clone adds to its generation. */
+    CLONE_DISTANCE_MAX = 1000,
 };
 
 /* --- new generations --- */
@@ -59,7 +60,7 @@ static void begin_session(struct node *n, uint64_t floor_generation)
     announce_generation(n);
 }
 
-/* All streams fail, and the node rejoins. */
+/* Fails all streams with the given reason, and rejoins the cluster in a new session. */
 static void rejoin(struct node *n, uint64_t floor_generation, const char *reason)
 {
     shuffle_streams_declared_dead(&n->streams, n->now_ms, reason);
@@ -137,7 +138,7 @@ void node_check_id(struct node *n)
 void node_rejoin(struct node *n)
 {
     if (!may_rejoin(n)) {
-        node_finish(n, 0); /* it was leaving, and the others consider it gone */
+        node_finish(n, 0); /* The node was leaving anyway, and the others consider it gone. */
         return;
     }
     node_log(n, NODE_WARNING,
@@ -210,7 +211,7 @@ void node_check_session(struct node *n)
     rejoin(n, n->options.generation, "changed its address");
 }
 
-/* A joining node waits for its seeds from the start again. */
+/* A joining node restarts its wait for the seeds, which could not answer at the old address. */
 void node_set_address(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
         const struct addr *shuffle_addr)
 {

@@ -117,7 +117,7 @@ static void log_unreachable(struct node *n, uint64_t peer, const char *why)
     }
 }
 
-/* The frames that waited for the link were not sent. */
+/* Handles a failed connection attempt. None of the frames that waited for it were sent. */
 static void on_peer_unreachable(struct node *n, const struct shuffle_pool_action *action)
 {
     const struct shuffle_laminar_loss loss = {UINT64_MAX, UINT64_MAX};

@@ -16,9 +16,9 @@ static bool is_scoped(const struct addr *host)
     return host->family == ADDR_IPV6 && host->octets[0] == 0xfe && (host->octets[1] & 0xc0) == 0x80;
 }
 
-/* The local address that the routing table selects for `target`. Connecting a UDP
- * socket sends nothing. While an IPv6 address is not ready, the system may return
- * ::1 for another host. */
+/* Finds the local address that the routing table selects for `target`, by connecting a UDP socket,
+ * which sends nothing. A loopback result for a remote target is rejected, because the system may
+ * return ::1 while an IPv6 address is not ready yet. */
 static bool local_address_towards(const struct addr *target, struct addr *host)
 {
     struct sockaddr_storage sa;
@@ -72,7 +72,7 @@ enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank 
     return source_rank;
 }
 
-/* Keeps the first of two candidates with the same rank. */
+/* Replaces `best` if the candidate has a better rank. The earlier candidate wins a tie. */
 static void consider(
         struct advertise_choice *best, const struct addr *host, enum advertise_rank source_rank)
 {
@@ -85,7 +85,8 @@ static void consider(
     }
 }
 
-/* A socket on [::] also serves IPv4. */
+/* Returns true if the socket can reach the target's address family. A socket on [::] also serves
+ * IPv4. */
 static bool is_served(const struct addr *bind, const struct addr *target)
 {
     return target->family == bind->family || bind->family == ADDR_IPV6;
@@ -112,7 +113,8 @@ static bool is_own_seed(const struct addr *seed, const struct addr *bind)
     return local_address_towards(seed, &host) && is_own_seed_via(seed, bind, &host);
 }
 
-/* A host name may also have addresses of a family that the socket does not serve. */
+/* A seed's name may also resolve to addresses of a family that the socket does not serve. Those
+ * addresses are ignored. */
 bool advertise_has_other_seeds(const struct addr *bind, const struct addr *advertised,
         const struct addr *seeds, size_t seed_count)
 {

@@ -1,7 +1,7 @@
 /* Address autodetection: selects the address that this node advertises.
  *
- * Used for `advertise = auto` with a wildcard bind address. Candidates, in this
- * order:
+ * It is used when `advertise = auto` is combined with a wildcard bind address. The candidates are,
+ * in order of preference:
  *
  *   1. the local address of a UDP connect to each seed
  *   2. the same to 2001:db8::1 and 192.0.2.1 (documentation addresses, RFC 3849 and
@@ -9,10 +9,10 @@
  *   3. the addresses of interfaces that are up and have a carrier
  *   4. 127.0.0.1, so that a machine without a network can run nodes
  *
- * advertise_rank orders them. An address that cannot be bound is skipped: an IPv6
- * address is in that state for a second or two, until duplicate address detection
- * has ended. IPv6 link-local addresses are skipped, since they need a scope id.
- * Deprecated addresses work until the system removes them and rank like others.
+ * An address that cannot be bound is skipped. A new IPv6 address cannot be bound for a second or
+ * two, until duplicate address detection has finished. IPv6 link-local addresses are skipped, since
+ * they need a scope id. Deprecated addresses work until the system removes them and are ranked like
+ * any other address.
  *
  * The first node of a cluster has no seed to guide this choice. Once peers have answered,
  * advertise_towards_peers corrects the choice from the routes to them.
@@ -26,27 +26,29 @@
 
 /* Ranks of candidate addresses, from best to worst. */
 enum advertise_rank {
-    ADVERTISE_SEED, /* bound address, or local address towards a seed */
-    ADVERTISE_ROUTE, /* local address towards other hosts, or towards a seed that is this node */
-    ADVERTISE_INTERFACE, /* address of an interface */
-    ADVERTISE_LINK_LOCAL, /* 169.254.0.0/16, regardless of its source */
-    ADVERTISE_LOOPBACK, /* reachable only on this machine */
+    ADVERTISE_SEED, /* The bound address, or the local address of the route to a seed. */
+    /* The local address of a route to other hosts, or to a seed that is this node. */
+    ADVERTISE_ROUTE,
+    ADVERTISE_INTERFACE, /* The address of a network interface. */
+    ADVERTISE_LINK_LOCAL, /* Any address in 169.254.0.0/16, however it was found. */
+    ADVERTISE_LOOPBACK, /* An address that is reachable only from this machine. */
 };
 
-/* `pending` is an interface's address that is not ready yet, with the port of
- * `bind`; or ADDR_NONE. It is searched only if neither seeds nor routes give an
+/* The selected address. `pending` is an interface address that is not ready yet, with the port of
+ * `bind`, or ADDR_NONE. Interfaces are examined only if neither the seeds nor the routes yield an
  * address. */
 struct advertise_choice {
-    struct addr host; /* port 0 */
+    struct addr host; /* Its port is 0. */
     enum advertise_rank rank;
     struct addr pending;
 };
 
-/* The rank of an address whose source has the rank `source_rank`. */
+/* Returns `source_rank`, the rank of the method that found the address, unless the address is
+ * link-local or loopback and so has a worse rank. */
 enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank source_rank);
 
-/* The host to advertise for a socket bound to `bind`. `seeds` are resolved
- * addresses. */
+/* Selects the host to advertise for a socket that is bound to `bind`. `seeds` are the resolved
+ * addresses of the seeds. */
 struct advertise_choice advertise_auto(
         const struct addr *bind, const struct addr *seeds, size_t seed_count);
 
@@ -62,5 +64,5 @@ bool advertise_has_other_seeds(const struct addr *bind, const struct addr *adver
 bool advertise_towards_peers(const struct addr *bind, const struct addr *advertised,
         const struct addr *peers, size_t peer_count, struct addr *best);
 
-/* True if this machine has the address and can use it; the port is ignored. */
+/* Returns true if this machine has the address and can use it. The port is ignored. */
 bool advertise_is_local_address(const struct addr *addr);

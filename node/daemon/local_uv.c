@@ -19,7 +19,7 @@
 
 enum {
     PIECES_MAX = 64,
-    BACKLOG = 1024, /* many programs may start together */
+    BACKLOG = 1024, /* Many programs may connect at the same time. */
 };
 
 static void on_client_event(uv_poll_t *poll, int status, int events);
@@ -48,7 +48,7 @@ static void watch(struct local_uv_client *client)
     int events = (client->reading ? UV_READABLE : 0) | (client->blocked ? UV_WRITABLE : 0);
 
     if (events == 0) {
-        /* still detects that the peer closes */
+        /* Keep watching for the client to close the connection. */
         events = UV_DISCONNECT;
     }
     (void)uv_poll_start(&client->poll, events, on_client_event);
@@ -74,7 +74,7 @@ static void close_client(struct local_uv_client *client)
     uv_close((uv_handle_t *)&client->poll, on_client_closed);
 }
 
-/* The program has closed the connection: reports it to the node. */
+/* Tells the node that the program has closed its connection. */
 static void report_gone(struct local_uv_client *client)
 {
     struct local_uv *self = client->owner;
@@ -96,7 +96,7 @@ static void wipe_request(const struct local_uv_client *client, size_t size)
     }
 }
 
-/* Reads once; false if there was no data. */
+/* Reads from the client once. Returns false if there was no data. */
 static bool read_client(struct local_uv_client *client)
 {
     struct local_uv *self = client->owner;
@@ -121,7 +121,7 @@ static bool read_client(struct local_uv_client *client)
  * acknowledgements. */
 static void drain_input(struct local_uv_client *client)
 {
-    client->blocked = true; /* no more writes */
+    client->blocked = true; /* This prevents further writes. */
     while (client->reading && !is_closing(client) && read_client(client)) {
     }
     if (!is_closing(client)) {
@@ -156,7 +156,9 @@ static void write_client(struct local_uv_client *client)
     client->blocked = false;
     while ((count = gather(client, iov, &wanted)) > 0) {
         struct msghdr message = {
-                .msg_iov = iov, .msg_iovlen = (uint16_t)count, /* size_t, or int with musl */
+                /* The field is a size_t in glibc and an int in musl. */
+                .msg_iov = iov,
+                .msg_iovlen = (uint16_t)count,
         };
         ssize_t size = sendmsg(client->fd, &message, MSG_NOSIGNAL);
 
@@ -198,8 +200,9 @@ static void on_client_event(uv_poll_t *poll, int status, int events)
 
 /* --- the listener --- */
 
-/* Allows the same user and root. With a group, the socket's mode decides: the
- * system knows all groups of a program, also in another container. */
+/* Returns true if the client runs as this user or as root. If a group is configured, the socket's
+ * file mode decides instead, because only the kernel knows all groups of a program, which may run
+ * in another container. */
 static bool is_trusted(const struct local_uv *self, int fd)
 {
     struct ucred peer;
@@ -238,7 +241,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     client->fd = fd;
     client->reading = true;
     number = node_client_accepted(self->node, uv_now(self->loop));
-    assert(number >= 0); /* has_room was true */
+    assert(number >= 0); /* The listener has checked has_room. */
     client->number = (uint32_t)number;
     self->clients[number] = client;
     watch(client);
@@ -253,8 +256,8 @@ static struct sockaddr_un address_of(const char *path)
     return address;
 }
 
-/* The errno of a connection attempt: 0 or EAGAIN if a node listens, ECONNREFUSED if
- * its process has ended, EACCES if the socket belongs to another user. */
+/* Tries to connect, and returns the resulting errno. It is 0 or EAGAIN if a node is listening,
+ * ECONNREFUSED if that node has exited, and EACCES if the socket belongs to another user. */
 static int try_connect(const struct sockaddr_un *address)
 {
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -270,7 +273,7 @@ static int try_connect(const struct sockaddr_un *address)
     return reason;
 }
 
-/* Removes the socket of a node that has crashed, and nothing else. */
+/* Removes a socket that a crashed node left at the path. Any other file there is an error. */
 static int clear_path(const char *path, const struct sockaddr_un *address, struct error *err)
 {
     struct stat st;
@@ -325,7 +328,7 @@ static int bind_path(
     return 0;
 }
 
-/* A socket that listens at the path, or an error code. */
+/* Returns a socket that listens at the path, or a negative error code. */
 static int listen_at_path(struct local_uv *self, struct error *err)
 {
     struct sockaddr_un address = address_of(self->path);

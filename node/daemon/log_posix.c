@@ -12,9 +12,9 @@
 #include "base/text/write_json.h"
 
 enum {
-    LINE_BYTES = 1500, /* below PIPE_BUF, so that a write to a pipe is atomic */
+    LINE_BYTES = 1500, /* This is below PIPE_BUF, so that a write to a pipe is atomic. */
     TIME_BYTES = 40,
-    TEXT_BYTES = LINE_BYTES - 200, /* the message, escaped or quoted */
+    TEXT_BYTES = LINE_BYTES - 200, /* The room for the escaped or quoted message. */
 };
 
 static const char *const level_names[] = {"debug", "info", "warn", "error"};
@@ -24,7 +24,7 @@ void log_init(struct log *log, enum log_level level, bool json)
     *log = (struct log){.level = level, .json = json, .fd = STDERR_FILENO};
 }
 
-/* RFC 3339 in UTC, to the millisecond. */
+/* Formats the current time in UTC as in RFC 3339, with milliseconds. */
 static void format_now(char text[static TIME_BYTES])
 {
     struct timespec now;
@@ -150,7 +150,7 @@ void log_flush_repeats(struct log *log)
     }
 }
 
-/* A message that still repeats is written once in LOG_REPEAT_MS. */
+/* A message that keeps repeating is written once every LOG_REPEAT_MS. */
 void log_tick(struct log *log, uint64_t now_ms)
 {
     log->now_ms = now_ms;

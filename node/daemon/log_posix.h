@@ -1,8 +1,8 @@
 /* Non-blocking logger: one line per message on standard error.
  *
- * Text on a terminal, otherwise JSON, unless `[log] format` is set. Logging never
- * blocks: a line that standard error does not accept at once is dropped, and the
- * next line reports the number of dropped ones.
+ * The output is text on a terminal and JSON otherwise, unless `[log] format` is set. Logging never
+ * blocks: a line that standard error does not accept at once is dropped, and the next line reports
+ * the number of dropped lines.
  *
  * A warning or error that repeats, even with another epoch number, is counted instead of
  * written. The count is written after LOG_REPEAT_MS, or before the next message of a lower
@@ -17,23 +17,23 @@
 
 enum {
     LOG_REPEAT_MS = 60000,
-    LOG_REPEATS_MAX = 8, /* messages whose repetitions are counted */
+    LOG_REPEATS_MAX = 8, /* Repetitions are counted for this many different messages. */
 };
 
 struct log_repeat {
     enum log_level level;
     struct error text;
     uint64_t written_ms;
-    uint64_t count; /* repetitions since `written_ms` */
+    uint64_t count; /* The number of repetitions since `written_ms`. */
 };
 
 struct log {
-    enum log_level level; /* less urgent messages are not written */
+    enum log_level level; /* Messages below this level are not written. */
     bool json;
     int fd;
-    uint64_t dropped; /* lines dropped since the last one that was written */
-    uint64_t now_ms; /* the time passed to the latest log_tick */
-    struct log_repeat repeats[LOG_REPEATS_MAX]; /* the oldest first */
+    uint64_t dropped; /* The number of lines dropped since the last successful write. */
+    uint64_t now_ms; /* The time that was passed to the latest log_tick. */
+    struct log_repeat repeats[LOG_REPEATS_MAX]; /* Oldest first. */
     size_t repeats_count;
 };
 
@@ -42,8 +42,8 @@ void log_init(struct log *log, enum log_level level, bool json);
 void log_line(struct log *log, enum log_level level, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* Sets the time, and writes the counts that are due. */
+/* Sets the current time, and writes the repeat counts that are due. */
 void log_tick(struct log *log, uint64_t now_ms);
 
-/* Writes all counts. */
+/* Writes all pending repeat counts. */
 void log_flush_repeats(struct log *log);

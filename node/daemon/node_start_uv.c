@@ -18,8 +18,9 @@
 
 enum {
     ADDRESS_CHECK_MS = 1000,
-    ADDRESS_LOST_MS = 10000, /* how long a lost address is kept before a worse one replaces it */
-    BIND_WAIT_MS = 10000, /* how long to wait for the bind address to appear */
+    /* A lost address is kept this long before a worse address replaces it. */
+    ADDRESS_LOST_MS = 10000,
+    BIND_WAIT_MS = 10000, /* How long to wait for the bind address to appear. */
     /* For this many gossip intervals, a peer's answer is evidence that an address works. */
     ANSWER_INTERVALS = 20,
 };
@@ -54,7 +55,7 @@ static uint64_t wall_clock_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_usec / 1000;
 }
 
-/* Chooses id and generation, and stores them before the first datagram. */
+/* Chooses the id and the generation, and stores them before the first datagram is sent. */
 static int choose_identity(struct process *p, struct error *err)
 {
     int code = store_open(&p->store, p->conf->node.data_dir, err);
@@ -73,7 +74,7 @@ static int choose_identity(struct process *p, struct error *err)
             identity_generation(wall_clock_ms(), p->store.generation), err);
 }
 
-/* --- keys --- */
+/* --- cluster keys --- */
 
 /* Reads the cluster keys. Keys that were changed at run time are stored in the data directory,
  * and take precedence over the key file, which may be read-only. */
@@ -86,7 +87,7 @@ static int read_keys(struct process *p, struct error *err)
         code = store_read_keys(&p->store, &p->keys, err);
     }
     if (code == ERR_NOT_FOUND) {
-        err->text[0] = '\0'; /* not an error: the cluster keys were never changed */
+        err->text[0] = '\0'; /* This only means that the cluster keys were never changed. */
         code = key_file_read(AT_FDCWD, file, &p->keys, err);
         if (code != 0) {
             (void)error_prefix(err, code, "security.key_file: \"%s\" ", file);
@@ -127,7 +128,7 @@ static void log_keys(struct process *p)
 
 /* --- addresses --- */
 
-/* The gossip address to advertise. */
+/* Returns the gossip address to advertise. */
 static struct advertise_choice gossip_address(const struct process *p)
 {
     const struct addr *setting = &p->conf->gossip.advertise;
@@ -144,7 +145,8 @@ static struct advertise_choice gossip_address(const struct process *p)
     return choice;
 }
 
-/* The shuffle address to advertise; with a wildcard bind address, gossip's host. */
+/* Returns the shuffle address to advertise. If its host would be a wildcard, the host of the gossip
+ * address is used instead. */
 static struct addr shuffle_address(const struct process *p, const struct addr *gossip_addr)
 {
     struct addr addr = p->conf->shuffle.advertise;
@@ -162,7 +164,7 @@ static struct addr shuffle_address(const struct process *p, const struct addr *g
     return addr;
 }
 
-/* True if a seed is another node, or may be: a name without addresses can be any
+/* Returns true if any seed is, or may be, another node. An unresolved name may refer to any
  * node. */
 static bool has_other_seeds(const struct process *p)
 {
@@ -200,8 +202,9 @@ static void fill_options(struct process *p, struct node_options *o, const struct
     o->seed = random_u64();
 }
 
-/* The node's end of a turn must run before that of the shuffle, which writes its
- * output. libuv runs the handle that was started last first. */
+/* Registers the callback for the end of each turn. It must run before the shuffle's callback, which
+ * writes the output. libuv runs prepare handles in reverse order of starting, so this handle is
+ * started after the shuffle's. */
 static void watch_turns(struct process *p)
 {
     uv_prepare_init(&p->loop, &p->turn_end);
@@ -309,7 +312,7 @@ static void log_memory(struct process *p)
 {
     uint64_t records = p->conf->shuffle.memory_budget_bytes;
     uint64_t keys = p->conf->kv.max_remote_bytes;
-    uint64_t limit = uv_get_constrained_memory(); /* 0 = unknown */
+    uint64_t limit = uv_get_constrained_memory(); /* 0 if the limit is unknown. */
 
     log_line(&p->log, LOG_INFO,
             "memory limits: %" PRIu64 " MiB for records in transit, %" PRIu64
@@ -340,7 +343,8 @@ static void log_start(struct process *p)
     log_keys(p);
 }
 
-/* A node without a configuration works, but joins no cluster. */
+/* A node without a configuration works but joins no cluster, so the log explains how to join
+ * one. */
 static void log_alone(struct process *p)
 {
     if (p->conf->cluster.seed.count == 0 &&
@@ -375,7 +379,7 @@ static void log_address(struct process *p)
             has_pending ? "is not ready yet" : "has one");
 }
 
-/* True if the node selects its address itself. */
+/* Returns true if the node selects its advertised address itself. */
 static bool autodetects_address(const struct process *p)
 {
     return p->conf->gossip.advertise.family == ADDR_NONE &&
@@ -431,7 +435,7 @@ static void on_address_lost(struct process *p)
     }
 }
 
-/* Uses the address at which peers answer. */
+/* Switches to the local address through which the peers that have recently answered are reached. */
 static void learn_address(struct process *p)
 {
     uint64_t recent_ms = ANSWER_INTERVALS * p->conf->gossip.interval_ms;
@@ -514,7 +518,7 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
         log_start(p);
         log_address(p);
         log_alone(p);
-        notify("READY=1"); /* programs can attach now; joining the cluster may take longer */
+        notify("READY=1"); /* Programs can attach now, although joining may take longer. */
     }
     if (code == 0 && autodetects_address(p)) {
         uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS, ADDRESS_CHECK_MS);
@@ -551,7 +555,8 @@ static const struct addr *missing_bind_address(const struct conf *conf)
     return advertise_is_local_address(&conf->shuffle.bind) ? NULL : &conf->shuffle.bind;
 }
 
-/* After BIND_WAIT_MS the node binds anyway, to get the system's error message. */
+/* Returns true, and schedules a retry, while a configured bind address is missing. After
+ * BIND_WAIT_MS the node tries to bind anyway, so that it can report the system's error message. */
 static bool waits_for_bind_address(struct process *p)
 {
     const struct addr *missing = missing_bind_address(p->conf);
@@ -575,7 +580,8 @@ static bool waits_for_bind_address(struct process *p)
     return true;
 }
 
-/* Waits for names that are being resolved if they may give a better address. */
+/* Starts the node, unless the bind address is still missing or a pending lookup of a seed may yield
+ * a better address to advertise. */
 static void try_to_start(struct process *p)
 {
     struct advertise_choice choice;
@@ -659,9 +665,9 @@ static void on_first_work(uv_work_t *work)
     (void)work;
 }
 
-/* libuv's thread pool resolves names and writes decisions. It starts all threads
- * with the first job, and aborts if the system refuses one. This provokes that at
- * the start, with a message, instead of at a checkpoint. */
+/* libuv's thread pool resolves names and writes decisions. It starts all threads with the first
+ * job, and aborts if the system refuses one. An empty job triggers any such failure at startup,
+ * with a clear message, rather than during a checkpoint. */
 static void start_threads(struct process *p)
 {
     void (*before)(int) = signal(SIGABRT, on_no_threads);
@@ -688,7 +694,7 @@ static int watch_signals(struct process *p, struct error *err)
                      : error_set(err, ERR_IO, "cannot watch for signals: %s", uv_strerror(code));
 }
 
-/* Many peers need more descriptors than the usual soft limit. */
+/* Raises the limit on file descriptors, because the usual soft limit is too low for many peers. */
 static void raise_descriptors(void)
 {
     struct rlimit limit;
@@ -734,7 +740,7 @@ int process_start(struct process *p, struct error *err)
     }
     if (code == 0) {
         seeds_uv_start(&p->seeds);
-        try_to_start(p); /* later failures call process_fail */
+        try_to_start(p); /* Failures from here on go to process_fail. */
     }
     return code;
 }

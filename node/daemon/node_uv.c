@@ -148,8 +148,8 @@ static void report_suspension(struct process *p, uint64_t now_us)
     p->suspended_us = suspended_us;
 }
 
-/* Updates the loop's time first: the microseconds must not be ahead of the
- * milliseconds of the next events. */
+/* Passes the current time to the node. The time in microseconds is capped at the loop's current
+ * millisecond, so that it is never ahead of the time that the next events carry. */
 static void update_clock(struct process *p)
 {
     uint64_t latest_us;
@@ -197,7 +197,7 @@ static void arm_deadline(struct process *p)
     uv_timer_start(&p->deadline, on_deadline, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
 }
 
-/* Measures a turn without the wait for events, from the end of the turn before. */
+/* Measures the time since the previous turn ended, excluding the time spent waiting for events. */
 static void measure_turn(struct process *p)
 {
     uint64_t now_ns = uv_hrtime();
@@ -228,7 +228,7 @@ static void copy_counters(struct process *p)
     facts->accept = p->shuffle_tcp.accept.errors;
 }
 
-/* Before the loop waits again: the node handles the events of the turn. */
+/* Runs just before the loop waits again. It flushes the output of the turn and sets the timer. */
 void process_on_turn_end(uv_prepare_t *prepare)
 {
     struct process *p = prepare->data;
@@ -333,7 +333,7 @@ void process_on_stored(void *owner, enum store_writer_kind kind, const char *why
     process_drain(p);
 }
 
-/* Nothing to do: the loop runs until all handles are closed. */
+/* There is nothing to do here, because the loop runs until all handles are closed. */
 void process_on_adaptor_closed(void *owner)
 {
     (void)owner;
@@ -354,7 +354,7 @@ void process_on_signal(uv_signal_t *handle, int number)
         return;
     }
     if (p->phase == RESOLVING) {
-        stop_process(p, 0); /* the node has not been advertised yet */
+        stop_process(p, 0); /* The node has not been advertised yet, so it need not drain. */
         return;
     }
     if (p->stopping) {
@@ -395,11 +395,11 @@ static void close_handles(struct process *p)
     }
 }
 
-/* Closes all handles and runs the loop until they are closed. False if a thread
- * still resolves a name or writes to disk and uses memory of the process. */
+/* Closes all handles and runs the loop until they are closed. Returns false if a thread is still
+ * resolving a name or writing to disk, in which case the process's memory must not be freed. */
 static bool close_loop(struct process *p)
 {
-    /* handles a stop requested before the loop ran */
+    /* This clears a uv_stop that was called before the loop ran. */
     (void)uv_run(&p->loop, UV_RUN_NOWAIT);
     close_handles(p);
     uv_timer_start(&p->retry, on_close_timeout, CLOSE_MS, 0);

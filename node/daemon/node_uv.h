@@ -1,10 +1,9 @@
 /* Daemon process: the event loop, its adaptors and the node. This interface is internal to
  * node/daemon.
  *
- * The process has an event loop, the adaptors on it, and the node. Adaptors pass
- * events to the node; after each, process_drain performs the node's actions. At the
- * end of a turn, before the loop waits again, the node sends gathered records and
- * the timer is set. */
+ * The process has an event loop, the adaptors on it, and the node. The adaptors pass events to the
+ * node, and after each event process_drain performs the node's actions. At the end of a turn,
+ * before the loop waits again, the node sends gathered records and the timer is set. */
 #pragma once
 
 #include <uv.h>
@@ -31,9 +30,9 @@ enum {
  *
  *   RESOLVING ──seeds resolved──► RUNNING ──node stopped──► CLOSING
  *
- * RESOLVING also waits for a configured bind address that the machine does not have
- * yet. The route to a seed determines the advertised address, so with a concrete
- * bind address or a seed's address there is no name to wait for. */
+ * RESOLVING also waits for a configured bind address that the machine does not have yet. Seed names
+ * matter here only because the route to a seed determines the advertised address. The process does
+ * not wait for them if it binds to a specific address, or already knows the address of a seed. */
 enum phase {
     RESOLVING,
     RUNNING,
@@ -44,33 +43,33 @@ struct process {
     const struct conf *conf;
     enum phase phase;
     int exit_code;
-    struct error failure; /* why the exit code is not 0 */
+    struct error failure; /* The reason for a nonzero exit code. */
     struct log log;
-    struct store store; /* also has the id and the generation of this run */
-    struct keyring keys; /* the cluster keys, until the node has its own copy */
+    struct store store; /* The store also holds the id and the generation of this run. */
+    struct keyring keys; /* Holds the cluster keys until the node has its own copy. */
     char name[CONF_NAME_BYTES];
     char socket[SOCKET_PATH_BYTES];
     gid_t socket_group;
 
     uv_loop_t loop;
-    uv_work_t first_work; /* starts the threads of libuv's pool */
+    uv_work_t first_work; /* An empty job that makes libuv start its thread pool. */
     uv_prepare_t turn_end;
     uv_timer_t deadline;
-    uv_timer_t retry; /* drives the search for an address, and later the shutdown timeout */
+    uv_timer_t retry; /* Drives the search for an address, and later the shutdown timeout. */
     uv_signal_t signals[PROCESS_SIGNALS];
-    size_t signals_count; /* handles in use */
-    bool stopping; /* a signal was received */
-    bool has_loop; /* the has_ flags record which parts must be closed */
+    size_t signals_count; /* The number of signal handles that are initialised. */
+    bool stopping; /* A signal has requested shutdown. */
+    bool has_loop; /* The has_ flags record which parts must be closed. */
     bool has_gossip;
-    bool has_node; /* includes the shuffle, `turn_end` and the store writer */
+    bool has_node; /* This also covers the shuffle, `turn_end` and the store writer. */
     bool has_local;
-    struct advertise_choice advertised; /* the advertised gossip address */
+    struct advertise_choice advertised; /* The advertised gossip address. */
     /* When this machine lost the advertised address, or 0 if it has the address. */
     uint64_t address_lost_ms;
-    uint64_t bind_deadline_ms; /* end of the wait for a bind address, or 0 */
-    uint64_t turn_began_ns; /* 0 = before the first turn */
-    uint64_t waited_ns; /* total idle time at the start of the turn */
-    uint64_t suspended_us; /* total time that the machine was suspended */
+    uint64_t bind_deadline_ms; /* When to stop waiting for the bind address, or 0. */
+    uint64_t turn_began_ns; /* 0 before the first turn. */
+    uint64_t waited_ns; /* The loop's total idle time when this turn began. */
+    uint64_t suspended_us; /* The total time for which the machine has been suspended. */
 
     struct seeds_uv seeds;
     struct gossip_udp_uv gossip_udp_uv;
@@ -84,17 +83,17 @@ struct process {
 
 /* --- node_uv.c: event loop --- */
 
-/* The total time for which the machine was suspended: CLOCK_BOOTTIME minus the
- * loop's clock, which is `now_us`. */
+/* Returns the total time for which the machine has been suspended. That is the difference between
+ * CLOCK_BOOTTIME and the loop's clock, whose current value is `now_us`. */
 uint64_t process_suspended_us(uint64_t now_us);
 
-/* Ends the process with an error message. */
+/* Stops the loop, so that the process exits with this code and error message. */
 void process_fail(struct process *p, int exit_code, const struct error *err);
 
 /* Performs all actions of the node. */
 void process_drain(struct process *p);
 
-/* Callbacks of libuv and the adaptors; the owner is the process. */
+/* The callbacks for libuv and the adaptors. `owner` points to the struct process. */
 void process_on_turn_end(uv_prepare_t *prepare);
 void process_on_signal(uv_signal_t *handle, int number);
 void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram);
@@ -107,6 +106,6 @@ void process_on_adaptor_closed(void *owner);
 
 /* --- node_start_uv.c: start --- */
 
-/* Prepares the process, and starts the node as soon as its addresses are known: at
- * once or from the loop. Later failures call process_fail. */
+/* Prepares the process, and starts the node as soon as its addresses are known. That may happen
+ * immediately or later from the loop. Failures to start the node go to process_fail. */
 int process_start(struct process *p, struct error *err);

@@ -21,7 +21,7 @@ void notify(const char *state)
     }
     memcpy(address.sun_path, path, size);
     if (path[0] == '@') {
-        address.sun_path[0] = '\0'; /* abstract socket names on Linux */
+        address.sun_path[0] = '\0'; /* On Linux, a leading @ denotes an abstract socket. */
     }
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {

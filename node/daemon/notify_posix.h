@@ -3,9 +3,10 @@
 #pragma once
 
 enum {
-    NOTIFY_TIMEOUT_S = 1, /* longest wait, for instance while systemd reloads */
+    NOTIFY_TIMEOUT_S = 1, /* The limit on a send, which can block while systemd reloads. */
 };
 
-/* Sends "READY=1" or "STOPPING=1"; no effect without $NOTIFY_SOCKET. It may block
- * for a moment, since systemd would otherwise end a node whose READY was lost. */
+/* Sends "READY=1" or "STOPPING=1". Does nothing if $NOTIFY_SOCKET is not set. The send may block
+ * briefly rather than drop the message, because systemd kills a service that never reports
+ * READY. */
 void notify(const char *state);

@@ -11,7 +11,7 @@ enum {
 };
 
 struct resolver_settings {
-    char domains[LINE_BYTES]; /* separated by blanks */
+    char domains[LINE_BYTES]; /* The search domains, separated by blanks. */
     size_t ndots;
 };
 

@@ -96,7 +96,7 @@ static int query(struct seeds_uv_name *name, size_t slot, const char *host, int 
     status = uv_getaddrinfo(
             name->owner->loop, &name->requests[slot], on_name_resolved, host, NULL, &hints);
     if (status == 0) {
-        name->requests[slot].data = name; /* NULL unless it is pending */
+        name->requests[slot].data = name; /* `data` is NULL unless the request is pending. */
         name->pending_count++;
         name->resolving = true;
     }
@@ -165,7 +165,8 @@ static void resolve_all(struct seeds_uv *self)
     }
 }
 
-/* Without a working name server a lookup may take minutes. */
+/* Starts the periodic lookups. A lookup may take minutes without a working name server, so a lookup
+ * that is still running is reported as failed. */
 static void on_period(uv_timer_t *timer)
 {
     struct seeds_uv *self = timer->data;

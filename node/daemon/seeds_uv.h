@@ -19,25 +19,25 @@
 #include "gossip/gossip.h"
 
 enum {
-    SEEDS_ADDRS_OF_NAME_MAX = 32, /* more addresses of a name are ignored */
-    SEEDS_ADDRS_MAX = GOSSIP_SEEDS_MAX, /* in all */
-    SEEDS_QUERIES_MAX = 2, /* in parallel for one name */
+    SEEDS_ADDRS_OF_NAME_MAX = 32, /* Any further addresses of a name are ignored. */
+    SEEDS_ADDRS_MAX = GOSSIP_SEEDS_MAX, /* The limit for all names together. */
+    SEEDS_QUERIES_MAX = 2, /* The number of parallel queries for one name. */
 };
 
 struct seeds_uv_name {
     /* A lookup's first query uses only the first request. */
     uv_getaddrinfo_t requests[SEEDS_QUERIES_MAX];
-    struct addrinfo *answers[SEEDS_QUERIES_MAX]; /* kept until no query is pending */
+    struct addrinfo *answers[SEEDS_QUERIES_MAX]; /* Kept until no query is pending. */
     size_t pending_count;
-    size_t next_candidate; /* the number of candidate names that this lookup has tried */
-    int status; /* the result of this lookup's first query */
+    size_t next_candidate; /* The number of candidate names that this lookup has tried. */
+    int status; /* The result of this lookup's first query. */
 
     struct seeds_uv *owner;
     const struct conf_item *seed;
     struct addr addrs[SEEDS_ADDRS_OF_NAME_MAX];
     size_t addr_count;
     bool resolving;
-    bool failed; /* the latest lookup failed, which was logged */
+    bool failed; /* The latest lookup failed, and that has been reported. */
 };
 
 struct seeds_uv {
@@ -49,9 +49,9 @@ struct seeds_uv {
     bool closing;
 
     void *owner;
-    /* The addresses may have changed: read them with seeds_uv_addrs. `failure` is
-     * NULL, or a sentence about a name that does not resolve; it is reported once per
-     * failure, not for each lookup. */
+    /* Called when the addresses may have changed, so that the owner can read them with
+     * seeds_uv_addrs. `failure` is NULL, or a message about a name that does not resolve. The
+     * message is not repeated while lookups of that name keep failing. */
     void (*on_resolved)(void *owner, const char *failure);
 };
 
@@ -60,17 +60,18 @@ void seeds_uv_init(struct seeds_uv *self, uv_loop_t *loop, const struct conf_lis
 
 void seeds_uv_start(struct seeds_uv *self);
 
-/* Whether the node is in a cluster, which sets the period. */
+/* Reports whether the node has joined a cluster, which determines how often names are resolved. */
 void seeds_uv_joined(struct seeds_uv *self, bool joined);
 
 /* Writes all known addresses in the order of the configuration, and returns their
  * number. */
 size_t seeds_uv_addrs(const struct seeds_uv *self, struct addr addrs[static SEEDS_ADDRS_MAX]);
 
-/* True if each name has addresses. */
+/* Returns true if every name has at least one address. */
 bool seeds_uv_all_resolved(const struct seeds_uv *self);
 
-/* True if each name has been resolved or has failed, or had one period to do so. */
+/* Returns true if every name has either resolved or failed. A lookup that is still running after
+ * one period counts as failed. */
 bool seeds_uv_all_attempted(const struct seeds_uv *self);
 
 void seeds_uv_close(struct seeds_uv *self);

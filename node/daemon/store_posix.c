@@ -17,11 +17,11 @@
 #include "conf/key_file_posix.h"
 
 enum {
-    IDENTITY_BYTES_MAX = 3 * 21 + 1, /* "id generation first\n" and NUL */
+    IDENTITY_BYTES_MAX = 3 * 21 + 1, /* Room for "ID GENERATION FIRST", a line feed and a NUL. */
     /* A decision ends with a word that is longer than a third number. */
     DECISION_BYTES_MAX = 3 * 21 + 10,
     DECISIONS_BYTES_MAX = STORE_DECISIONS_MAX * DECISION_BYTES_MAX,
-    RESERVATION_BYTES_MAX = 32, /* "epoch\n", twenty digits */
+    RESERVATION_BYTES_MAX = 32, /* Room for twenty digits, a line feed and a NUL. */
 };
 
 /* --- opening --- */
@@ -79,7 +79,7 @@ static int lock_directory(struct store *s, const char *dir, struct error *err)
     return 0;
 }
 
-/* "<id> <generation> <first generation>\n"; older files lack the last number. */
+/* Parses the line "ID GENERATION FIRST-GENERATION". Older files lack the last number. */
 static bool parse_identity(struct store *s, struct bytes text)
 {
     struct bytes line = bytes_cut(&text, '\n');
@@ -111,7 +111,7 @@ static size_t find_decision(const struct store *s, const struct checkpoint_decis
     return i;
 }
 
-/* "<leader> <generation> <epoch> committed|aborted". */
+/* Parses the line "LEADER GENERATION EPOCH committed|aborted". */
 static bool parse_decision(struct bytes line, struct checkpoint_decision *decision)
 {
     struct bytes leader = bytes_cut(&line, ' ');
@@ -141,7 +141,7 @@ static bool parse_decisions(struct store *s, struct bytes text)
     return text.size == 0 && s->decisions_count > 0;
 }
 
-/* "<epoch>\n", which is never 0. */
+/* Parses the line "EPOCH". A reserved epoch is never 0. */
 static bool parse_reservation(struct store *s, struct bytes text)
 {
     struct bytes line = bytes_cut(&text, '\n');
@@ -152,7 +152,7 @@ static bool parse_reservation(struct store *s, struct bytes text)
 static const struct file {
     const char *name;
     bool (*parse)(struct store *s, struct bytes text);
-    const char *damage_message; /* the error message, which follows the file's path */
+    const char *damage_message; /* The error message, which follows the file's path. */
 } files[] = {
         {"identity", parse_identity, "is damaged; move it away to start as a new node"},
         {"decisions", parse_decisions,
@@ -163,7 +163,7 @@ static const struct file {
                 "checkpoints it acknowledged"},
 };
 
-/* A missing file is no error. */
+/* Reads and parses one file. A missing file is not an error. */
 static int read_file(struct store *s, const char *dir, const struct file *file, struct error *err)
 {
     uint8_t text[DECISIONS_BYTES_MAX + 1];
@@ -259,7 +259,7 @@ static bool write_synced(const struct store *s, const char *name, const char *te
     if (fd < 0) {
         return false;
     }
-    errno = ENOSPC; /* for a short write */
+    errno = ENOSPC; /* A short write does not set errno. */
     ok = write(fd, text, size) == (ssize_t)size && fsync(fd) == 0;
     return close(fd) == 0 && ok;
 }
@@ -280,7 +280,7 @@ static int replace(const struct store *s, const char *name, const char *text, co
         return 0;
     }
     reason = errno;
-    if (strerror_r(reason, why, sizeof(why)) != 0) { /* safe in any thread */
+    if (strerror_r(reason, why, sizeof(why)) != 0) { /* Unlike strerror, this is thread-safe. */
         (void)snprintf(why, sizeof(why), "error %d", reason);
     }
     return error_set(err, ERR_IO, "cannot save %s: %s", what, why);
@@ -320,7 +320,7 @@ static void write_decisions(const struct checkpoint_decision *decisions, size_t 
     }
 }
 
-/* A decision enters the store only after it is on disk. */
+/* The decisions in memory are updated only after the file is safely on disk. */
 int store_write_decision(
         struct store *s, const struct checkpoint_decision *decision, struct error *err)
 {
@@ -342,7 +342,7 @@ int store_write_decision(
         return 0;
     }
     if (index == STORE_DECISIONS_MAX) {
-        index = 0; /* evict the oldest decision */
+        index = 0; /* Evict the oldest decision. */
     }
     for (size_t i = 0; i < s->decisions_count; i++) {
         if (i != index) {

@@ -1,9 +1,9 @@
 /* Durable storage: the state that a node keeps in `[node] data_dir`.
  *
- * Each file is replaced atomically: written under another name, synced, renamed,
- * and the directory synced. After a crash the file has either the old or the new
- * content. The directory is locked while the node runs, since two nodes with the
- * same data would have the same identity.
+ * Each file is replaced atomically: it is written under a temporary name, synced and renamed, and
+ * then the directory is synced. After a crash the file has either the old or the new content. The
+ * directory is locked while the node runs, since two nodes with the same data would have the same
+ * identity.
  *
  * The files are given to the directory's owner, so that this user's node can still start after
  * root has run a node in the directory.
@@ -29,29 +29,29 @@
 #include "node/checkpoint/checkpoint.h"
 
 enum {
-    STORE_DECISIONS_MAX = 64, /* older ones are dropped */
-    STORE_TEXT_MAX = 16 << 20, /* size limit of the files STORE_COMMITS and STORE_VALUES */
+    STORE_DECISIONS_MAX = 64, /* Older decisions are dropped. */
+    STORE_TEXT_MAX = 16 << 20, /* The size limit of STORE_COMMITS and STORE_VALUES. */
 };
 
 #define STORE_COMMITS "commits"
 #define STORE_VALUES "values"
 
 struct store {
-    int dir_fd; /* -1 = no data_dir: nothing is stored */
+    int dir_fd; /* -1 if there is no data directory, in which case nothing is stored. */
     int lock_fd;
-    uint64_t id; /* 0 = none stored yet */
-    uint64_t generation; /* 0 = none stored yet */
-    uint64_t first_generation; /* the first generation that used `id` with this directory */
-    /* oldest first */
+    uint64_t id; /* 0 if no id is stored yet. */
+    uint64_t generation; /* 0 if no generation is stored yet. */
+    uint64_t first_generation; /* The first generation that used `id` with this directory. */
+    /* The stored checkpoint decisions, oldest first. */
     struct checkpoint_decision decisions[STORE_DECISIONS_MAX];
     size_t decisions_count;
-    uint64_t reserved_epoch; /* 0 = none stored yet */
-    bool in_doubt; /* see store_write_decision */
+    uint64_t reserved_epoch; /* 0 if no reservation is stored yet. */
+    bool in_doubt; /* A decision may or may not be on disk (see store_write_decision). */
 };
 
-/* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files.
- * With an empty `dir` nothing is stored. ERR_IO: a system error, or another node
- * holds the lock. ERR_INVALID: a file has invalid content. */
+/* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files. If `dir` is empty,
+ * nothing is stored. Returns ERR_IO after a system error or if another node holds the lock, and
+ * ERR_INVALID if a file is damaged. */
 int store_open(struct store *s, const char *dir, struct error *err);
 
 /* Writes the identity to disk. After ERR_IO the old content is valid. */
@@ -63,13 +63,13 @@ int store_write_identity(struct store *s, uint64_t id, uint64_t generation, stru
  * directory could not be synced, so either version may survive a crash, and the node must exit
  * without announcing the decision.
  *
- * This function and store_write_reservation may run on another thread, one call at a
- * time; they share only the directory with the others. */
+ * This function and store_write_reservation may run on another thread, one call at a time. They
+ * share no state with the other functions except the directory. */
 int store_write_decision(
         struct store *s, const struct checkpoint_decision *decision, struct error *err);
 
-/* Writes an epoch reservation to disk; it only rises. After ERR_IO the new value
- * may survive a crash, which does no harm. */
+/* Writes an epoch reservation to disk. `epoch` must be higher than the stored reservation. After
+ * ERR_IO the new value may survive a crash, which does no harm. */
 int store_write_reservation(struct store *s, uint64_t epoch, struct error *err);
 
 /* Returns the contents of the file STORE_COMMITS or STORE_VALUES, which the caller frees.

@@ -62,7 +62,7 @@ static void on_work_done(uv_work_t *work, int status)
     if (self->closing) {
         return;
     }
-    assert(status == 0); /* only closing cancels */
+    assert(status == 0); /* Only store_writer_close cancels a job. */
     (void)status;
     if (self->count > 0) {
         start_next_write(self);
@@ -107,7 +107,7 @@ void store_writer_close(struct store_writer *self)
             free(self->waiting[(self->first + i) % STORE_WRITER_JOBS_MAX].text);
         }
         self->count = 1;
-        (void)uv_cancel((uv_req_t *)&self->work); /* if it has not started */
+        (void)uv_cancel((uv_req_t *)&self->work); /* This fails if the job has already started. */
     }
     self->closing = true;
 }

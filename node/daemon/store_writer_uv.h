@@ -1,10 +1,9 @@
-/* Asynchronous disk writer: stores checkpoint decisions, epoch reservations, the state of
- * commits and kept KV entries without blocking the event loop.
+/* Asynchronous disk writer: stores checkpoint decisions, epoch reservations, the state of commits
+ * and persistent KV entries without blocking the event loop.
  *
- * Jobs run on a thread of libuv's pool, one at a time and in order, and each result
- * is reported on the loop. At most STORE_WRITER_JOBS_MAX jobs may be queued, which is
- * asserted: a node decides one checkpoint at a time, and writes anything else only after
- * the previous one of its kind was written.
+ * Jobs run on a thread of libuv's pool, one at a time and in order, and each result is reported on
+ * the loop. At most STORE_WRITER_JOBS_MAX jobs may be queued, which is asserted: a node decides one
+ * checkpoint at a time, and has at most one write of each other kind in progress.
  *
  *   store ─► waiting ──► on the pool ──► on_stored
  *                 close: waiting jobs are dropped, the running one ends; neither is
@@ -19,14 +18,14 @@
 #include "node/daemon/store_posix.h"
 
 enum {
-    STORE_WRITER_JOBS_MAX = 8, /* including the running job */
+    STORE_WRITER_JOBS_MAX = 8, /* This includes the running job. */
 };
 
 enum store_writer_kind {
     STORE_WRITER_DECISION,
-    STORE_WRITER_RESERVATION, /* stores `epoch` */
-    STORE_WRITER_COMMITS, /* stores `text` */
-    STORE_WRITER_VALUES, /* stores `text` */
+    STORE_WRITER_RESERVATION, /* Stores `epoch` as the reservation. */
+    STORE_WRITER_COMMITS, /* Stores `text` in the file STORE_COMMITS. */
+    STORE_WRITER_VALUES, /* Stores `text` in the file STORE_VALUES. */
 };
 
 struct store_writer_job {
@@ -40,10 +39,10 @@ struct store_writer {
     uv_loop_t *loop;
     uv_work_t work;
     struct store *store;
-    struct store_writer_job waiting[STORE_WRITER_JOBS_MAX]; /* a ring */
-    size_t first; /* the job that runs, if there is any */
+    struct store_writer_job waiting[STORE_WRITER_JOBS_MAX]; /* A ring buffer. */
+    size_t first; /* The index of the running job, if there is one. */
     size_t count;
-    int code; /* result of the job that runs */
+    int code; /* The result of the running job. */
     struct error err;
     bool closing;
 
@@ -62,5 +61,6 @@ void store_writer_decision(struct store_writer *self, const struct checkpoint_de
 void store_writer_reservation(struct store_writer *self, uint64_t epoch);
 void store_writer_text(struct store_writer *self, enum store_writer_kind kind, const char *text);
 
-/* May be called twice. The loop ends after the running job. */
+/* Drops the waiting jobs. The loop ends once the running job has finished. It may be called
+ * twice. */
 void store_writer_close(struct store_writer *self);

@@ -20,32 +20,32 @@ enum {
 
 struct admin_answer {
     struct node *node;
-    uint32_t client; /* the client's number in the node, or ADMIN_NO_CLIENT */
-    bool is_stream; /* each RESULT is an event */
-    bool is_cut_off; /* the node closed the client before the answer was complete */
+    uint32_t client; /* The client's number in the node, or ADMIN_NO_CLIENT. */
+    bool is_stream; /* Each RESULT is sent as a server-sent event. */
+    bool is_cut_off; /* The node disconnected the client before the answer was complete. */
 
-    bool has_result; /* the latest RESULT's head was read */
-    bool is_last; /* the latest RESULT is the final one */
+    bool has_result; /* The header of at least one RESULT has been read. */
+    bool is_last; /* The latest RESULT is the final one. */
     unsigned exit_code;
-    size_t left_bytes; /* unread text of the latest RESULT */
-    const char *separator; /* separator text that remains to be sent, or NULL */
-    struct admin_gzip *gzip; /* NULL: the body is not compressed */
+    size_t left_bytes; /* The unread bytes of the latest RESULT's text. */
+    const char *separator; /* Text to send before or after a RESULT's text, or NULL. */
+    struct admin_gzip *gzip; /* NULL if the body is not compressed. */
 };
 
-/* Sends the request. False if the node has no room for a client. */
+/* Sends the request to the node. Returns false if the node has no room for another client. */
 bool admin_answer_request(struct admin_answer *answer, struct node *node, uint64_t now_ms,
         const struct request *request);
 
-/* Reads the head of the next RESULT, with `exit_code`. False if there is none yet. */
+/* Reads the header of the next RESULT, and sets `exit_code`. Returns false if none has arrived. */
 bool admin_answer_next(struct admin_answer *answer);
 
-/* Compresses the body if it is large enough. Call it after the first head, and before the
- * first read. */
+/* Enables compression if the body is large enough. Call it after the first successful
+ * admin_answer_next, and before the first admin_answer_read. */
 void admin_answer_compress(struct admin_answer *answer);
 
 /* Reads the available part of the body. Returns 0 if nothing is available yet, or at the end. */
 size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size);
 bool admin_answer_is_complete(const struct admin_answer *answer);
 
-/* Ends the node's client, if there is one. */
+/* Disconnects from the node, if still connected, and frees the compressor. */
 void admin_answer_close(struct admin_answer *answer, uint64_t now_ms);

@@ -5,19 +5,19 @@
 #include "node/http/answer.h"
 #include "node/http/http_uv.h"
 
-/* A connection, and its only request. */
+/* An HTTP connection and the single request that it carries. */
 struct admin_call {
     struct admin_call *next;
     struct admin_http *self;
     struct MHD_Connection *connection;
-    /* NULL until the request is accepted */
+    /* The requested resource, or NULL until the request has been accepted. */
     const struct admin_resource *resource;
     uint64_t deadline_ms;
-    uint64_t progress_ms; /* when its client last took a part of the response */
-    bool has_unread_body; /* its client has yet to send the rest of the request */
+    uint64_t progress_ms; /* When the client last sent or accepted data. */
+    bool has_unread_body; /* The client has yet to send the rest of the request. */
     bool is_answering;
     bool is_suspended;
-    bool is_too_large; /* the request body exceeds ADMIN_BODY_BYTES */
+    bool is_too_large; /* The request body exceeds ADMIN_BODY_BYTES. */
     uint8_t *body;
     size_t body_bytes;
     struct admin_answer answer;

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 
 enum {
-    LEVEL = 3, /* twice as fast as zlib's default, and 10 % larger */
+    LEVEL = 3, /* This is twice as fast as zlib's default, for 10% more output. */
     WINDOW_BITS = 13,
-    GZIP_HEADER = 16, /* added to WINDOW_BITS to select the gzip format */
+    GZIP_HEADER = 16, /* Adding this to WINDOW_BITS selects the gzip format. */
     MEMORY_LEVEL = 6,
 };
 
-/* Takes the text before the first `end`, or all of it. */
+/* Removes and returns the text before the first `end`, or the whole text if there is no `end`. */
 static struct bytes take_until(struct bytes *text, uint8_t end)
 {
     struct bytes all = *text;

@@ -10,20 +10,20 @@
 
 struct admin_gzip {
     z_stream stream;
-    bool is_ended; /* all input has been compressed and read */
-    struct bytes left; /* the part of `text` that is not compressed yet */
-    char text[16 * 1024]; /* the piece that is being compressed */
+    bool is_ended; /* All input has been compressed, and all output has been read. */
+    struct bytes left; /* The part of `text` that is not compressed yet. */
+    char text[16 * 1024]; /* The piece of the body that is being compressed. */
 };
 
 /* Returns true if the client accepts gzip. `accept` is its Accept-Encoding header, or NULL. */
 bool admin_gzip_is_accepted(const char *accept);
 
-/* Close it with admin_gzip_close. */
+/* Creates a compressor, which the caller frees with admin_gzip_close. */
 struct admin_gzip *admin_gzip_open(void);
 
 /* Compresses `left` and returns the number of bytes written to `out`. A result of 0 means that
  * more text is needed or that the stream has ended. Set `is_last` if no more text follows. */
 size_t admin_gzip_read(struct admin_gzip *gzip, bool is_last, char *out, size_t size);
 
-/* No effect on NULL. */
+/* Frees a compressor. `gzip` may be NULL. */
 void admin_gzip_close(struct admin_gzip *gzip);

@@ -53,7 +53,7 @@ static int descriptor(const struct admin_call *call)
     return admin_call_info(call, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-/* Ends a connection whose client is too slow. */
+/* Shuts down a connection whose client is too slow. */
 static void abort_call(struct admin_call *call)
 {
     (void)shutdown(descriptor(call), SHUT_RDWR);
@@ -152,8 +152,8 @@ static void on_connection(void *owner, struct MHD_Connection *connection, void *
     }
 }
 
-/* Ends connections that are out of time. Sends a comment on quiet event streams: only a
- * failed write shows that a suspended connection's client is gone. */
+/* Closes the connections that have timed out. An idle event stream gets a comment line instead,
+ * because only a failed write reveals that the client of a suspended connection is gone. */
 static void on_sweep(uv_timer_t *timer)
 {
     struct admin_http *self = timer->data;

@@ -1,8 +1,8 @@
 /* The admin HTTP server: libmicrohttpd, driven by our loop.
  *
- * The response is read from the node as the connection takes it (node/http/answer.h).
- * While there is nothing to read, the connection is suspended, since libmicrohttpd would
- * ask again at once.
+ * The response is read from the node as fast as the client accepts it (node/http/answer.h). While
+ * there is nothing to read, the connection is suspended, since libmicrohttpd would ask again at
+ * once.
  *
  *   accept ─► reading ─CALL─► waiting ─RESULT─► answering ─► closed
  *
@@ -35,41 +35,41 @@
 
 enum {
     ADMIN_CONNECTIONS_MAX = 48,
-    ADMIN_STREAMS_MAX = 16, /* event streams */
+    ADMIN_STREAMS_MAX = 16, /* The limit on open event streams. */
     ADMIN_BODY_BYTES = 64 * 1024,
     ADMIN_READ_MS = 10000,
     ADMIN_ANSWER_MS = 60000,
     /* When slots are scarce, a client can be evicted after being silent for this long. */
-    ADMIN_SILENT_MS = 100, /* in the middle of a request */
-    ADMIN_STALLED_MS = 250, /* in the middle of a response */
-    ADMIN_PING_MS = 5000, /* keepalive interval of an event stream */
+    ADMIN_SILENT_MS = 100, /* This applies in the middle of a request. */
+    ADMIN_STALLED_MS = 250, /* This applies in the middle of a response. */
+    ADMIN_PING_MS = 5000, /* The keepalive interval of an event stream. */
 };
 
 struct admin_call;
 
 struct admin_http {
     uv_loop_t *loop;
-    struct node *node; /* NULL until the node runs; probes are answered before that */
-    void (*on_turn)(void *owner); /* the node has new events */
-    void (*on_failed)(void *owner, const char *why); /* the server could not start */
+    struct node *node; /* NULL until the node runs. Probes are answered even before that. */
+    void (*on_turn)(void *owner); /* Called after events were passed to the node. */
+    void (*on_failed)(void *owner, const char *why); /* Called if the server cannot start. */
     void *owner;
-    char token[CONF_TOKEN_BYTES]; /* "" = no token is accepted */
-    double start_s; /* the process's start, in seconds since 1970 */
+    char token[CONF_TOKEN_BYTES]; /* If it is empty, no token is accepted. */
+    double start_s; /* When the process started, in seconds since 1970. */
 
     struct addr bound;
     int listener;
-    uv_poll_t first; /* waits for the first connection */
+    uv_poll_t first; /* Waits for the first connection. */
 
     /* The remaining fields are set up when the first connection arrives. */
     struct microhttpd mhd;
-    struct MHD_Daemon *daemon; /* NULL before the first connection */
-    struct admin_call *calls; /* all connections */
+    struct MHD_Daemon *daemon; /* NULL before the first connection. */
+    struct admin_call *calls; /* The list of all connections. */
     size_t calls_count;
     size_t streams_count;
     struct admin_linger linger;
     uv_poll_t poll;
-    uv_timer_t again; /* libmicrohttpd has more to do */
-    uv_timer_t sweep; /* checks the time limits */
+    uv_timer_t again; /* Fires when libmicrohttpd has more work to do. */
+    uv_timer_t sweep; /* Enforces the time limits. */
 };
 
 /* Listens at `at`. The caller sets the callbacks, `owner` and `token`. */
@@ -83,6 +83,6 @@ void admin_http_perform(struct admin_http *self, const struct local_action *acti
 /* Sends the responses that are ready. A node calls this just before it exits. */
 void admin_http_flush(struct admin_http *self);
 
-/* Closes all connections; the node must still exist. May be called twice, and without
- * init for a zeroed struct. */
+/* Closes all connections. The node must still exist. It is safe to call this twice, or on a zeroed
+ * struct that was never initialised. */
 void admin_http_close(struct admin_http *self);

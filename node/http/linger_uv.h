@@ -17,16 +17,16 @@ enum {
 struct admin_lingering;
 
 struct admin_linger {
-    struct admin_lingering *connections[ADMIN_LINGERING_MAX]; /* or NULL */
-    char discarded[64 * 1024]; /* for all reads */
+    struct admin_lingering *connections[ADMIN_LINGERING_MAX]; /* Unused slots are NULL. */
+    char discarded[64 * 1024]; /* All connections read into this buffer. */
 };
 
 /* Keeps reading from a duplicate of `fd`, so that the caller can close `fd` itself. The sending
  * side of the connection has already been shut down. */
 void admin_linger_start(struct admin_linger *linger, uv_loop_t *loop, int fd);
 
-/* Closes the connections that are out of time. */
+/* Closes the connections that have lingered for ADMIN_LINGER_MS. */
 void admin_linger_sweep(struct admin_linger *linger, uint64_t now_ms);
 
-/* Closes all. No effect if there are none. */
+/* Closes all lingering connections. */
 void admin_linger_close(struct admin_linger *linger);

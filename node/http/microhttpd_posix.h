@@ -33,5 +33,6 @@ struct microhttpd {
 #undef MEMBER
 };
 
-/* The library stays loaded until the process ends. ERR_IO if it is not installed. */
+/* Loads the library, which stays loaded until the process exits. Returns ERR_IO if it is not
+ * installed. */
 int microhttpd_load(struct microhttpd *mhd, struct error *err);

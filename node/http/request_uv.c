@@ -146,7 +146,8 @@ static enum MHD_Result respond_answer(struct admin_call *call)
     response = call->self->mhd.create_response_from_callback(
             MHD_SIZE_UNKNOWN, 32 * 1024, read_answer, call, NULL);
     if (call->answer.is_stream) {
-        add_header(call, response, "X-Accel-Buffering", "no"); /* for nginx */
+        /* This stops nginx from buffering the events. */
+        add_header(call, response, "X-Accel-Buffering", "no");
     } else {
         compress_response(call, response);
     }
@@ -274,7 +275,7 @@ static const char *argument(const struct admin_call *call, const char *name)
     return call->self->mhd.lookup_connection_value(call->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
-/* Reads the argument `node`. Returns 0, or the status of an error. */
+/* Parses the query parameter `node`. Returns 0 on success, or an HTTP error status. */
 static unsigned read_node(const struct admin_call *call, uint64_t *id, struct error *err)
 {
     const char *text = argument(call, "node");
@@ -335,7 +336,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     if (!admin_answer_request(&call->answer, call->self->node, now_ms(call), &request)) {
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node has too many clients");
     }
-    call->deadline_ms = UINT64_MAX; /* the node enforces its own timeouts */
+    call->deadline_ms = UINT64_MAX; /* The node enforces its own timeouts. */
     if (call->answer.is_stream) {
         return respond_answer(call);
     }

@@ -26,21 +26,21 @@ enum admin_access {
 };
 
 enum admin_kind {
-    ADMIN_PAGE, /* a file of the console */
-    ADMIN_LIVE, /* the process answers */
-    ADMIN_READY, /* the node is healthy */
-    ADMIN_REQUEST, /* sends `command` to the node */
-    ADMIN_EVENTS, /* sends `command`, and streams the answers as server-sent events */
+    ADMIN_PAGE, /* Serves a file of the web console. */
+    ADMIN_LIVE, /* The liveness probe, which succeeds if the process responds. */
+    ADMIN_READY, /* The readiness probe, which succeeds if the node is healthy. */
+    ADMIN_REQUEST, /* Sends `command` to the node. */
+    ADMIN_EVENTS, /* Sends `command`, and streams the answers as server-sent events. */
 };
 
 struct admin_resource {
     const char *method;
-    const char *path; /* a trailing '/' is followed by the name of a KV entry */
+    const char *path; /* A trailing '/' is followed by the name of a KV entry. */
     enum admin_access access;
     enum admin_kind kind;
     enum request_command command;
-    unsigned failure_status; /* HTTP status for the exit code 1 */
-    const char *type; /* the Content-Type of a page */
+    unsigned failure_status; /* The HTTP status that corresponds to exit code 1. */
+    const char *type; /* The Content-Type of a page. */
     const struct bytes *page;
 };
 
@@ -48,8 +48,8 @@ struct admin_resource {
  * is treated as GET. */
 const struct admin_resource *admin_resource_find(const char *method, const char *path);
 
-/* The methods of the resource, as in the header Allow. False if there is no such
- * resource. */
+/* Lists the methods that the path supports, in the form of an Allow header. Returns false if there
+ * is no such resource. */
 bool admin_resource_methods(const char *path, char methods[static ADMIN_METHODS_BYTES]);
 
 /* Returns the name of the KV entry that follows the resource's path, or nothing if there is

@@ -16,7 +16,8 @@ static uint64_t count_descriptors(void)
     if (directory != NULL) {
         (void)closedir(directory);
     }
-    return count > 3 ? count - 3 : 0; /* ".", ".." and the directory itself */
+    /* Do not count ".", ".." and the directory's own descriptor. */
+    return count > 3 ? count - 3 : 0;
 }
 
 void usage_measure(struct node_process_stats *facts)

@@ -3,5 +3,5 @@
 
 #include "node/core/node.h"
 
-/* Sets all facts except the start time. */
+/* Measures the process, and sets every field except the start time. */
 void usage_measure(struct node_process_stats *facts);

@@ -6,9 +6,9 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    /* the longest frame with a common record */
+    /* The size of a frame that holds one record of SHUFFLE_RECORD_COMMON_MAX bytes. */
     RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_COMMON_MAX,
-    CACHED_BYTES = 256 * 1024, /* of free blocks of each kind */
+    CACHED_BYTES = 256 * 1024, /* A pool caches this much in free blocks for reuse. */
     FIRST_CLIENTS = 8,
     FIRST_STASH_BYTES = 4 * 1024,
 };
@@ -44,6 +44,7 @@ static uint32_t *next_link(struct local *l, enum local_list_name name, uint32_t 
     return client == LOCAL_NO_CLIENT ? &l->lists[name].first : &l->clients[client].links[name].next;
 }
 
+/* Returns the link to the client before `client`, or to the last client of the list. */
 static uint32_t *previous_link(struct local *l, enum local_list_name name, uint32_t client)
 {
     return client == LOCAL_NO_CLIENT ? &l->lists[name].last
@@ -113,6 +114,7 @@ static bool is_idle(const struct local_client *c)
            outbox_is_empty(&c->out);
 }
 
+/* Disconnects the caller that has been idle the longest, if any caller is idle. */
 static void evict_idle_client(struct local *l)
 {
     uint32_t idlest = LOCAL_NO_CLIENT;
@@ -129,7 +131,7 @@ static void evict_idle_client(struct local *l)
     }
 }
 
-/* Doubles the table; false if there is no memory for it. */
+/* Doubles the size of the client table. Returns false if memory runs out. */
 static bool grow_clients(struct local *l)
 {
     uint32_t count = l->clients_count == 0 ? FIRST_CLIENTS : 2 * l->clients_count;
@@ -149,7 +151,7 @@ static bool grow_clients(struct local *l)
     return true;
 }
 
-/* The first free slot, or LOCAL_NO_CLIENT. */
+/* Returns the first free slot, growing the table if necessary, or LOCAL_NO_CLIENT. */
 static uint32_t find_slot(struct local *l)
 {
     uint32_t slot = 0;
@@ -223,7 +225,8 @@ void local_feed(struct local *l, uint32_t client, struct bytes bytes)
     }
 }
 
-/* Sets the role that the first frame requests; false for any other frame. */
+/* Assigns the role that the client's first frame requests. Returns false unless that frame is a
+ * CALL or a valid ATTACH. */
 static bool assign_role(struct local_client *c, const struct frame *frame)
 {
     struct shuffle_wire_attach attach;
@@ -273,7 +276,8 @@ static enum local_input reject_input(struct local *l, uint32_t client)
     return LOCAL_PROTOCOL_ERROR;
 }
 
-/* Reserves memory for a long frame; without memory the client is not read. */
+/* Reserves memory for a long incoming frame. Returns false if none is available, in which case
+ * reading from the client stops until local_retry_reservation succeeds. */
 static bool reserve_long_frame(struct local *l, struct local_client *c)
 {
     bool is_record =
@@ -369,7 +373,9 @@ bool local_retry_reservation(struct local *l, uint32_t client)
            l->clients[client].waits_for_memory && reserve_long_frame(l, touch_client(l, client));
 }
 
-/* Even short frames may exceed the reserve, if many programs get one in the same turn. */
+/* Queues a frame, and returns false if there is no memory for it. The reserve can run out when many
+ * programs receive a frame in the same turn, so a short frame falls back to the memory for long
+ * answers. */
 static bool queue(struct outbox *out, struct outbox_frame frame)
 {
     if (outbox_push(out, &frame) == 0) {
@@ -402,7 +408,8 @@ static bool has_unread_answers(const struct local_client *c)
     return c->role == LOCAL_CALLER && c->out.copied_bytes > LOCAL_UNREAD_BYTES;
 }
 
-/* Returns true if the rest of the reserve is for frames to attached programs. */
+/* Returns true if more than half of the reserve is in use. The remainder is kept for sources and
+ * sinks. */
 static bool is_reserve_low(const struct local *l)
 {
     return l->reserve.used_bytes > LOCAL_RESERVE_BYTES / 2;
@@ -474,8 +481,8 @@ static bool is_overloaded(const struct local *l)
     return local_is_full(l) || l->answers.used_bytes > LOCAL_ANSWERS_BYTES / 2;
 }
 
-/* How long the client may still take to send its first frame, or to take an answer;
- * UINT64_MAX if it does neither. */
+/* Returns the time limit for a client that has yet to send its first frame or to read an answer.
+ * Returns UINT64_MAX if no limit applies. */
 static uint64_t timeout_ms(const struct local *l, const struct local_client *c)
 {
     bool is_new = c->role == LOCAL_NEW;
@@ -527,7 +534,8 @@ uint64_t local_deadline_ms(const struct local *l)
     return deadline;
 }
 
-/* The client's next action; closing comes first. */
+/* Produces the client's next action, and returns false if it has none. Closing takes precedence
+ * over writing and reading. */
 static bool next_action_of(struct local *l, uint32_t i, struct local_action *action)
 {
     struct local_client *c = &l->clients[i];
@@ -554,8 +562,8 @@ static bool next_action_of(struct local *l, uint32_t i, struct local_action *act
     return false;
 }
 
-/* Takes a client without an action off the lists. Its state may have changed since it was
- * put there. */
+/* Removes a client that has no more actions from LOCAL_CHANGED. Its state may have changed, so this
+ * also decides again whether it belongs in LOCAL_TIMED. */
 static void update_lists(struct local *l, uint32_t i)
 {
     remove_from_list(l, LOCAL_CHANGED, i);

@@ -6,7 +6,8 @@ enum {
     BUILD_LIBRARIES_BYTES = 512,
 };
 
-/* "1a2b3c4d5e6f", with "-dirty" if the sources differ from it, or "unknown". */
+/* Returns the Git commit that was built, such as "1a2b3c4d5e6f", or "unknown". The suffix "-dirty"
+ * means that the sources had uncommitted changes. */
 const char *build_commit(void);
 
 /* Lists the loaded libraries, one per line, as in "libuv 1.44.2\n…". inih cannot report its

@@ -1,5 +1,6 @@
 /* WEFT_COMMIT comes from a header that node/program/version.cmake writes. A static executable
- * names the versions of Debian's packages, which tell security updates apart. */
+ * reports the versions of the Debian packages that it was built from, which show whether it
+ * includes a security update. */
 #include "node/program/build.h"
 
 #include <json-c/json.h>
@@ -30,7 +31,7 @@ const char *build_libraries(char text[static BUILD_LIBRARIES_BYTES])
 
 const char *build_libraries(char text[static BUILD_LIBRARIES_BYTES])
 {
-    unsigned xxhash = XXH_versionNumber(); /* 801 is 0.8.1 */
+    unsigned xxhash = XXH_versionNumber(); /* For example, 801 means 0.8.1. */
     struct microhttpd mhd;
     bool has_mhd = microhttpd_load(&mhd, NULL) == 0;
 

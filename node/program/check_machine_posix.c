@@ -114,7 +114,8 @@ static void check_data_dir(struct settings *s)
     }
 }
 
-/* Permissions are not checked: the node may have another user than this command. */
+/* Checks that node.data_dir is a directory on a writable file system. Permissions are not checked,
+ * because the node may run as a different user than this command. */
 static void check_writable(struct settings *s)
 {
     const char *dir = s->conf.node.data_dir;

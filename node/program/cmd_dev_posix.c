@@ -28,9 +28,9 @@
 enum {
     POLL_MS = 50,
     ANSWER_MS = 1000,
-    STOP_MS = 10000, /* a node leaves its cluster within 8 seconds */
+    STOP_MS = 10000, /* A node leaves its cluster within 8 seconds. */
     LINE_BYTES = 1024,
-    WORD_BYTES = 1024, /* a path, quoted for the shell */
+    WORD_BYTES = 1024, /* Room for a path that is quoted for the shell. */
 };
 
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
@@ -67,7 +67,7 @@ static void block_stop_signals(struct dev *d)
         (void)sigaddset(&d->stop_signals, SIGHUP);
     }
     (void)sigprocmask(SIG_BLOCK, &d->stop_signals, NULL);
-    (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action */
+    (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action. */
 }
 
 /* Waits for up to POLL_MS. Returns true if the user has asked to stop. */
@@ -211,7 +211,7 @@ static bool sees_all_members(const struct dev *d, unsigned node)
     return sees_all;
 }
 
-/* The last line of the node's log has the reason. */
+/* Reports a node that did not start, quoting the last line of its log, which has the reason. */
 static int explain_failed_start(const struct dev *d, unsigned node, struct error *err)
 {
     char path[DEV_PATH_BYTES];
@@ -380,7 +380,7 @@ static bool wait_for_nodes(struct dev *d)
 static int stop_cluster(struct dev *d)
 {
     signal_nodes(d, SIGTERM);
-    signal_nodes(d, SIGCONT); /* the user may have paused a node */
+    signal_nodes(d, SIGCONT); /* The user may have paused a node. */
     if (wait_for_nodes(d)) {
         return CLI_EXIT_DONE;
     }

@@ -11,7 +11,7 @@
 #include "node/program/check_machine_posix.h"
 
 enum {
-    QUOTED_BYTES = 4096, /* one mistake, or a path, as JSON */
+    QUOTED_BYTES = 4096, /* Room for one error message or path, quoted as JSON. */
 };
 
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */

@@ -19,7 +19,7 @@
 
 enum {
     COMMAND_BYTES = 16 * 1024,
-    SEED_MAX = 1000000, /* limit for random seeds, which keeps them easy to type */
+    SEED_MAX = 1000000, /* The limit for random seeds, which keeps them easy to type. */
     WORKERS_MAX = 64,
 };
 
@@ -31,7 +31,7 @@ struct worker {
 
 struct sim {
     const struct cli *cli;
-    struct scenario scenario; /* flags override it */
+    struct scenario scenario; /* Command-line flags override its values. */
     struct conf conf;
     struct node_options like;
     struct scenario_nodes only;
@@ -160,7 +160,7 @@ static int start_workers(struct sim *sim)
     return code;
 }
 
-/* The command that repeats the run. */
+/* Writes the command line that reproduces the run with this seed. */
 static void write_replay(const struct sim *sim, uint64_t seed, char text[COMMAND_BYTES])
 {
     static const enum cli_flag_id flags[] = {CLI_CONFIG, CLI_ONLY, CLI_UNTIL};

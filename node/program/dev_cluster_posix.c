@@ -79,7 +79,7 @@ unsigned dev_cluster_console_port(const struct dev_cluster *c, unsigned node)
     return port_of(c, node, CONSOLE_PORT);
 }
 
-/* Sets errno if the result is false. */
+/* Returns true if the port is free on loopback, and otherwise sets errno. */
 static bool can_bind(int type, unsigned port)
 {
     const struct sockaddr_in address = {.sin_family = AF_INET,
@@ -283,7 +283,7 @@ static int check_paths(
     return code;
 }
 
-/* A command that reads the file meanwhile sees the old or the new settings. */
+/* Replaces the file atomically, so that a concurrent command never reads partial settings. */
 static int replace_settings(
         const struct dev_cluster *c, unsigned node, const char *text, struct error *err)
 {

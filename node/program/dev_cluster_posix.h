@@ -19,18 +19,18 @@
 #include "clients/protocol/socket_path_posix.h"
 
 enum {
-    DEV_PATH_BYTES = PATH_MAX + 32, /* a directory and one of our file names */
+    DEV_PATH_BYTES = PATH_MAX + 32, /* Room for a directory and one of our file names. */
 };
 
 struct dev_cluster {
-    const char *dir; /* as the user wrote it */
+    const char *dir; /* The directory as the user wrote it. */
     char absolute_dir[PATH_MAX];
-    int dir_fd; /* locked, so that only one `weft dev` uses the directory */
-    int starting_fd; /* see socket_path_hold; -1 once the cluster is ready */
+    int dir_fd; /* It is locked, so that only one `weft dev` uses the directory. */
+    int starting_fd; /* Makes other commands wait (see socket_path_hold), or -1 once ready. */
     unsigned nodes_count;
     unsigned first_port;
     char name[CONF_NAME_BYTES];
-    char socket[SOCKET_PATH_BYTES]; /* the socket of node 1 */
+    char socket[SOCKET_PATH_BYTES]; /* The socket of node 1. */
 };
 
 /* Creates or reuses the directory, chooses free ports and writes the settings. Other
@@ -49,5 +49,5 @@ const char *dev_cluster_socket(
 
 unsigned dev_cluster_console_port(const struct dev_cluster *c, unsigned node);
 
-/* The process that runs this node, whoever started it, or 0 if there is none. */
+/* Returns the process that runs this node, whoever started it, or 0 if there is none. */
 pid_t dev_cluster_pid(const struct dev_cluster *c, unsigned node);

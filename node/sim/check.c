@@ -28,18 +28,19 @@
  *  15  no key of an at-most-once stage has two owners at a time, unless nodes were cut off or
  *      paused
  *
- * This file has 1 to 4, 8, 12 and 14 (datagrams: network.c); check_checkpoints.c has 5 to 7
- * and 9; check_gossip.c has 10 and 11; check_owners.c has 15. Scenarios have no committing
- * stages: 13 is in tests/sim/commits/check.c, and agreement.h beside it lists the invariants of the
+ * This file checks invariants 1 to 4, 8, 12 and 14, except that network.c checks the size of
+ * datagrams. check_checkpoints.c checks 5 to 7 and 9, check_gossip.c checks 10 and 11, and
+ * check_owners.c checks 15. Scenarios have no exactly-once stages, so 13 is checked in
+ * tests/sim/commits/check.c, and agreement.h in the same folder lists the invariants of the
  * voters.
  *
- * Above WORLD_SMALL_NODES nodes, 1 is checked once per gossip interval and node. Checks
- * 10 and 11 use tables of fixed size: an evicted entry can hide a violation, but never
- * causes a report. */
+ * Above WORLD_SMALL_NODES nodes, invariant 1 is checked once per gossip interval and node. Checks
+ * 10 and 11 use tables of fixed size: an evicted entry can hide a violation, but never causes a
+ * report. */
 #include "node/sim/internal.h"
 
 enum {
-    LONG_CHECKS = 16, /* checks per gossip interval that visit every KV entry */
+    LONG_CHECKS = 16, /* The expensive checks run this many times per gossip interval. */
 };
 
 /* --- cores and bounds ------------------------------------------------------------ */

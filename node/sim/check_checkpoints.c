@@ -3,9 +3,9 @@
 #include "node/sim/internal.h"
 
 enum {
-    END_MS = 2000, /* time that a checkpoint may take beyond its deadline */
-    LATE_US = 20000, /* time by which a turn may begin after its timer is due */
-    HISTORY_CHECKED = 4, /* how many of the latest history entries are checked */
+    END_MS = 2000, /* The time that a checkpoint may take beyond its deadline. */
+    LATE_US = 20000, /* The time by which a turn may begin after its timer is due. */
+    HISTORY_CHECKED = 4, /* How many of the latest history entries are checked. */
 };
 
 /* --- attempts ----------------------------------------------------------------------- */
@@ -21,7 +21,8 @@ static struct world_attempt *find_attempt(const struct world *w, uint64_t checkp
     return NULL;
 }
 
-/* The id contains the leader, its generation and the epoch. */
+/* Returns the attempt with this id, adding it if it is new. The id is derived from the leader, its
+ * generation and the epoch. */
 static struct world_attempt *find_or_add(
         struct world *w, uint64_t checkpoint, uint64_t leader, uint64_t epoch)
 {
@@ -159,7 +160,8 @@ bool world_is_committed(const struct world *w, uint64_t checkpoint)
 
 /* --- acks ---------------------------------------------------------------------------- */
 
-/* Each epoch is acked once, in ascending order; with a data_dir also across generations. */
+/* Checks that a node acks each epoch once, in ascending order. With a data directory, that must
+ * also hold across generations. */
 static void check_epoch(
         struct world *w, struct world_node *n, uint64_t generation, const struct control_ack *ack)
 {
@@ -252,7 +254,7 @@ void world_check_key(struct world *w, struct world_node *n, const struct kv_entr
     }
 }
 
-/* --- ledgers ----------------------------------------------------------------------------- */
+/* --- checkpoint histories --- */
 
 static void check_deadline(
         struct world *w, const struct world_node *n, const struct checkpoint_entry *e)

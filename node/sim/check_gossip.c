@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "node/sim/internal.h"
 
-/* The fact that these numbers identify; its value is 0 if it is new. */
+/* Returns the table slot for the fact that `parts` identify. The value of a new fact is 0. */
 static struct world_fact *fact_of(struct world *w, const uint64_t *parts, size_t size)
 {
     uint64_t hash = hash_xxh3(bytes_of(parts, size)) | 1;

@@ -51,7 +51,7 @@ static void compare(
     const struct shuffle_placement *p = &a->placement;
     const struct shuffle_placement *q = &b->placement;
 
-    /* By rendezvous hashing, absent sinks move no keys of the present ones. */
+    /* With rendezvous hashing, an absent sink does not affect the keys of the other sinks. */
     if (p->id == q->id || (is_covered(w, p, q) && is_covered(w, q, p))) {
         return;
     }

@@ -4,7 +4,7 @@
 
 enum {
     SEGMENT_MAX_BYTES = 16 * 1024,
-    RETRY_US = 800000, /* retransmission timeout for a connect or for data */
+    RETRY_US = 800000, /* The retransmission timeout for a connect or for data. */
 };
 
 /* --- byte queues ------------------------------------------------------------- */
@@ -43,13 +43,13 @@ struct world_endpoint *world_peer_endpoint(const struct world_endpoint *end)
     return &end->conn->ends[end == &end->conn->ends[0] ? 1 : 0];
 }
 
-/* The node has moved away from the address of this endpoint. */
+/* Returns true if the node no longer has the address of this endpoint. */
 static bool is_orphaned(const struct world *w, const struct world_endpoint *end)
 {
     return w->nodes[end->node]->address != end->address;
 }
 
-/* Bytes from this endpoint arrive at no system, or at one that does not answer. */
+/* Returns true if bytes from this endpoint reach no host, or a host that does not answer. */
 static bool is_unreachable(const struct world *w, const struct world_endpoint *end)
 {
     const struct world_endpoint *other = world_peer_endpoint(end);
@@ -78,7 +78,7 @@ static void add_end(struct world_node *n, struct world_endpoint *end)
     n->ends = end;
 }
 
-/* The answer to a connect. */
+/* Completes a connection attempt, or retries it later if the network blocks it. */
 static void on_answer(struct world *w, const struct world_event *event)
 {
     struct world_endpoint *end = event->end;
@@ -86,7 +86,7 @@ static void on_answer(struct world *w, const struct world_event *event)
     struct world_node *target;
 
     if (end->state != WORLD_END_CONNECTING) {
-        return; /* the node has given up connecting */
+        return; /* The node has given up connecting. */
     }
     if (is_unreachable(w, end) || is_unreachable(w, other)) {
         schedule(w, w->now_us + RETRY_US, on_answer, end, 0);
@@ -174,7 +174,7 @@ static size_t least(size_t a, size_t b)
     return a < b ? a : b;
 }
 
-/* Moves what has arrived into the other end's buffer, as far as there is room. */
+/* Moves the bytes that have arrived into the peer's receive buffer, as far as they fit. */
 static void deliver(struct world *w, struct world_endpoint *end)
 {
     struct world_endpoint *other = world_peer_endpoint(end);
@@ -187,7 +187,7 @@ static void deliver(struct world *w, struct world_endpoint *end)
     end->arrived_bytes -= bytes.size;
     other->is_at_end = end->has_ended && end->outbound.size == 0;
     world_wake(w, w->nodes[other->node]);
-    /* An ack needs the way back. */
+    /* The acknowledgement is lost if the opposite direction is cut. */
     if (is_unreachable(w, other)) {
         end->unacked_bytes += bytes.size;
         return;

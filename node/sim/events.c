@@ -6,8 +6,8 @@
 #include "node/sim/internal.h"
 
 enum {
-    STRIDE_MS = 20, /* between two evaluations of a condition */
-    STEPS_PER_MOMENT_MAX = 1000000, /* per node; more indicates a busy loop */
+    STRIDE_MS = 20, /* The time between two evaluations of a condition. */
+    STEPS_PER_MOMENT_MAX = 1000000, /* More steps per node at one instant indicate a busy loop. */
 };
 
 /* Turns are numbered from here, so that they sort after other events. */

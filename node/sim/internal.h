@@ -12,18 +12,18 @@
 #include "node/sim/world.h"
 
 enum {
-    WORLD_BEGIN_US = 1000000, /* so that 0 is never a valid time */
-    WORLD_SOCKET_MAX = 200, /* datagrams in the receive buffer of a node */
-    WORLD_LOCAL_BYTES = 208 * 1024, /* buffer of a local socket, each way */
-    WORLD_READ_BYTES = 128 * 1024, /* size of one read */
+    WORLD_BEGIN_US = 1000000, /* Time starts here, so that 0 is never a valid time. */
+    WORLD_SOCKET_MAX = 200, /* The number of datagrams that a node's receive buffer holds. */
+    WORLD_LOCAL_BYTES = 208 * 1024, /* The buffer size of a local socket, in each direction. */
+    WORLD_READ_BYTES = 128 * 1024, /* The size of one read. */
     WORLD_SCRATCH_BYTES = 512 * 1024,
-    WORLD_DECISIONS_MAX = 64, /* decisions stored in a data_dir */
+    WORLD_DECISIONS_MAX = 64, /* The number of decisions that a data directory holds. */
     /* The longest delay from an input to the turn that processes it. */
     WORLD_DELAY_US = 60,
 };
 
-/* Returns `items` with room for one more than `count`. The capacity is the next power of
- * two, so it changes only when `count` is one. */
+/* Makes room in an array for one more item than `count`, and returns the array. It is reallocated
+ * only when `count` is zero or a power of two, so no capacity needs to be stored. */
 static inline void *grow(void *items, size_t count, size_t item_bytes)
 {
     return (count & (count - 1)) == 0 ? xrealloc(items, (2 * count + 1) * item_bytes) : items;
@@ -32,8 +32,8 @@ static inline void *grow(void *items, size_t count, size_t item_bytes)
 /* A byte queue. */
 struct world_bytes {
     uint8_t *data;
-    size_t at; /* offset of the first byte */
-    size_t size; /* bytes queued, starting at `at` */
+    size_t at; /* The offset of the first byte. */
+    size_t size; /* The bytes queued, starting at `at`. */
     size_t capacity;
 };
 
@@ -48,7 +48,7 @@ static inline struct bytes world_bytes_view(const struct world_bytes *b)
 /* --- events --- */
 
 struct world_packet {
-    uint64_t from; /* the sending node, which may have moved since */
+    uint64_t from; /* The sending node, which may have moved since. */
     uint64_t from_address;
     uint64_t to_address;
     size_t size;
@@ -60,8 +60,8 @@ struct world_write {
     /* NODE_STORE_DECISION, _RESERVATION, _COMMITS or _VALUES */
     enum node_action_type type;
     struct checkpoint_decision decision;
-    uint64_t epoch; /* the epoch to reserve */
-    char *text; /* owned */
+    uint64_t epoch; /* The epoch to reserve. */
+    char *text; /* The write owns this text. */
 };
 
 struct world_event;
@@ -69,51 +69,51 @@ typedef void world_handler(struct world *w, const struct world_event *event);
 
 struct world_event {
     uint64_t due_us;
-    uint64_t number; /* orders events of the same time */
+    uint64_t number; /* Orders the events that are due at the same time. */
     world_handler *handler;
-    struct world_packet *packet; /* owned */
+    struct world_packet *packet; /* The event owns this packet. */
     struct world_endpoint *end;
-    size_t bytes; /* number of bytes that arrive */
-    size_t about; /* a program's number, or another argument for the handler */
+    size_t bytes; /* The number of bytes that arrive. */
+    size_t about; /* A program's number, or another argument for the handler. */
     uint64_t node;
-    uint64_t life; /* the node's `life` when the event was created */
+    uint64_t life; /* The node's `life` when the event was created. */
     struct world_write write;
-    bool is_good; /* the write succeeds */
+    bool is_good; /* The write succeeds. */
 };
 
 /* --- connections --- */
 
 enum world_endpoint_state {
     WORLD_END_CONNECTING,
-    WORLD_END_CONNECTED, /* connected; the node must be notified */
-    WORLD_END_REFUSED, /* refused; the node must be notified */
-    WORLD_END_BACKLOG, /* waits to be accepted */
+    WORLD_END_CONNECTED, /* The connection is established, but the node does not know yet. */
+    WORLD_END_REFUSED, /* The connection was refused, but the node does not know yet. */
+    WORLD_END_BACKLOG, /* The connection waits to be accepted. */
     WORLD_END_UP,
-    WORLD_END_PEER_CLOSED, /* closed or refused by the other side, and the node knows */
-    WORLD_END_CLOSED, /* closed here, or the process has died */
+    WORLD_END_PEER_CLOSED, /* The peer closed or refused it, and the node knows that. */
+    WORLD_END_CLOSED, /* This side has closed it, or its process has died. */
 };
 
 struct world_endpoint {
     struct world_conn *conn;
-    struct world_endpoint *next; /* the next endpoint of the same node */
-    uint64_t address; /* the node's address when it connected */
+    struct world_endpoint *next; /* The next endpoint of the same node. */
+    uint64_t address; /* The node's address when it connected. */
     enum world_endpoint_state state;
     uint64_t node;
-    uint32_t link; /* its number in the node's pool */
-    bool is_read; /* the node reads from it */
-    bool has_output; /* the node has output for it */
+    uint32_t link; /* Its number in the node's pool. */
+    bool is_read; /* The node reads from it. */
+    bool has_output; /* The node has output for it. */
 
     /* Data for the other endpoint. */
-    struct world_bytes outbound; /* written, and not received yet */
+    struct world_bytes outbound; /* Bytes that were written, but that the peer has not received. */
     /* Bytes of `outbound` that have reached the other host, which may have no room for them yet. */
     size_t arrived_bytes;
-    size_t unacked_bytes; /* received, but the way back is cut */
-    uint64_t free_us; /* when the link has sent the latest bytes */
-    uint64_t due_us; /* when the latest bytes arrive */
-    uint64_t retry_at_us; /* time of the next retransmission after a cut */
+    size_t unacked_bytes; /* Bytes that were received, but whose acks are blocked by a cut. */
+    uint64_t free_us; /* When the link finishes sending the bytes written so far. */
+    uint64_t due_us; /* When the latest bytes arrive. */
+    uint64_t retry_at_us; /* The time of the next retransmission after a cut. */
     bool has_ended;
 
-    /* Received and not read yet. */
+    /* Data that has been received, but that the node has not read yet. */
     struct world_bytes inbound;
     bool is_at_end;
     bool is_reset;
@@ -121,8 +121,8 @@ struct world_endpoint {
 
 struct world_conn {
     struct world_conn *next;
-    struct world_endpoint ends[2]; /* ends[0] has connected to ends[1] */
-    size_t events; /* pending events that refer to this connection */
+    struct world_endpoint ends[2]; /* ends[0] has connected to ends[1]. */
+    size_t events; /* The pending events that refer to this connection. */
 };
 
 /* --- nodes --- */
@@ -139,12 +139,12 @@ enum world_phase {
 struct world_store {
     uint64_t generation;
     uint64_t first_generation;
-    struct checkpoint_decision decisions[WORLD_DECISIONS_MAX]; /* a ring */
+    struct checkpoint_decision decisions[WORLD_DECISIONS_MAX]; /* A ring buffer. */
     size_t decisions_written;
     uint64_t reserved_epoch;
     char *commits;
     char *values;
-    bool was_lost; /* the contents have been lost at least once */
+    bool was_lost; /* The contents have been lost at least once. */
 };
 
 /* The latest epoch that a node has acked. */
@@ -156,56 +156,56 @@ struct world_acked {
 
 struct world_traffic {
     uint64_t packets;
-    uint64_t bytes; /* payload only */
+    uint64_t bytes; /* Headers are not counted. */
 };
 
 struct world_node {
-    struct node core; /* valid while `is_up` */
+    struct node core; /* Valid while `is_up`. */
     struct world *world;
     uint64_t number;
-    struct node_options settings; /* the options of its latest process */
-    uint64_t address; /* 0: none */
+    struct node_options settings; /* The options of its latest process. */
+    uint64_t address; /* The number of the node's address, or 0 if it has none. */
     bool was_at_address; /* The node was at its advertised address when it was last reached. */
-    uint64_t first_seed; /* its seeds are the nodes from this number on */
+    uint64_t first_seed; /* Its seeds are the nodes from this number on. */
     size_t seeds_count;
     bool is_up;
-    bool is_starting; /* the node has yet to start for the first time */
+    bool is_starting; /* The node has yet to start for the first time. */
     bool is_paused;
-    bool is_frozen; /* implies `is_paused` */
-    uint64_t frozen_us; /* when it was frozen */
-    bool is_lost; /* its host is down */
-    uint64_t life; /* counts the processes that the node has run */
-    uint64_t first_generation; /* the generation with which this process started */
-    uint64_t clock_us; /* its monotonic clock minus the world's time */
-    int64_t wall_ms; /* error of its wall clock */
+    bool is_frozen; /* Implies `is_paused`. */
+    uint64_t frozen_us; /* When it was frozen. */
+    bool is_lost; /* Its host is down. */
+    uint64_t life; /* Counts the processes that the node has run. */
+    uint64_t first_generation; /* The generation with which this process started. */
+    uint64_t clock_us; /* Its monotonic clock minus the world's time. */
+    int64_t wall_ms; /* The error of its wall clock. */
     struct world_store store;
     bool disk_hangs;
     bool disk_fails;
 
     enum world_phase phase;
-    bool is_draining; /* the core may have actions */
-    uint64_t loop_us; /* the cached time of its event loop */
-    uint64_t due_ms; /* when its timer is due, on its own clock */
-    uint64_t wake_us; /* when its next turn begins, in world time */
+    bool is_draining; /* The core may have actions. */
+    uint64_t loop_us; /* The cached time of its event loop. */
+    uint64_t due_ms; /* When its timer is due, on its own clock. */
+    uint64_t wake_us; /* When its next turn begins, in world time. */
 
     struct world_packet *socket[WORLD_SOCKET_MAX];
     size_t socket_count;
     struct world_endpoint *ends;
     /* The data of the latest read, which the core borrows until it has no more actions. */
     uint8_t *input;
-    struct world_program *first_client; /* the list of connected programs */
+    struct world_program *first_client; /* The list of connected programs. */
     bool has_sigterm;
 
     /* A fault to inject within a turn, after `strike_after` more effects, or NULL. */
     void (*strike)(struct world *w, uint64_t node);
     uint64_t strike_after;
 
-    struct world_traffic traffic; /* datagrams that it has sent */
-    size_t late_reports; /* how often it noticed that it may have been declared dead */
+    struct world_traffic traffic; /* The datagrams that it has sent. */
+    size_t late_reports; /* How often it noticed that it may have been declared dead. */
 
     /* State of the invariant checks. */
-    uint64_t resumed_us; /* end of the latest pause */
-    uint64_t checked_us; /* when the next long checks are due */
+    uint64_t resumed_us; /* The end of the latest pause. */
+    uint64_t checked_us; /* When the expensive checks are next due. */
     struct world_acked acked;
 };
 
@@ -231,53 +231,55 @@ struct world_program {
     enum world_role role;
     enum world_program_state state;
     uint64_t node;
-    size_t number; /* in the order of creation */
+    size_t number; /* Programs are numbered in the order of their creation. */
     char stage[WORLD_STAGE_BYTES];
-    char text[WORLD_TEXT_BYTES]; /* the latest message or JSON */
+    char text[WORLD_TEXT_BYTES]; /* The latest message or JSON. */
     /* Records that a source has sent, including those committed earlier under its name. */
     uint64_t sent;
-    char name[WORLD_STAGE_BYTES]; /* the source's name; "" = none */
-    size_t origin; /* the first source with this name; or the program itself */
-    uint64_t base; /* records that were committed under the name before */
-    uint64_t resumed_at; /* the part of `base` that precedes the committed position */
-    /* In an origin: the most records that any source with this name has sent. */
+    char name[WORLD_STAGE_BYTES]; /* The source's name, or an empty string. */
+    size_t origin; /* The first source with this name, which may be this program. */
+    uint64_t base; /* The records that were committed under the name before. */
+    uint64_t resumed_at; /* The part of `base` that precedes the committed position. */
+    /* The most records that any source with this name has sent. Only the origin maintains it. */
     uint64_t last;
-    uint64_t taken; /* records that a sink, or at its end a source, has acked */
-    struct world_record *records; /* the records that a sink has received */
+    /* The number of records that a sink has acknowledged. For a source that has ended, it is the
+     * number of its records that were acknowledged. */
+    uint64_t taken;
+    struct world_record *records; /* The records that a sink has received. */
     size_t records_count;
     struct world_mark *marks;
     size_t marks_count;
-    size_t lost_sources; /* lost sources that were reported to a sink */
+    size_t lost_sources; /* The lost sources that were reported to a sink. */
 
-    struct world_program *next; /* the next connected program of the same node */
-    bool is_accepted; /* the node has accepted the connection */
-    uint32_t client; /* its client number in the node */
-    bool is_read; /* the process reads from it */
-    bool is_cut_off; /* the node has closed the connection */
+    struct world_program *next; /* The next connected program of the same node. */
+    bool is_accepted; /* The node has accepted the connection. */
+    uint32_t client; /* Its client number in the node. */
+    bool is_read; /* The node is reading from this program. */
+    bool is_cut_off; /* The node has closed the connection. */
     /* It was excluded from a checkpoint, after which an exactly-once sink attaches again. */
     bool is_excluded;
     struct world_handlers on;
-    void *owner; /* context for the handlers */
+    void *owner; /* The context for the handlers. */
     bool hangs;
-    bool has_drained; /* has sent MARK with DRAIN */
-    uint64_t at_us; /* time of its next step; UINT64_MAX: none */
+    bool has_drained; /* The source has sent its final MARK, with the DRAIN flag. */
+    uint64_t at_us; /* The time of its next step, or UINT64_MAX. */
     struct world_bytes to_node;
     struct world_bytes from_node;
 
-    uint64_t records_max; /* records that a source will send; UINT64_MAX: no limit */
+    uint64_t records_max; /* The number of records to send, or UINT64_MAX for no limit. */
     uint64_t pace_us;
     size_t record_bytes;
-    uint64_t keys; /* number of keys that its records cycle through; 0: all keys differ */
-    uint64_t next_us; /* when the next record is due */
+    uint64_t keys; /* The number of keys that its records cycle through, or 0 if all differ. */
+    uint64_t next_us; /* When the next record is due. */
     size_t window_bytes;
     uint64_t taken_bytes;
 
     /* State of the invariant checks. */
-    uint64_t *nexts; /* in a sink: the lowest valid record number, by source */
+    uint64_t *nexts; /* For a sink, the lowest record number that may come next from each source. */
     size_t nexts_count;
-    bool *seen; /* in a source: which of its records have arrived */
+    bool *seen; /* For a source, which of its records have arrived at a sink. */
     uint64_t delivered;
-    uint64_t lacking_epoch; /* a committed epoch that lacks records; 0: none */
+    uint64_t lacking_epoch; /* A committed epoch that lacks some of its records, or 0. */
 };
 
 /* --- the world --- */
@@ -293,46 +295,46 @@ struct world_listed {
 struct world_attempt {
     uint64_t leader;
     uint64_t epoch;
-    uint64_t number; /* the attempt's number; 0: no Prepare was seen */
+    uint64_t number; /* The attempt's number, or 0 if no Prepare was seen. */
     uint64_t checkpoint;
     struct world_listed *members;
     size_t members_count;
-    enum shuffle_outcome_code outcome; /* 0: unknown */
+    enum shuffle_outcome_code outcome; /* 0 while the outcome is unknown. */
 };
 
 struct world_fact {
-    uint64_t hash; /* 0: free */
+    uint64_t hash; /* 0 marks a free slot. */
     uint64_t value;
 };
 
 /* The state of the network in one direction between two nodes. */
 struct world_pair {
-    bool has_link; /* if false, the link of the world's options applies */
+    bool has_link; /* If false, the link of the world's options applies. */
     struct world_link link;
     bool is_cut;
     bool is_tcp_cut;
-    bool is_in_burst; /* datagrams are being lost */
-    uint64_t free_us; /* when the queue of a link with limited bandwidth is empty */
+    bool is_in_burst; /* Datagrams are being lost. */
+    uint64_t free_us; /* When the queue of a link with limited bandwidth is empty. */
 };
 
 struct world {
     struct world_options options;
-    uint64_t interval_ms; /* the gossip interval */
+    uint64_t interval_ms; /* The gossip interval. */
     struct prng rng;
-    struct prng caller_rng; /* for the caller, from the same seed */
+    struct prng caller_rng; /* A separate generator for the caller, derived from the same seed. */
     uint64_t now_us;
     bool shares_ids; /* Two nodes have the same id, so checkpoints are not checked. */
     /* Two processes have the same id and generation, so KV entries are not checked. */
     bool repeats_ids;
     bool has_forger; /* A test forges messages, so only the cores and the bounds are checked. */
-    struct world_node **nodes; /* by number */
-    uint64_t *at; /* by address: the node there, or 0 */
-    struct world_event *heap; /* the earliest first */
+    struct world_node **nodes; /* Indexed by node number. */
+    uint64_t *at; /* Maps each address to the node that has it, or to 0. */
+    struct world_event *heap; /* A binary heap with the earliest event first. */
     size_t heap_count;
     uint64_t next_number;
 
     struct world_pair *pairs;
-    bool was_split; /* a node was cut off or paused */
+    bool was_split; /* A node was cut off or paused. */
 
     struct world_conn *conns;
     struct world_program **programs;
@@ -345,12 +347,12 @@ struct world {
     struct world_attempt *attempts;
     size_t attempts_count;
     size_t commits;
-    uint64_t committed_epoch; /* the highest committed epoch; 0: none */
-    struct control_memory control; /* memory for parsing control messages */
-    struct world_fact *facts; /* hash table of facts about KV entries */
+    uint64_t committed_epoch; /* The highest committed epoch, or 0. */
+    struct control_memory control; /* The memory for parsing control messages. */
+    struct world_fact *facts; /* The hash table of facts about KV entries. */
     size_t facts_count;
 
-    void *test_data; /* belongs to tests/sim/harness.h; freed with the world */
+    void *test_data; /* It belongs to tests/sim/harness.h, and is freed with the world. */
     /* Filters the datagrams that a node receives, for tests; may be NULL. */
     bool (*accepts)(struct world *w, struct world_node *n, const struct world_packet *packet);
 };
@@ -366,13 +368,13 @@ static inline uint64_t world_random(struct world *w, uint64_t most)
     return most == 0 ? 0 : prng_below(&w->rng, most + 1);
 }
 
-/* True with this probability. */
+/* Returns true with the probability `share`. */
 static inline bool world_random_bool(struct world *w, double share)
 {
     return share > 0.0 && prng_unit(&w->rng) < share;
 }
 
-/* The program has exited or died, and closed its socket. */
+/* Returns true if the program has exited or died, which closes its socket. */
 static inline bool world_has_ended(const struct world_program *c)
 {
     return c->state >= WORLD_DONE;
@@ -385,7 +387,7 @@ static inline uint64_t world_clock_ms(const struct world_node *n)
 
 /* --- world.c --- */
 
-/* `node` 0: the event concerns no single node. */
+/* Prints a line of the trace. `node` is 0 if the event does not concern a single node. */
 void world_trace(const struct world *w, uint64_t node, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 /* Reports a violated invariant and aborts. */
@@ -403,7 +405,8 @@ void world_check_owners(const struct world *w, const struct world_node *n);
 /* --- events.c --- */
 
 void world_free_events(struct world *w);
-/* Adds an event; the caller sets its other fields at once. */
+/* Schedules an event. The caller must fill in its other fields immediately, because the pointer is
+ * only valid until the heap changes. */
 struct world_event *world_at(struct world *w, uint64_t due_us, world_handler *handler);
 /* Sets the time of the node's next turn. Call it also after `is_up` or `is_paused`
  * has changed. */
@@ -430,14 +433,14 @@ void world_send(
 
 struct world_endpoint *world_peer_endpoint(const struct world_endpoint *end);
 void world_connect(struct world *w, struct world_node *from, uint32_t link, const struct addr *to);
-/* Free bytes in the send buffer. */
+/* Returns the free space in the endpoint's send buffer. */
 size_t world_send_space(const struct world *w, const struct world_endpoint *end);
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes);
 /* Shuts down the sending side after the bytes that have been written. */
 void world_shutdown_output(struct world *w, struct world_endpoint *end);
-/* The node has read `bytes`. */
+/* Removes the bytes that the node has read from the endpoint's receive buffer. */
 void world_consume_input(struct world *w, struct world_endpoint *end, size_t bytes);
-/* As close(2). */
+/* Closes an endpoint as close(2) would. Unread input causes a reset. */
 void world_close_endpoint(struct world *w, struct world_endpoint *end);
 /* Discards an endpoint without notifying the other side, because its host is lost. */
 void world_discard_endpoint(struct world *w, struct world_endpoint *end);
@@ -455,9 +458,9 @@ void world_start_process(struct world *w, struct world_node *n);
 void world_send_seeds(const struct world *w, struct world_node *n);
 /* Ends a node's process. WORLD_STOP means that it has exited by itself. */
 void world_end_process(struct world *w, struct world_node *n, enum world_fault why);
-/* Ends a pause. */
+/* Resumes a node that is paused or frozen. */
 void world_continue(struct world *w, struct world_node *n);
-/* Call after each effect: applies `strike` when it is due. */
+/* Counts one effect of a turn, and injects the fault `strike` when it is due. */
 void world_count_effect(struct world *w, struct world_node *n);
 /* Begins to write the action's data to the node's data_dir. */
 void world_write_store(
@@ -467,9 +470,9 @@ void world_write_store(
 
 /* Updates the time of the event loop and of the core. */
 void world_set_clock(const struct world *w, struct world_node *n);
-/* Input has arrived: the next turn begins soon. */
+/* Schedules the node's next turn shortly, because input has arrived. */
 void world_wake(struct world *w, struct world_node *n);
-/* The program that is this client of the node, or NULL. */
+/* Returns the program that has this client number in the node, or NULL. */
 struct world_program *world_client(const struct world_node *n, uint32_t client);
 /* Performs one step of the node's turn. Returns false when the turn is over. */
 bool world_step_node(struct world *w, struct world_node *n);
@@ -486,7 +489,7 @@ void world_schedule(struct world *w, struct world_program *c, uint64_t at_us);
 void world_disconnect(struct world *w, struct world_program *c);
 /* Reports that the node has closed its side of the program's connection. */
 void world_cut_off(struct world *w, struct world_program *c);
-/* The program exits, and its system closes the socket. */
+/* Makes the program exit, which closes its socket. */
 void world_exit_program(struct world *w, struct world_program *c, enum world_program_state state,
         struct bytes text);
 void world_put_frame(struct world *w, struct world_program *c, uint8_t tag, struct bytes payload);
@@ -496,7 +499,8 @@ void world_free_programs(struct world *w);
 
 /* --- check.c --- */
 
-/* Call after each call into the core, and when it has no more actions. */
+/* Checks a node's invariants. Call it after each call into the core, and when the core has no more
+ * actions. */
 void world_check_node(struct world *w, struct world_node *n);
 /* Checks the record that the sink has just received. */
 void world_check_record(struct world *w, struct world_program *sink);
@@ -519,5 +523,5 @@ bool world_is_committed(const struct world *w, uint64_t checkpoint);
 /* --- check_gossip.c --- */
 
 void world_check_gossip(struct world *w, struct world_node *n, const struct gossip_action *event);
-/* The node that has this id and generation now, or NULL. */
+/* Returns the running node that has this id and generation, or NULL. */
 const struct world_node *world_node_with_id(const struct world *w, const struct gossip_id *id);

@@ -6,7 +6,7 @@
 #include "node/sim/internal.h"
 
 enum {
-    PIECES_MAX = 64, /* pieces in one write */
+    PIECES_MAX = 64, /* The most buffers that one write gathers. */
 };
 
 void world_set_clock(const struct world *w, struct world_node *n)
@@ -15,7 +15,8 @@ void world_set_clock(const struct world *w, struct world_node *n)
     node_clock(&n->core, n->loop_us);
 }
 
-/* Call after each call into the core. */
+/* Checks the invariants, and notes that the core may have actions. Call it after each call into the
+ * core. */
 static void drain(struct world *w, struct world_node *n)
 {
     world_set_clock(w, n);
@@ -193,7 +194,7 @@ static void feed_client(struct world *w, struct world_node *n, void *about)
 struct input {
     void (*feed)(struct world *w, struct world_node *n, void *about);
     void *about;
-    size_t count; /* inputs that are waiting */
+    size_t count; /* The inputs that are waiting. */
 };
 
 /* Offers an input to a reservoir sample, which chooses each waiting input with equal
@@ -225,7 +226,7 @@ static struct input choose_input(struct world *w, struct world_node *n)
     return i;
 }
 
-/* False: no input waits. */
+/* Passes one randomly chosen input to the core. Returns false if no input is waiting. */
 static bool feed_one(struct world *w, struct world_node *n)
 {
     struct input input = choose_input(w, n);
@@ -269,7 +270,7 @@ static void write_link(struct world *w, struct world_node *n, struct world_endpo
     end->has_output = shuffle_pool_has_output(&n->core.pool, end->link);
 }
 
-/* False: no connection has output and room. */
+/* Writes to one connection. Returns false if no connection has both output and buffer space. */
 static bool write_one_link(struct world *w, struct world_node *n)
 {
     struct world_endpoint *end = n->ends;
@@ -329,7 +330,7 @@ static bool write_client(struct world *w, struct world_node *n, struct world_pro
     return true;
 }
 
-/* False: there is no output that a program can receive now. */
+/* Writes to one program. Returns false if no program can receive any output now. */
 static bool write_one_client(struct world *w, struct world_node *n)
 {
     for (struct world_program *c = n->first_client; c != NULL; c = c->next) {
@@ -341,7 +342,7 @@ static bool write_one_client(struct world *w, struct world_node *n)
     return false;
 }
 
-/* Clients still receive the output that the node has queued. */
+/* Delivers the output that the node has queued for its clients, just before it exits. */
 static void flush_clients(struct world *w, struct world_node *n)
 {
     for (struct world_program *c = n->first_client; c != NULL; c = c->next) {
@@ -463,7 +464,7 @@ static void drain_one(struct world *w, struct world_node *n)
 
 /* --- the turn ------------------------------------------------------------------------------------ */
 
-/* World time at which the timer is due. */
+/* Returns the world time at which the node's timer is due. */
 static uint64_t timer_us(const struct world *w, const struct world_node *n)
 {
     uint64_t now_us = w->now_us + n->clock_us;

@@ -4,7 +4,7 @@
 enum {
     GOSSIP_PORT = 7741,
     SHUFFLE_PORT = 7742,
-    DATAGRAM_MAX_BYTES = 65507, /* the most that UDP can carry */
+    DATAGRAM_MAX_BYTES = 65507, /* The most that UDP can carry. */
 };
 
 /* --- links and cuts --------------------------------------------------------------- */
@@ -210,7 +210,7 @@ void world_send(
         struct world *w, struct world_node *from, const struct addr *to, struct bytes datagram)
 {
     uint64_t address = world_address_of(w, to);
-    uint64_t target = w->at[address]; /* no node has address 0 */
+    uint64_t target = w->at[address]; /* No node has address 0. */
     uint64_t due_us;
     uint64_t again_us;
 

@@ -3,10 +3,10 @@
 #include "node/sim/internal.h"
 
 enum {
-    WRITE_US = 200, /* minimum duration of a write to a disk */
+    WRITE_US = 200, /* The minimum duration of a write to a disk. */
 };
 
-/* The wall clocks at the start of the world. */
+/* The time that the wall clocks show when the simulation starts. */
 static const uint64_t wall_clock_ms = 1700000000000;
 
 struct world_node *world_node_at(const struct world *w, uint64_t node)
@@ -337,7 +337,7 @@ static void on_written(struct world *w, const struct world_event *event)
         begin_write(w, n, &write);
         return;
     }
-    /* A process that has died meanwhile may have finished the write. */
+    /* If the process has died in the meantime, the write may or may not have completed. */
     if (event->is_good && w->options.has_disk && is_same_process &&
             (n->is_up || world_random(w, 1) == 0)) {
         store(&n->store, &write);

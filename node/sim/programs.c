@@ -5,8 +5,8 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    RECORD_BYTES = 16, /* program and number; the rest is padding */
-    BATCH_MAX = 64, /* records in one frame of a source */
+    RECORD_BYTES = 16, /* A record holds its program and its number, followed by padding. */
+    BATCH_MAX = 64, /* The most records that a source sends in one frame. */
     /* The input of a named source has a position after each group of this many records. */
     GROUP_RECORDS = 7,
 };
@@ -119,7 +119,7 @@ void world_disconnect(struct world *w, struct world_program *c)
     }
 }
 
-/* The program still reads what has arrived. */
+/* The program can still read the data that has already arrived. */
 void world_cut_off(struct world *w, struct world_program *c)
 {
     world_disconnect(w, c);
@@ -318,7 +318,7 @@ static void ignore(struct world *w, struct world_program *c, const union message
     (void)m;
 }
 
-/* False: no whole frame has arrived. */
+/* Handles the next frame from the node. Returns false if no complete frame has arrived. */
 static bool read_frame(struct world *w, struct world_program *c)
 {
     static void (*const handlers[UINT8_MAX + 1])(
@@ -353,7 +353,7 @@ static bool read_frame(struct world *w, struct world_program *c)
 
 /* --- steps ------------------------------------------------------------------------- */
 
-/* A sink that still processes its latest records. */
+/* Returns true for a sink that is still processing its latest records. */
 static bool is_busy(const struct world *w, const struct world_program *c)
 {
     return c->role == WORLD_SINK && c->next_us > w->now_us;
@@ -442,7 +442,7 @@ static void on_step(struct world *w, const struct world_event *event)
     struct world_program *c = world_program(w, event->about);
 
     if (c->at_us > w->now_us) {
-        return; /* this event has been superseded */
+        return; /* This event has been superseded. */
     }
     c->at_us = UINT64_MAX;
     while (!world_has_ended(c) && !c->hangs && !is_busy(w, c) &&
@@ -482,7 +482,7 @@ struct world_program *world_add_program(
     return c;
 }
 
-/* The first source of that name, which may be the program itself. */
+/* Returns the first source with the same name and stage, which may be the program itself. */
 static size_t find_origin(const struct world *w, const struct world_program *c)
 {
     size_t i = 0;

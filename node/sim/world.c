@@ -94,7 +94,7 @@ static void print(const struct world *w, uint64_t node, const char *format, va_l
     }
     (void)vfprintf(out, format, args);
     (void)fputc('\n', out);
-    (void)fflush(out); /* the next event may abort */
+    (void)fflush(out); /* The next event may abort the process. */
 }
 
 void world_trace(const struct world *w, uint64_t node, const char *format, ...)
@@ -133,7 +133,7 @@ bool world_skips_pair(const struct world *w, uint64_t a, uint64_t b)
 
 /* --- state ------------------------------------------------------------------------ */
 
-/* "epoch 3 committed", or "no checkpoint". */
+/* Describes the node's latest checkpoint, as in "epoch 3 committed" or "no checkpoint". */
 static const char *checkpoint_text(const struct node *core, char text[64])
 {
     const struct checkpoint_history *l = checkpoint_history(&core->checkpoint);

@@ -10,37 +10,36 @@
  *   assert_true(world_within(w, world_agrees, 0, 20000));
  *   world_free(w);
  *
- * Nodes are numbered from 1 to `nodes`. Node 3 has the id 3 and the address 10.0.0.3,
- * node 300 has 10.0.1.44. The first other nodes are its seeds. Its monotonic clock
- * starts at a random value.
+ * Nodes are numbered from 1 to `nodes`. Node 3 has the id 3 and the address 10.0.0.3, node 300 has
+ * 10.0.1.44. A node's seeds are the other nodes with the lowest numbers. Each node's monotonic
+ * clock starts at a random value.
  *
- * The simulator drives a node like the adaptors over libuv. One turn of the event
- * loop runs due timers, feeds input from the sockets, drains the core after each
- * input, and writes output. A turn consists of single effects (a datagram, a write,
- * a log line), and a fault can happen between any two of them. A paused node does
- * nothing, but its system still accepts connections, and bytes up to its buffers.
+ * The simulator drives a node like the adaptors over libuv. One turn of the event loop runs due
+ * timers, feeds input from the sockets, drains the core after each input, and writes output. A turn
+ * consists of single effects (a datagram, a write, a log line), and a fault can happen between any
+ * two of them. A paused node does nothing, but its kernel still accepts connections, and receives
+ * data until its buffers are full.
  *
- * Connections deliver bytes in order, in pieces of random size, at the speed of the
- * link. A full buffer stops the sender. Bytes that meet a cut are resent until they
- * arrive. The system of a killed process answers with a reset. A lost host
- * (WORLD_LOSE) does not answer until it is up again, and then with a reset.
+ * Connections deliver bytes in order, in pieces of random size, at the speed of the link. A full
+ * buffer stops the sender. Bytes that are blocked by a network cut are retransmitted until they
+ * arrive. The host of a killed process answers with a reset. A lost host (WORLD_LOSE) does not
+ * answer until it is up again, and then it answers with a reset.
  *
- * Replay. Everything follows from the seed: the same seed, options and calls give the
- * same run, to the byte. `only` restricts faults and the trace to some nodes. Link
- * quality, KV entries and new programs are not affected; the run draws other random numbers
- * than the original.
+ * Replay. Everything follows from the seed: the same seed, options and calls give the same run, to
+ * the byte. `only` restricts faults and the trace to some nodes. It does not affect link quality,
+ * KV entries or new programs. A restricted run draws different random numbers, so it is not an
+ * exact replay.
  *
  * A line of the trace is `TIME ms  EVENT`: milliseconds since the start with three
  * decimals in ten columns, two spaces, and the event, which begins with `node N` if it
  * concerns a node.
  *
- * Checks. The invariants listed in node/sim/check.c are checked after each call into a
- * node's core: all of them up to WORLD_SMALL_NODES nodes, else the cheap ones, and the
- * others once per gossip interval and node. A violation is printed with seed and time,
- * and aborts the process.
+ * Checks. The invariants listed in node/sim/check.c are checked after each call into a node's core.
+ * In a cluster of more than WORLD_SMALL_NODES nodes, the expensive checks run only once per gossip
+ * interval on each node. A violation is printed with seed and time, and aborts the process.
  *
- * Memory: the nodes themselves, up to 128 bytes for each pair of nodes, and the bounded
- * tables of the checks. */
+ * Memory. A simulation needs memory for the nodes themselves, up to 128 bytes for each pair of
+ * nodes, and the bounded tables of the checks. */
 #pragma once
 
 #include <stdio.h>
@@ -50,49 +49,49 @@
 enum {
     WORLD_NODES_MAX = 4096,
     WORLD_SMALL_NODES = 16,
-    WORLD_SEEDS = 3, /* default of `seeds` above WORLD_SMALL_NODES */
+    WORLD_SEEDS = 3, /* The default number of seeds in a cluster above WORLD_SMALL_NODES. */
     WORLD_TEXT_BYTES = 512,
     WORLD_STAGE_BYTES = SHUFFLE_STAGE_MAX + 1,
-    WORLD_QUEUE_BYTES = 64 * 1024, /* default of a link's queue_bytes */
+    WORLD_QUEUE_BYTES = 64 * 1024, /* The default of a link's `queue_bytes`. */
 };
 
-/* A link is one direction between two nodes; the way back is another link and may
- * differ. A datagram passes these elements in this order:
+/* The properties of the network in one direction between two nodes. The opposite direction is a
+ * separate link. A datagram passes through these steps in order:
  *
  *   datagram_max_bytes ─► loss, in bursts ─► bandwidth with a queue ─► delay,
  *   jitter, reordering ─► duplication ─► the cut, checked at arrival
  *
- * A connection is subject to delay, jitter, its own bandwidth, refused connects and
- * the cuts only: its bytes are resent until they arrive, in order. Shares are 0 to 1.
- * An element that is 0 is off. */
+ * A connection is subject to delay, jitter, its own bandwidth, refused connects and cuts, but not
+ * to loss: its bytes are retransmitted until they arrive, in order. Fractions range from 0 to 1. A
+ * value of 0 disables a property. */
 struct world_link {
     /* These apply to both datagrams and connections. */
-    uint64_t delay_us; /* the minimum delay */
-    uint64_t jitter_us; /* a uniformly random delay of up to this much is added */
+    uint64_t delay_us; /* The minimum delay. */
+    uint64_t jitter_us; /* A uniformly random delay of up to this much is added. */
 
     /* These apply to datagrams only. */
-    double loss; /* the fraction of datagrams that is lost */
+    double loss; /* The fraction of datagrams that is lost. */
     /* The mean number of consecutive losses (Gilbert's model). At 1 or less, losses are
      * independent. */
     double burst;
-    double doubled; /* the fraction of delivered datagrams that arrives twice */
-    double reordered; /* the fraction that is delayed by an additional `reorder_us` */
+    double doubled; /* The fraction of delivered datagrams that arrives twice. */
+    double reordered; /* The fraction that is delayed by an additional `reorder_us`. */
     uint64_t reorder_us;
-    uint64_t datagram_bytes_per_s; /* bandwidth, for which datagrams queue */
-    uint64_t queue_bytes; /* size of that queue; the excess is lost */
-    uint64_t datagram_max_bytes; /* larger ones are lost */
+    uint64_t datagram_bytes_per_s; /* The bandwidth. Datagrams queue when they exceed it. */
+    uint64_t queue_bytes; /* The size of the queue. Datagrams that do not fit are lost. */
+    uint64_t datagram_max_bytes; /* Larger datagrams are lost. */
 
     /* These apply to connections only. */
-    double refused; /* the fraction of connection attempts that is refused */
-    uint64_t bytes_per_s; /* bandwidth of each connection */
+    double refused; /* The fraction of connection attempts that is refused. */
+    uint64_t bytes_per_s; /* The bandwidth of each connection. */
 };
 
 enum world_fault {
-    WORLD_KILL, /* kills the process, and its host resets the connections */
-    WORLD_LOSE, /* loses the host, with all programs on it */
-    WORLD_STOP, /* SIGTERM */
-    WORLD_PAUSE, /* SIGSTOP */
-    WORLD_RESUME, /* SIGCONT */
+    WORLD_KILL, /* The process is killed, and its host resets the connections. */
+    WORLD_LOSE, /* The host is lost, with all programs on it. */
+    WORLD_STOP, /* The process receives SIGTERM. */
+    WORLD_PAUSE, /* The process receives SIGSTOP. */
+    WORLD_RESUME, /* The process receives SIGCONT. */
     /* A suspended virtual machine: its monotonic clock stops and its system receives
      * nothing. Its wall clock is correct after WORLD_THAW. */
     WORLD_FREEZE,
@@ -100,19 +99,21 @@ enum world_fault {
 };
 
 struct world_options {
-    size_t nodes; /* 1 to WORLD_NODES_MAX */
+    size_t nodes; /* The number of nodes, from 1 to WORLD_NODES_MAX. */
     uint64_t seed;
-    size_t seeds; /* seed addresses per node; 0: all others, or WORLD_SEEDS */
-    struct world_link link; /* the initial link between every pair of nodes */
-    size_t buffer_bytes; /* buffer size of each socket, in each direction */
-    bool has_disk; /* nodes have a data_dir */
-    uint64_t store_us; /* maximum duration of a write to the data_dir */
-    double store_fails; /* the fraction of those writes that fails */
-    /* Settings of all nodes: gossip, pool, streams, checkpoint, memory_budget_bytes and
-     * keys are copied. */
+    /* The number of seeds per node. 0 means all other nodes in a small cluster, and WORLD_SEEDS in
+     * a large cluster. */
+    size_t seeds;
+    struct world_link link; /* The initial link between every pair of nodes. */
+    size_t buffer_bytes; /* The buffer size of each socket, in each direction. */
+    bool has_disk; /* Nodes have a data_dir. */
+    uint64_t store_us; /* The maximum duration of a write to the data_dir. */
+    double store_fails; /* The fraction of those writes that fails. */
+    /* A template for the options of every node. The fields gossip, pool, streams, checkpoint,
+     * memory_budget_bytes and keys are copied from it. */
     const struct node_options *like;
 
-    /* Callbacks with the number of the node; each may be NULL. */
+    /* Each of these callbacks receives the number of a node, and may be NULL. */
     /* Called after each call into the node's core. */
     void (*hook)(void *owner, uint64_t node);
     void (*news)(void *owner, uint64_t node, const struct gossip_action *news);
@@ -120,15 +121,17 @@ struct world_options {
     void (*ended)(void *owner, uint64_t node, enum world_fault why);
     void *owner;
 
-    FILE *out; /* receives everything that the world prints */
-    bool traces; /* prints all events */
-    const bool *only; /* by node; borrowed; NULL: all nodes */
+    FILE *out; /* Receives everything that the world prints. */
+    bool traces; /* If set, every event is printed. */
+    /* Selects the nodes that faults and the trace apply to. The array is indexed by node number and
+     * is borrowed. NULL selects all nodes. */
+    const bool *only;
 };
 
 struct world; /* Both structs are defined in node/sim/internal.h. */
 struct world_program;
 
-/* Each node starts at a random moment of the first interval. */
+/* Creates a cluster. Each node starts at a random time within the first gossip interval. */
 struct world *world_new(const struct world_options *options);
 void world_free(struct world *w);
 
@@ -137,8 +140,8 @@ void world_free(struct world *w);
 uint64_t world_now_ms(const struct world *w);
 void world_run(struct world *w, uint64_t ms);
 
-/* Runs until the condition holds, at most `ms`, and returns whether it does. The
- * condition is evaluated every 20 ms. */
+/* Runs until the condition holds, for at most `ms`, and returns true if it holds. The condition is
+ * evaluated every 20 ms, with `about` as its argument. */
 typedef bool world_condition(struct world *w, uint64_t about);
 bool world_within(struct world *w, world_condition *holds, uint64_t about, uint64_t ms);
 
@@ -147,8 +150,8 @@ bool world_within(struct world *w, world_condition *holds, uint64_t about, uint6
 /* Applies a fault. The node must be up, except for WORLD_RESUME and WORLD_THAW. */
 void world_apply(struct world *w, uint64_t node, enum world_fault fault);
 
-/* Starts a new process of a node that is down, with a higher generation. `with_data`:
- * its data_dir has survived. */
+/* Restarts a node that is down, with a higher generation. Its data directory is erased first,
+ * unless `with_data` is set. */
 void world_restart(struct world *w, uint64_t node, bool with_data);
 
 /* Steps the wall clock. A node derives only its generation from it, at its start. */
@@ -173,28 +176,28 @@ bool world_is_tcp_cut_between(const struct world *w, uint64_t from, uint64_t to)
 /* Resets all connections between the two nodes. */
 void world_break(struct world *w, uint64_t a, uint64_t b);
 
-/* Every link gets 0.5 ms of delay and up to 0.5 ms of jitter, and paused or frozen nodes
- * continue. */
+/* Repairs the network, so that every link has 0.5 ms of delay and up to 0.5 ms of jitter, and
+ * resumes all paused or frozen nodes. */
 void world_end_faults(struct world *w);
 
 /* --- programs at the local sockets ------------------------------------------ */
 
 enum world_role {
-    WORLD_SOURCE, /* weft send */
-    WORLD_SINK, /* weft recv */
-    WORLD_CALLER, /* weft barrier and other requests */
+    WORLD_SOURCE, /* Acts like `weft send`. */
+    WORLD_SINK, /* Acts like `weft recv`. */
+    WORLD_CALLER, /* Sends a request, as `weft barrier` does. */
 };
 
 enum world_program_state {
-    WORLD_WAITING, /* not attached yet */
+    WORLD_WAITING, /* The program has not attached yet. */
     WORLD_RUNNING,
-    WORLD_DONE, /* has exited with 0 */
-    WORLD_FAILED, /* has exited with another code; `text` has the reason */
-    WORLD_LEFT, /* the program or its host has died */
+    WORLD_DONE, /* The program has exited with code 0. */
+    WORLD_FAILED, /* It has exited with an error, which is described in `text`. */
+    WORLD_LEFT, /* The program or its host has died. */
 };
 
 struct world_record {
-    size_t source; /* the number of its program */
+    size_t source; /* The program number of the source that sent it. */
     uint64_t number;
 };
 
@@ -202,33 +205,34 @@ struct world_record {
 struct world_mark {
     uint64_t checkpoint;
     uint64_t epoch;
-    uint64_t records; /* records that the source had sent, or the sink had received */
+    uint64_t records; /* The records that the source had sent, or the sink had received. */
 };
 
 struct world_source_options {
     uint64_t node;
     const char *stage;
-    uint32_t sinks; /* sinks to wait for */
-    uint64_t records; /* in total; 0: until world_end_source */
-    uint64_t pace_us; /* between two records; 0: as fast as the node reads */
-    size_t record_bytes; /* at least 16, the default */
-    uint64_t keys; /* number of distinct keys; 0: all keys differ */
-    const char *name; /* the name under which it resumes; NULL: none */
+    uint32_t sinks; /* The number of sinks to wait for. */
+    uint64_t records; /* The total number of records, or 0 to send until world_end_source. */
+    uint64_t pace_us; /* The time between records, or 0 to send as fast as the node reads. */
+    size_t record_bytes; /* The size of each record. The minimum and default is 16. */
+    uint64_t keys; /* The number of distinct keys, or 0 if all keys differ. */
+    const char *name; /* The name under which the source resumes, or NULL. */
 };
 
 struct world_sink_options {
     uint64_t node;
     const char *stage;
-    uint32_t sources; /* sources to wait for; 0: follow */
-    uint64_t pace_us; /* processing time of one record */
-    size_t window_bytes; /* credit; 0: 64 KiB */
-    bool commits; /* as `recv --commit-to`; the caller handles its records */
+    /* The number of sources to wait for, or 0 to keep running, as --follow does. */
+    uint32_t sources;
+    uint64_t pace_us; /* The time that the sink takes to process one record. */
+    size_t window_bytes; /* The credit that the sink grants, or 0 for 64 KiB. */
+    bool commits; /* Act like `recv --commit-to`. The caller must handle the records. */
     /* With `commits`, the worker's previous number, and otherwise the number of workers. 0 means
      * none. */
     uint32_t number;
 };
 
-/* Each starts a program at a node that is up and returns its number. */
+/* These two functions start a program on a node that is up, and return the program's number. */
 size_t world_source(struct world *w, const struct world_source_options *o);
 size_t world_sink(struct world *w, const struct world_sink_options *o);
 /* Starts a program that sends this request, and stores the answer in its `text`. */
@@ -245,7 +249,7 @@ void world_end_source(struct world *w, size_t program);
  * the entry. */
 void world_set(struct world *w, uint64_t node, const char *key, const char *value);
 
-/* NULL while the node is down. */
+/* Returns the node's core, or NULL while the node is down. */
 struct node *world_node(struct world *w, uint64_t node);
 
 /* Conditions for world_within. */

@@ -1,18 +1,19 @@
 #include "node/core/cluster/duplicate.h"
 
 enum {
-    UNANSWERED_INTERVALS = 2, /* then the node advertises itself */
-    SILENT_INTERVALS = 5, /* a live member is never silent for this long */
-    NEW_INTERVALS = 2, /* in which the heartbeat of a live member rises */
+    UNANSWERED_INTERVALS = 2, /* The node advertises itself if no seed answers for this long. */
+    SILENT_INTERVALS = 5, /* A live member is never silent for this many gossip intervals. */
+    NEW_INTERVALS = 2, /* A live member's heartbeat rises within this many gossip intervals. */
 };
 
-/* A generation is a start time in milliseconds. One beyond the year 10,889 is
- * invented; after it no higher one would be left. */
+/* A generation is a start time in milliseconds, so a value beyond the year 10,889 must be bogus.
+ * Such a value is ignored, because exceeding it could exhaust the range of generations. */
 static const uint64_t GENERATION_MAX = UINT64_C(1) << 48;
 
-/* Soon after our start, late messages may still raise the heartbeat of our previous
- * generation. If only the identity of a member is known, any datagram may have named
- * it: that does not concern an active node.
+/* Classifies a member that has this node's id. Shortly after the node starts, delayed messages may
+ * still raise the heartbeat of its previous generation, so early heartbeats do not prove a
+ * duplicate. An active node ignores unconfirmed members, because any datagram can mention a
+ * member.
  *
  * An earlier generation at our own address never makes a joining node exit, because its last
  * heartbeats can arrive at any time. If it is a duplicate after all, the active node reports it. */
@@ -77,7 +78,7 @@ bool node_may_announce(const struct node *n)
     uint64_t age_ms = n->now_ms - n->life.started_ms;
 
     if (!n->options.has_seeds) {
-        return true; /* no node to ask */
+        return true; /* There is no other node to ask. */
     }
     return n->gossip.counters.exchanges > 0
                    ? node_id_is_uncontested(n)

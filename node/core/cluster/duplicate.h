@@ -16,11 +16,12 @@ bool node_id_is_uncontested(const struct node *n);
  * no other member claims its id, or no member has answered in time. */
 bool node_may_announce(const struct node *n);
 
+/* The claim that another member has on this node's id, from weakest to strongest. */
 enum node_claim {
-    NODE_CLAIM_NONE, /* an earlier generation of this node */
-    NODE_CLAIM_GENERATION, /* an earlier run of this node that had a higher generation */
-    NODE_CLAIM_UNDECIDED, /* may still turn out to be live */
-    NODE_CLAIM_LIVE, /* a duplicate */
+    NODE_CLAIM_NONE, /* There is no such member, or it is an older generation of this node. */
+    NODE_CLAIM_GENERATION, /* An earlier run of this node had a higher generation. */
+    NODE_CLAIM_UNDECIDED, /* It is too early to tell whether the member is live. */
+    NODE_CLAIM_LIVE, /* Another live node uses the same id. */
 };
 
 /* Returns the strongest claim that another member has on this node's id. Unless that is

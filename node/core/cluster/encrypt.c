@@ -7,7 +7,7 @@
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/state/output.h"
 
-/* The newest member at this address, or NULL. */
+/* Returns the member with the highest generation at this address, or NULL. */
 static const struct gossip_member *member_at(const struct node *n, const struct addr *addr)
 {
     const struct gossip_member *found = NULL;
@@ -60,7 +60,7 @@ bool node_encrypt(struct node *n, const struct addr *to, struct bytes *datagram)
     return datagram->size > 0;
 }
 
-/* A node that lacks the cluster's key is alone. */
+/* Warns that other nodes use a cluster key that this node lacks, which is why it is alone. */
 static void report_unknown_key(struct node *n, uint64_t id)
 {
     char key[KEYRING_ID_TEXT_BYTES];
@@ -83,8 +83,8 @@ static void report_unknown_key(struct node *n, uint64_t id)
     }
 }
 
-/* An empty message with an unknown key, or of another cluster, answers a datagram of this
- * node (gossip/sealing.h). */
+/* Records a refusal. A peer refuses a datagram of this node by replying with an empty message under
+ * its own key or cluster name (see gossip/sealing.h). */
 static void note_refusal(struct node *n, const struct addr *from, size_t datagram_bytes,
         const struct gossip_opened *opened)
 {

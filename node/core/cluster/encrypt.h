@@ -1,9 +1,9 @@
 /* Encrypted gossip: which datagrams are encrypted, and with which key.
  *
- * A node with a key encrypts everything. With `insecure` beside the key, as while a
- * running cluster moves to encryption, it uses plain text for members that publish no
- * common key. A reply is encrypted like the datagram that it answers, so that a node
- * that has only an older key understands it. */
+ * A node that has a cluster key encrypts every datagram. The exception is security.insecure, which
+ * lets a running cluster migrate to encryption: the node then sends unencrypted datagrams to
+ * members with which it shares no key. A reply uses the same key as the datagram that it answers,
+ * so that a node that has only an older key understands it. */
 #pragma once
 
 #include "node/core/state/state.h"

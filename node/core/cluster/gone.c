@@ -28,7 +28,7 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
     uint64_t id;
 
     if (!gossip_member_node_id(m, &id) || node_member(n, id) != NULL) {
-        return; /* another generation is known */
+        return; /* Another generation of the node is still known. */
     }
     drop(n, id);
     if (!m->was_declared_dead || bytes_equal_text(node_member_value(m, "node:state"), "left")) {

@@ -12,11 +12,12 @@
 #include "shuffle/link/info.h"
 
 enum {
-    REFUSED_MS = 30000, /* A refusal stays relevant for this long, */
-    REFUSED_INTERVALS = 20, /* plus this many gossip intervals. */
+    /* A refusal stays relevant for REFUSED_MS plus REFUSED_INTERVALS gossip intervals. */
+    REFUSED_MS = 30000,
+    REFUSED_INTERVALS = 20,
     /* For this long after the start, a sender with an unknown key may be the node's own cluster. */
     CHALLENGE_WINDOW_MS = 60000,
-    LOST_TEXT_BYTES = 400, /* of the names of lost members */
+    LOST_TEXT_BYTES = 400, /* The room for the names of lost members. */
     CONNECTED_MS = 10000, /* No probe is sent for this long after a peer has connected. */
     PROBE_INTERVAL_MS = 3000, /* The time between unanswered probes. */
     PROBES_MAX = 6, /* With more unanswered probes than this, the node is unhealthy. */
@@ -239,10 +240,10 @@ static void explain_unconnected(const struct node *n, struct error *reason)
 /* --- a node that is alone --- */
 
 struct lost {
-    char text[LOST_TEXT_BYTES]; /* "node 2 (weaver), node 3" */
+    char text[LOST_TEXT_BYTES]; /* For example, "node 2 (weaver), node 3". */
     size_t size;
     size_t count;
-    size_t unnamed; /* for which there was no room */
+    size_t unnamed; /* The number of members whose names did not fit. */
 };
 
 static void add_lost(struct lost *lost, const char *name)
@@ -280,7 +281,7 @@ static void add_lost_member(const struct node *n, struct lost *lost, const struc
     add_lost(lost, name);
 }
 
-/* Members that died, also those that gossip has removed since. */
+/* Lists the members that have died, including any that gossip has since removed. */
 static struct lost find_lost(const struct node *n)
 {
     struct lost lost = {.size = 0};
@@ -335,7 +336,7 @@ static void explain_alone(const struct node *n, const char *more, struct error *
 
 /* --- the verdict --- */
 
-/* False, with the reason, if the node is not active. */
+/* Returns false, and sets the reason, if the node is not active. */
 static bool is_active(const struct node *n, struct error *reason)
 {
     const struct node_refusal *refusal = find_refusal(n);

@@ -17,8 +17,9 @@ bool node_is_healthy(const struct node *n, struct error *reason);
 void node_note_refusal(struct node *n, const struct addr *from, uint64_t key);
 
 /* Records gossip that uses a cluster key that this node does not have. Returns true if the node
- * should reply with a datagram that the sender will refuse, which confirms the mismatch. It does
- * so only every other time, because the sender may be waiting for a refusal too. */
+ * should reply with a challenge: a datagram that the sender will refuse, which confirms the
+ * mismatch. It does so only every other time, because the sender may be waiting for a refusal
+ * too. */
 bool node_should_challenge_sender(struct node *n, const struct addr *from, uint64_t key);
 
 /* Returns true if the node has seeds and none has ever answered. */

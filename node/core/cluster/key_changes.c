@@ -15,7 +15,7 @@ enum {
     RETRY_MS = 1000,
     SILENT_MS = 3000,
     REPORT_MS = 10000,
-    ABANDONED_MS = 3000, /* after the latest request of the waiting command */
+    ABANDONED_MS = 3000, /* An order that has not been repeated for this long is abandoned. */
 };
 
 /* --- this node's disk --- */
@@ -38,7 +38,7 @@ void node_note_keys_written(struct node *n)
 
 /* --- rotations --- */
 
-/* "node 1 (loom) at 10.0.0.1:7741" */
+/* Describes who ordered the latest change, as in "node 1 (loom) at 10.0.0.1:7741". */
 static void describe_requester(const struct node *n, char text[static NODE_PEER_BYTES + 64])
 {
     const struct gossip_member *m =
@@ -55,7 +55,8 @@ static void describe_requester(const struct node *n, char text[static NODE_PEER_
     }
 }
 
-/* The next rotation within a minute is logged when the minute is over. */
+/* Logs a change of the primary key. A second change within a minute is logged when that minute is
+ * over. */
 static void log_rotation(struct node *n)
 {
     uint64_t key = n->keys.count == 0 ? 0 : n->keys.keys[0].id;
@@ -77,7 +78,7 @@ static void log_rotation(struct node *n)
 
 /* --- orders that wait for other nodes --- */
 
-/* The reason of a failed connection to the member, or "". */
+/* Returns why the latest connection to the member failed, or an empty string. */
 static const char *connection_error(const struct node *n, uint64_t id)
 {
     struct shuffle_info row;
@@ -131,7 +132,7 @@ void node_note_key_order(struct node *n, const struct node_key_order *order)
     w->asked_ms = n->now_ms;
 }
 
-/* The first node that has not carried out the order, or NULL. */
+/* Returns the first node that has not carried out the order, or NULL. */
 static const struct gossip_member *find_pending_member(const struct node *n)
 {
     const struct gossip_member *m;

@@ -215,7 +215,7 @@ static int change_ring(struct node *n, const struct node_key_order *order, struc
     return 0;
 }
 
-/* Carries out an order here, and has the keys stored. */
+/* Carries out an order on this node, and asks the process to store the changed cluster keys. */
 static int apply_order(struct node *n, const struct node_key_order *order, struct error *err)
 {
     int code = change_ring(n, order, err);
@@ -226,7 +226,7 @@ static int apply_order(struct node *n, const struct node_key_order *order, struc
     return code;
 }
 
-/* A node that was paused may have got a new key, and missed the order to use it. */
+/* A node that was paused may have received a new cluster key, but missed the order to use it. */
 void node_adopt_primary_key(struct node *n)
 {
     const struct gossip_member *m;
@@ -253,7 +253,7 @@ void node_adopt_primary_key(struct node *n)
     }
 }
 
-/* Reads the one key to add. */
+/* Parses the cluster key to add. The text must contain exactly one key. */
 static int read_new_key(struct node_key_order *order, struct bytes text, struct error *err)
 {
     struct keyring ring;
@@ -280,7 +280,7 @@ int node_key_order_read(
     if (verb == NODE_KEY_ADD) {
         return read_new_key(order, key, err);
     }
-    /* The text is not repeated: it may be a key. */
+    /* The error message does not quote the text, because it may be a secret key. */
     return keyring_id_parse(key, &order->key) ? 0
                                               : error_set(err, ERR_INVALID,
                                                         "expected a key fingerprint of 16 "
@@ -298,7 +298,7 @@ static void send_order(struct node *n, uint64_t to, const struct node_key_order 
         (void)keyring_id_text(order->key, text + size);
     }
     (void)shuffle_pool_control(&n->pool, n->now_ms, to, SHUFFLE_CONTROL_KEYS, bytes_text(text),
-            NULL); /* the command repeats it */
+            NULL); /* If sending fails, the command repeats the order. */
     keyring_wipe(text, sizeof(text));
 }
 
@@ -368,7 +368,7 @@ int node_order_keys(struct node *n, const struct node_key_order *order, struct e
     return code;
 }
 
-/* The text is a word and a key or fingerprint, as `send_order` writes it. */
+/* Parses an order in the form that send_order writes: a verb, followed by a key or fingerprint. */
 static int read_order(struct node_key_order *order, struct bytes text, struct error *err)
 {
     struct bytes word = take_word(&text);

@@ -14,10 +14,11 @@ int node_keys_init(struct node *n, struct error *err);
 void node_keys_close(struct node *n);
 void node_publish_keys(struct node *n);
 
+/* What a member does with a particular cluster key. */
 enum node_key_relation {
     NODE_KEY_MISSING,
-    NODE_KEY_HELD, /* to decrypt */
-    NODE_KEY_USED, /* to encrypt, too */
+    NODE_KEY_HELD, /* The member can decrypt with the key. */
+    NODE_KEY_USED, /* The member also encrypts with it, as its primary key. */
 };
 
 enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t key);
@@ -42,8 +43,8 @@ enum node_key_verb {
 
 struct node_key_order {
     enum node_key_verb verb;
-    uint64_t key; /* its fingerprint */
-    uint8_t secret[KEYRING_KEY_BYTES]; /* to add; the caller wipes it */
+    uint64_t key; /* The fingerprint of the cluster key. */
+    uint8_t secret[KEYRING_KEY_BYTES]; /* The key itself, for NODE_KEY_ADD. The caller wipes it. */
 };
 
 /* Parses an order. `key` is the text of the key for NODE_KEY_ADD, and otherwise a fingerprint. */

@@ -7,7 +7,8 @@
 #include "node/core/state/state.h"
 
 enum {
-    NODE_PEER_BYTES = 96, /* "node 3 (loom)"; longer names are left out */
+    /* Room for text such as "node 3 (loom)". A name that does not fit is omitted. */
+    NODE_PEER_BYTES = 96,
 };
 
 /* Formats the node's id and name for use in a message, and returns `text`. */
@@ -27,22 +28,22 @@ struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
 bool node_member_is_in_state(const struct gossip_member *m, const char *state);
 bool node_member_has_left(const struct gossip_member *m);
 
-/* The generation with which the node's session began. */
+/* This entry holds the generation with which the node's session began. */
 #define NODE_SESSION_KEY "weft:session"
 
-/* Published by all nodes whose shuffle port is open as long as the process runs. */
+/* A node publishes this entry to promise that its shuffle port stays open until it exits. */
 #define NODE_PORT_KEY "weft:port"
 
-/* Committing sinks; published by all nodes that take part in commits. */
+/* This entry lists a node's exactly-once sinks. Every node that takes part in commits has it. */
 #define NODE_COMMITS_KEY "weft:commits"
 
-/* What a node that takes part in commits knows about the epochs. */
+/* This entry holds what a node that takes part in commits knows about the epochs. */
 #define NODE_EPOCHS_KEY "weft:epochs"
 
-/* Published by all nodes that take part in the placement of at-most-once stages. */
+/* A node publishes this entry if it takes part in the placement of at-most-once stages. */
 #define NODE_PLACING_KEY "weft:placing"
 
-/* The newest known generation of a node, or NULL. */
+/* Returns the newest known generation of a node, or NULL if the node is unknown. */
 const struct gossip_member *node_member(const struct node *n, uint64_t id);
 
 /* Returns true if no other member is live. */
@@ -60,6 +61,6 @@ size_t node_shown_active_count(const struct node *n);
  * restarted node live, but they count as one. */
 size_t node_live_count(const struct node *n);
 
-/* The number of dead nodes, without those that have left and without older
- * generations. */
+/* Returns the number of dead nodes. Older generations, and nodes that left cleanly, are not
+ * counted. */
 size_t node_dead_count(const struct node *n);

@@ -19,7 +19,7 @@ void node_publish_session(struct node *n)
     node_publish(n, NODE_SESSION_KEY, number);
 }
 
-/* The session that the member publishes, or 0. */
+/* Returns the session that the member publishes, or 0 if it publishes no valid session. */
 static uint64_t published_session(const struct gossip_member *m)
 {
     uint64_t session;
@@ -30,15 +30,15 @@ static uint64_t published_session(const struct gossip_member *m)
                    : 0;
 }
 
-/* Returns true if the copy of the member's keys may lack its session: a node that publishes one
- * writes weft:gossip first and weft:protocol last. */
+/* Returns true if this node's copy of the member's KV entries is incomplete, and so may lack the
+ * session. A node that publishes a session writes weft:gossip first and weft:protocol last. */
 static bool is_session_unknown(const struct gossip_member *m)
 {
     return !node_member_speaks_weft(m) && (kv_state_first(&m->state, bytes_text("")) == NULL ||
                                                   node_member_value(m, "weft:gossip").size > 0);
 }
 
-/* The next older generation of the same node, or NULL. */
+/* Returns the next older generation of the same node, or NULL. */
 static const struct gossip_member *previous_generation(
         const struct node *n, const struct gossip_member *m)
 {

@@ -9,6 +9,7 @@
 
 void node_publish_session(struct node *n);
 
+/* Returns true if the member publishes that it speaks Weft's shuffle protocol. */
 bool node_member_speaks_weft(const struct gossip_member *m);
 
 /* Returns the generation whose KV entries describe the node. That is normally `newest`. After an

@@ -47,7 +47,8 @@ static int compare_numbers(const void *a, const void *b)
     return sort_compare_id(a, b);
 }
 
-/* A sink that moves to an earlier list, because others have left, is in both for a moment. */
+/* When sinks detach, another sink may move to an earlier list. Peers then briefly see it in both
+ * lists. */
 void node_publish_sinks(struct node *n)
 {
     struct shuffle_member_sink sinks[SHUFFLE_STAGES_MAX];
@@ -73,7 +74,7 @@ void node_publish_sinks(struct node *n)
     }
 }
 
-/* Adds the sinks of a key to the list. */
+/* Decodes the sinks that one KV entry lists into `sinks`, and returns their number. */
 static size_t read_list(struct control_memory *memory, struct bytes value, bool commits,
         struct shuffle_member_sink *sinks)
 {

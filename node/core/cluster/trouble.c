@@ -41,7 +41,7 @@ static void check_trouble(struct node *n)
     enum commit_trouble cause = node_find_trouble(n, &why);
 
     if (cause != n->commit_watch.trouble.cause) {
-        /* Another fault may only hide the former one, so it does not prove a repair. */
+        /* A new fault may merely hide the previous fault, so it does not prove a repair. */
         if (n->commit_watch.trouble.is_logged && cause == COMMIT_TROUBLE_NONE) {
             log_end(n);
         }
@@ -87,7 +87,8 @@ static void check_voters(struct node *n)
 void node_log_commit_changes(struct node *n)
 {
     check_voters(n);
-    /* A node that is not active does not judge the cluster, which must not look like a repair. */
+    /* An inactive node does not look for faults. It is skipped, because its lack of a fault would
+     * otherwise be logged as a repair. */
     if (commit_self(&n->commit)->active) {
         check_trouble(n);
     }

@@ -3,7 +3,8 @@
 
 #include "node/core/state/state.h"
 
-/* Returns what an operator has to repair, and describes it in `why` unless that is NULL. */
+/* Returns the fault that an operator has to repair, or COMMIT_TROUBLE_NONE. Describes the fault in
+ * `why`, which may be NULL. */
 enum commit_trouble node_find_trouble(const struct node *n, struct error *why);
 
 /* Logs changes of the voters, a fault that has lasted for some seconds, and its end. */

@@ -6,7 +6,8 @@
 #include "node/core/cluster/keys.h"
 #include "node/core/state/output.h"
 
-/* The sender's row; otherwise one that was logged at least a minute ago, or NULL. */
+/* Returns the sender's row in the table. A new sender replaces the oldest row if that row was
+ * logged at least a minute ago. Returns NULL if no row can be replaced. */
 static struct node_unknown_sender *find_sender(
         struct node *n, const struct node_unknown_sender *who)
 {

@@ -1,6 +1,6 @@
-/* Logs unknown senders, which send gossip or connect without being nodes of this
- * cluster. Each is logged at most once a minute, and at most NODE_UNKNOWN_SENDERS_MAX in a
- * minute; the others are counted. */
+/* Logs unknown senders, which send gossip or connect without being nodes of this cluster. Each
+ * sender is logged at most once a minute, and at most NODE_UNKNOWN_SENDERS_MAX senders are logged
+ * per minute. Further refusals are only counted. */
 #pragma once
 
 #include "node/core/state/state.h"

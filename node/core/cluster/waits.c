@@ -16,7 +16,8 @@ static void log_wait(struct node *n, const struct shuffle_wait *wait)
             (int)wait->text.size, (const char *)wait->text.data);
 }
 
-/* The programs may have ended, so this does not say that records flow. */
+/* The stall may have ended because the programs exited, so the message does not claim that records
+ * are flowing again. */
 static void log_end(struct node *n, const struct shuffle_wait *wait)
 {
     char took[FORMAT_TEXT_BYTES];

@@ -5,7 +5,7 @@
 
 #include "node/core/state/state.h"
 
-/* The metrics show ranges of these, in this order. */
+/* metrics.c prints ranges of these ids, so their order is the order of the output. */
 enum counter_id {
     COUNTER_GOSSIP_ROUNDS,
     COUNTER_GOSSIP_SENT_PACKETS,

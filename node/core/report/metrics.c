@@ -18,8 +18,8 @@
 
 enum {
     FIRST_BYTES = 64 * 1024,
-    NAME_BYTES = 128, /* longest one of a node; others are left out */
-    LABEL_BYTES = 2 * NAME_BYTES + 1, /* with all its escapes */
+    NAME_BYTES = 128, /* A label value that is longer than this is left empty. */
+    LABEL_BYTES = 2 * NAME_BYTES + 1, /* Every byte of a label value may need an escape. */
 };
 
 static const double bucket_bounds[NODE_DURATION_BUCKETS] = {
@@ -45,7 +45,7 @@ static void put(struct writer *w, const char *format, ...)
     }
 }
 
-/* The value of a label, without its quotes. */
+/* Escapes text for use as a label value, and returns `out`. It does not add the quotes. */
 static const char *label(struct bytes text, char out[static LABEL_BYTES])
 {
     size_t size = 0;
@@ -152,7 +152,7 @@ static const char *const member_states[] = {
 enum {
     MEMBER_SUSPENDED = NODE_LEFT + 1,
     MEMBER_DEAD,
-    MEMBER_UNKNOWN, /* of another program, which publishes none */
+    MEMBER_UNKNOWN, /* The member is not a Weft node, and publishes no known state. */
     MEMBER_STATES,
 };
 
@@ -190,7 +190,8 @@ static void put_member_state(
             label(name, labels[2]), member_states[state]);
 }
 
-/* The same id as in `weft members`, or the name that another program has in gossip. */
+/* Labels the member with its node id, as `weft members` does. A member that has no node id is
+ * labelled with its name in gossip. */
 static void put_member(struct writer *w, const struct node *n, const struct gossip_member *m)
 {
     struct bytes id = m->id.node_id;
@@ -204,8 +205,9 @@ static void put_member(struct writer *w, const struct node *n, const struct goss
     put_member_state(w, n, id, node_member_value(m, "node:name"), state_of(n, m));
 }
 
-/* Any datagram can name a member of which nothing else is known: it is not listed. Returns
- * the number of dead members that gossip has removed. */
+/* Writes a series for each dead or suspended member. Unconfirmed members are omitted, because any
+ * datagram can mention a member. Returns the number of dead members that gossip has already
+ * removed. */
 static size_t put_member_states(struct writer *w, const struct node *n)
 {
     const struct node_gone *gone;
@@ -288,7 +290,7 @@ static void put_shuffle(struct writer *w, const struct node *n)
             "Frames and connections that were dropped, by reason.");
 }
 
-/* One family of a number for each peer that this node sends to. */
+/* A metric with one series for each peer that this node sends to. */
 struct peer_metric {
     const char *name;
     const char *type;
@@ -337,14 +339,14 @@ static void put_peers(struct writer *w, const struct node *n)
 
 /* --- stages --- */
 
-/* A number of each stage. A family with two directions has two rows, the second without
- * help. */
+/* A metric with one series for each stage. A metric that distinguishes two directions takes two
+ * rows of the table, and the second row has no help text. */
 struct stage_metric {
     const char *name;
     const char *type;
     const char *help;
-    const char *direction; /* a further label, or "" */
-    size_t at; /* offset of a uint64_t in struct shuffle_stage_info */
+    const char *direction; /* An additional label, or an empty string. */
+    size_t at; /* The offset of a uint64_t in struct shuffle_stage_info. */
     double unit;
 };
 
@@ -403,7 +405,7 @@ static void put_unused_stages(struct writer *w, const struct node *n)
     }
 }
 
-/* The names of stages need no escapes. */
+/* Stage names contain no characters that need escaping in a label. */
 static void put_stages(struct writer *w, const struct node *n)
 {
     struct shuffle_stage_info stage;
@@ -422,7 +424,7 @@ static void put_stages(struct writer *w, const struct node *n)
                     (const char *)stage.name.data, metric->direction, (double)value / metric->unit);
         }
     }
-    put_unused_stages(w, n); /* of the last family */
+    put_unused_stages(w, n); /* These series belong to the last metric in the table. */
 }
 
 /* --- commits --- */

@@ -1,17 +1,17 @@
-/* Metrics of the node as Prometheus text.
+/* Formats the node's metrics in the Prometheus text format.
  *
- * Names have base units, and end in _total if they only rise. Labels are states,
- * reasons, stages, members that are dead or suspended, and the peers that this node sends
- * to, so the number of series does not grow with a healthy cluster.
+ * Metrics use base units, and the names of counters end in _total. The labels are states, reasons,
+ * stages, dead or suspended members, and the peers that this node sends to. The number of series
+ * therefore does not grow with the size of a healthy cluster.
  *
- * Prometheus knows a rise from two samples: a counter has to exist with 0 before it
- * rises. What all nodes of a cluster report alike has its name as a label, so that
- * alerts and dashboards can take it once for each cluster. */
+ * Prometheus needs two samples to detect an increase, so a counter must be exported as 0 before it
+ * is first incremented. A metric that is the same on all nodes carries the cluster's name as a
+ * label, so that alerts and dashboards can count it once per cluster. */
 #pragma once
 
 #include "node/core/state/state.h"
 
-/* The caller frees the text. */
+/* Returns the text of all metrics, which the caller frees. */
 char *node_metrics(const struct node *n);
 
 /* Counts a checkpoint whose outcome this node has just learned. */

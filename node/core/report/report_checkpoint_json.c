@@ -6,7 +6,7 @@
 
 #include "node/core/report/report_internal.h"
 
-/* Null while it runs. */
+/* Adds the checkpoint's outcome, or null if it is still running. */
 static void add_outcome(
         struct json_object *object, const char *name, const struct checkpoint_entry *entry)
 {
@@ -14,7 +14,7 @@ static void add_outcome(
             object, name, entry->is_running ? "" : shuffle_outcome_name(entry->outcome));
 }
 
-/* The time from Prepare to a step; null while it was not reached. */
+/* Adds the time from Prepare to the given step, or null if the step has not been reached. */
 static void add_step(struct json_object *object, const char *name,
         const struct checkpoint_entry *entry, enum checkpoint_step step)
 {
@@ -86,9 +86,9 @@ char *report_checkpoints(const struct node *n)
     return json_finish(array);
 }
 
-/* --- of `info` --- */
+/* --- the checkpoint section of `weft info` --- */
 
-/* All fields are null before the first one has ended. */
+/* Adds the latest checkpoint that has ended. All fields are null if there is none yet. */
 static void add_latest(struct json_object *object, const struct checkpoint_history *log)
 {
     static const struct checkpoint_entry none = {.is_running = true};
@@ -116,7 +116,7 @@ static void add_suspended(struct json_object *array, const struct node *n)
         if (gossip_member_node_id(n->gossip.members.list[i], &id) && id != last &&
                 id != n->options.id && checkpoint_health(&n->checkpoint, id).is_suspended) {
             json_append_id(array, id);
-            last = id; /* generations of a name stand side by side */
+            last = id; /* The generations of a node are adjacent in the list. */
         }
     }
 }

@@ -23,7 +23,8 @@ void report_add_voters(struct json_object *object, const struct node *n)
             commit_keeper_rule_is_required(&n->commit, &why) ? why.text : "");
 }
 
-/* The majority may have returned, or may have been lost, while the request was waiting. */
+/* Returns true if the request led to a forced recovery. The request alone does not show that,
+ * because the majority may have returned or been lost while the request was waiting. */
 static bool has_recovered(const struct commit_roster *roster, const struct commit_forget *command)
 {
     return command->is_forced && roster->history != command->history &&

@@ -9,7 +9,7 @@
 #include "shuffle/link/info.h"
 
 enum {
-    WAIT_MIN_MS = 1000, /* shorter waits are not reported */
+    WAIT_MIN_MS = 1000, /* Shorter waits are not reported. */
 };
 
 static void add_counter(struct json_object *object, const struct node *n, enum counter_id id)
@@ -152,7 +152,8 @@ static void add_stage(
     add_wait(object, n, stage->name);
 }
 
-/* "orders waits for node 3, which does not answer; lines …" */
+/* Adds the reasons why stages cannot commit as one text, such as "orders waits for node 3, which
+ * does not answer; lines …". */
 static void add_obstacle(struct json_object *object, const struct shuffle_waits *waiting)
 {
     char text[4 * SHUFFLE_WAIT_BYTES] = "";
@@ -185,7 +186,7 @@ char *report_source_name(const struct shuffle_name *name)
     return json_finish(object);
 }
 
-/* The names of sources, if there are any. */
+/* Adds the table of source names, unless it is empty. */
 static void add_names(struct json_object *object, const struct shuffle_names *names)
 {
     struct json_object *rows = names->count == 0 ? NULL : json_add_array(object, "names");
@@ -195,7 +196,7 @@ static void add_names(struct json_object *object, const struct shuffle_names *na
     }
 }
 
-/* Only where committing stages are used, or wanted. */
+/* Adds the `commits` object, but only if an epoch has been decided or a stage waits for one. */
 static void add_commits(struct json_object *object, const struct node *n)
 {
     const struct shuffle_waits *waiting = &n->streams.without_epochs;
@@ -211,7 +212,7 @@ static void add_commits(struct json_object *object, const struct node *n)
     }
 }
 
-/* The programs that have reported a status, where there are any. */
+/* Adds the programs that have reported a status. The field is omitted if there are none. */
 static void add_programs(struct json_object *object, const struct node *n)
 {
     struct json_object *rows = NULL;

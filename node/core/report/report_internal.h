@@ -1,15 +1,15 @@
-/* Shared by the files that implement node/core/report/report_json.h. */
+/* Helpers that are shared by the files that implement node/core/report/report_json.h. */
 #pragma once
 
 #include "base/text/build_json.h"
 
 struct node;
 
-/* The verdict on the node: `healthy`, `alone`, `reason` and `commit_trouble`. */
+/* Adds the result of the health check: `healthy`, `alone`, `reason` and `commit_trouble`. */
 void report_add_health(struct json_object *object, const struct node *n);
 
-/* The fields `history`, `voters` and `voters_obstacle`. */
+/* Adds the fields `history`, `voters` and `voters_obstacle`. */
 void report_add_voters(struct json_object *object, const struct node *n);
 
-/* The part of `info` about checkpoints. */
+/* Adds the fields that `weft info` shows about checkpoints. */
 void report_add_checkpoint(struct json_object *object, const struct node *n);

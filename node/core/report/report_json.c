@@ -61,7 +61,8 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
         json_object_object_add(object, "decided", NULL);
     }
     json_add_digits(object, "node", n->options.id);
-    json_add_text(object, "sinks", "shared"); /* role 4 of ATTACH is known */
+    /* This tells the client that the node supports SHUFFLE_ROLE_WORKER. */
+    json_add_text(object, "sinks", "shared");
     return json_finish(object);
 }
 

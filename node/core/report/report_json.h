@@ -1,80 +1,87 @@
-/* Reports of the node as JSON, for commands and scripts.
+/* Formats the node's state as JSON, in answer to requests from commands and scripts.
  *
- * Names and types of the fields are stable (docs/requests.md). Ids, generations and
- * versions are strings of digits, since they use all 64 bits; absent values are
- * null. Each function returns a text that the caller frees with report_free. */
+ * The names and types of the fields are stable, and are documented in docs/requests.md. Ids,
+ * generations and versions are written as strings of digits, because they use all 64 bits. An
+ * absent value is written as null. Each function returns a string that the caller frees with
+ * report_free. */
 #pragma once
 
 #include "node/core/state/state.h"
 
-/* The newest generation of each node, by ascending node id; members without a node
- * id come last. */
+/* Lists the newest generation of each node, in order of node id. Members that have no node id come
+ * last. */
 char *report_members(const struct node *n);
 
-/* One row of report_members. */
+/* Describes one member, in the same form as report_members. */
 char *report_member(const struct node *n, const struct gossip_member *m);
 
+/* Describes the whole node, for `weft info`. */
 char *report_info(const struct node *n);
 
+/* Returns the result of the health check, for `weft health`. */
 char *report_health(const struct node *n);
 
-/* The stages of `info`. */
+/* Lists the node's stages, in the same form as report_info. */
 char *report_stages(const struct node *n);
 
-/* The outcome of a requested checkpoint. */
+/* Describes the outcome of a checkpoint that `weft barrier` requested. */
 char *report_barrier(const struct checkpoint_entry *entry);
 
-/* The log of checkpoints, the latest first. */
+/* Lists the recent checkpoints, newest first. */
 char *report_checkpoints(const struct node *n);
 
-/* One entry of report_checkpoints. */
+/* Describes one checkpoint, in the same form as report_checkpoints. */
 char *report_checkpoint(const struct node *n, const struct checkpoint_entry *entry);
 
-/* An entry of the table of source names, as `info` lists it. */
+/* Describes a named source, in the same form as report_info. */
 char *report_source_name(const struct shuffle_name *name);
 
-/* What `forget_node` has done, and the voters after it. */
+/* Lists the voters that a `forget_node` request has removed, and the voters that remain. */
 char *report_forgotten_nodes(const struct node *n, const struct local_forget *forget);
 
-/* {"error": sentence} */
+/* Returns {"error": SENTENCE}. */
 char *report_error(const char *sentence);
 
+/* Returns {"state": NAME}. */
 char *report_state(enum node_state state);
 
-/* The outcome of an epoch of an exactly-once stage. */
+/* Reports the outcome of an epoch of an exactly-once stage. */
 char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outcome);
 
-/* The sources that have ended for the sink of a stage, and that its next sink would not count. */
+/* Reports how many sources have finished sending to this node's sink of the stage. If the sink
+ * counts named sources, they are left out, because a sink that replaces it learns of them by
+ * itself. */
 char *report_ended_sources(const struct node *n, struct bytes stage);
 
+/* A KV entry, or the deletion of one. */
 struct report_kv_entry {
-    uint64_t node; /* 0 = the owner has no node id */
+    uint64_t node; /* The id of the entry's owner, or 0 if the owner has no node id. */
     struct bytes key;
-    bool has_value; /* otherwise the key was deleted */
+    bool has_value; /* False if the entry was deleted. */
     struct bytes value;
-    uint64_t version; /* 0 = unknown */
+    uint64_t version; /* 0 if the version is unknown. */
 };
 
 char *report_kv_entry(const struct report_kv_entry *key);
 
-/* The cluster's keys that this node has, and the nodes that use, hold or lack each. */
+/* Lists the cluster keys, and for each key the nodes that use it, hold it or lack it. */
 char *report_keyring(const struct node *n);
 
 struct node_key_order;
 
-/* The nodes that have yet to carry out an order to change the cluster keys. */
+/* Lists the nodes that have yet to carry out an order to change the cluster keys. */
 char *report_key_order(const struct node *n, const struct node_key_order *order);
 
-/* Selects the keys to list. */
+/* Selects the KV entries that report_kv_entries lists. */
 struct report_kv_filter {
     struct bytes prefix;
-    const struct gossip_member *owner; /* NULL = all members */
-    bool dead; /* also keys of members that are not live */
+    const struct gossip_member *owner; /* NULL selects all members. */
+    bool dead; /* Include the entries of members that are not live. */
 };
 
 char *report_kv_entries(const struct node *n, const struct report_kv_filter *filter);
 
-/* The result of each stream of a source. */
+/* Lists how many records a source has sent to each node, and how many were acknowledged. */
 char *report_source_summary(const struct shuffle_summary_row *rows, size_t count);
 
 void report_free(char *report);

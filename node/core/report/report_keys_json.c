@@ -32,7 +32,7 @@ static struct json_object *nodes_with(
     return ids;
 }
 
-/* Adds the row of a key, unless it is `listed` already. */
+/* Adds a row for a cluster key, unless the key is already in `listed` or the list is full. */
 static void add_key(const struct node *n, struct json_object *rows, uint64_t key,
         uint64_t listed[static REQUEST_KEYS_MAX])
 {

@@ -10,13 +10,13 @@
 #include "node/core/report/report_internal.h"
 
 enum {
-    ENTRY_FIELDS_BYTES = 128, /* of a key's row, without the key and the value */
-    JSON_BYTES_PER_BYTE = 6, /* as in \u001f */
+    ENTRY_FIELDS_BYTES = 128, /* The room for an entry's JSON, apart from its name and value. */
+    JSON_BYTES_PER_BYTE = 6, /* The longest escape for one byte is of the form \u001f. */
 };
 
 /* --- members --- */
 
-/* Adds a key's value, or null. */
+/* Adds the value of one of the member's KV entries, or null if it has no such entry. */
 static void add_value(struct json_object *object, const char *name, const struct gossip_member *m,
         const char *key)
 {
@@ -97,7 +97,7 @@ char *report_member(const struct node *n, const struct gossip_member *m)
     return json_finish(object);
 }
 
-/* By node id; members without one last, by name. */
+/* Orders members by node id. Members without a node id come last, in order of their names. */
 static int by_node_id(const void *a, const void *b)
 {
     const struct gossip_member *ma = *(const struct gossip_member *const *)a;
@@ -116,7 +116,7 @@ static int by_node_id(const void *a, const void *b)
     return bytes_compare(ma->id.node_id, mb->id.node_id);
 }
 
-/* The newest generation of each node, sorted. The caller frees the array. */
+/* Returns a sorted array with the newest generation of each node. The caller frees it. */
 static const struct gossip_member **current_members(const struct node *n, size_t *count)
 {
     size_t all = n->gossip.members.count;
@@ -148,7 +148,7 @@ char *report_members(const struct node *n)
     return json_finish(array);
 }
 
-/* --- keys --- */
+/* --- KV entries --- */
 
 static void reserve_text(struct writer *w, size_t bytes)
 {

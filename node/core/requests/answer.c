@@ -8,8 +8,8 @@
 #include "shuffle/flow/send.h"
 
 enum {
-    PIECE_BYTES = 512 * 1024, /* per frame of a long answer */
-    ANSWER_BYTES = LOCAL_QUEUE_BYTES / 2, /* the longest answer */
+    PIECE_BYTES = 512 * 1024, /* A long answer is split into frames of this size. */
+    ANSWER_BYTES = LOCAL_QUEUE_BYTES / 2, /* The limit on the size of one answer. */
 };
 
 /* Sends one RESULT frame. A frame that is not the last uses the memory for long answers, because
@@ -29,7 +29,8 @@ static void answer_piece(
     }
 }
 
-/* A text that is too long for one frame is sent in several; the last one is marked. */
+/* An answer that is too long for one frame is split. Only its final frame carries the `last`
+ * flag. */
 void node_answer(
         struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json)
 {

@@ -8,7 +8,7 @@
 #include "node/core/requests/answer.h"
 
 enum {
-    BACKLOG_BYTES = 1024 * 1024, /* of a client that does not read */
+    BACKLOG_BYTES = 1024 * 1024, /* A client with more unread events than this is disconnected. */
 };
 
 static bool is_listening(const struct local_client *c)

@@ -13,7 +13,8 @@ static bool is_forgetting(const struct local_client *c)
     return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_FORGET_SOURCE;
 }
 
-/* The name that a waiting client wants to remove. It is stored as "STAGE NAME". */
+/* Returns the source name that a waiting client wants to remove, which is stored as "STAGE
+ * NAME". */
 static struct shuffle_name wanted_by(const struct local_client *c)
 {
     struct shuffle_name name = {.name = bytes_of(c->wait_text, c->wait_text_bytes)};

@@ -10,8 +10,8 @@
 #include "node/core/requests/answer.h"
 
 enum {
-    ANSWER_MS = 3000, /* an earlier release never answers */
-    /* longest answer: it uses memory for urgent frames */
+    ANSWER_MS = 3000, /* A query needs a timeout, because earlier releases never answer. */
+    /* The limit on an answer's size, which is low because it uses the memory for urgent frames. */
     INFO_BYTES = 256 * 1024,
 };
 

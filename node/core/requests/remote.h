@@ -8,7 +8,9 @@
 
 /* Asks the peer for its `info` on behalf of a client, which waits for the answer. */
 void node_query_member(struct node *n, uint32_t client, uint64_t peer);
+/* Answers a query that a peer has sent to this node. */
 void node_answer_query(struct node *n, uint64_t peer, struct bytes question);
+/* Forwards a peer's answer to the client that waits for it. */
 void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text);
 
 /* Sends an error to each client whose peer has not answered in time. */

@@ -21,10 +21,10 @@
 #include "node/core/state/output.h"
 
 enum {
-    FORGET_REPEAT_MS = 100, /* between two requests to the leader */
+    FORGET_REPEAT_MS = 100, /* The interval at which a request to the leader is repeated. */
 };
 
-/* Prefixes of keys that the node publishes itself; programs must not write them. */
+/* The node publishes KV entries with these prefixes itself, so programs must not write them. */
 static const char *const reserved_prefixes[] = {
         "node:", "load:", "partitions:", "shuffle:", "control:", "weft:"};
 
@@ -32,7 +32,7 @@ static const char *const reserved_prefixes[] = {
 
 void node_answer_members(struct node *n)
 {
-    uint64_t active = UINT64_MAX; /* counted when first needed */
+    uint64_t active = UINT64_MAX; /* The members are counted only if a client is waiting. */
 
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
@@ -96,7 +96,7 @@ static void request_barrier(struct node *n, uint32_t client, uint32_t call)
     }
 }
 
-/* The exit code of `weft barrier`: 1 for aborted, 5 for unknown. */
+/* Returns the exit code of `weft barrier`: 0 if committed, 1 if aborted and 5 if unknown. */
 static int barrier_exit_code(const struct checkpoint_entry *entry)
 {
     switch (entry->outcome) {
@@ -127,7 +127,7 @@ void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
     }
 }
 
-/* --- keys --- */
+/* --- KV entries --- */
 
 static struct report_kv_entry describe_entry(uint64_t node, const struct kv_entry *entry)
 {
@@ -331,7 +331,7 @@ static void send_entry(struct node *n, uint32_t client, const struct report_kv_e
     report_free(report);
 }
 
-/* Sends a change to the clients that watch the key. */
+/* Sends a changed KV entry to the clients that watch it or subscribe to events. */
 static void notify_watches(struct node *n, const struct report_kv_entry *key)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
@@ -357,8 +357,8 @@ void node_notify_kv_changed(struct node *n, const struct gossip_action *event)
     }
 }
 
-/* A watch shows the keys of the newest live generation of each node. Changes that
- * gossip has yet to report are left out here. */
+/* A watch shows the KV entries of each node's newest generation, as long as it is live. Changes
+ * that gossip has yet to report are skipped here, because they are sent when it reports them. */
 void node_notify_liveness(struct node *n, const struct gossip_member *m)
 {
     struct bytes all = bytes_of(NULL, 0);
@@ -381,7 +381,7 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
     }
 }
 
-/* Sends the current keys of all live nodes. */
+/* Sends the current KV entries with this prefix, from all live nodes. */
 static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
@@ -418,7 +418,7 @@ static void request_watch(struct node *n, uint32_t client, uint32_t call, const 
     send_entries(n, client, r->prefix);
 }
 
-/* --- keys of the cluster --- */
+/* --- cluster keys --- */
 
 static void request_key_order(
         struct node *n, uint32_t client, uint32_t call, enum node_key_verb verb, struct bytes key)
@@ -440,7 +440,8 @@ static void request_key_order(
 
 /* --- commits --- */
 
-/* An epoch that is still open is decided at the latest with the next cut. */
+/* Reports the outcome of an epoch. If it is still undecided, asks the commit core for a decision,
+ * which comes with the next cut at the latest. */
 static void request_outcome(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     enum shuffle_outcome_code outcome = commit_log_find(&n->commit.log, r->epoch, r->checkpoint);
@@ -505,7 +506,7 @@ void node_repeat_forgetting(struct node *n)
     }
 }
 
-/* `info` shows the status as long as the connection is open. */
+/* Records a program's status, which `weft info` shows until the program disconnects. */
 static void request_status(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];

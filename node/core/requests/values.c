@@ -11,8 +11,8 @@
 
 enum {
     RETRY_MS = 1000,
-    ESCAPED_MAX = 6, /* bytes of JSON for one of text */
-    PUNCTUATION_BYTES = 8, /* quotes, colon, comma, NUL */
+    ESCAPED_MAX = 6, /* One byte of text needs at most this many bytes of JSON. */
+    PUNCTUATION_BYTES = 8, /* The room per entry for quotes, colon, comma and NUL. */
 };
 
 static const struct bytes ALL = {NULL, 0};
@@ -30,7 +30,8 @@ static void add_name(struct node *n, struct bytes key)
     (void)code;
 }
 
-/* Sets the keys of a JSON object. `buffer` has the size of its text. */
+/* Sets a KV entry for each member of a JSON object. `buffer` is scratch memory of the same size as
+ * `stored`. Returns false if the text is damaged or an entry cannot be set. */
 static bool restore(struct node *n, struct bytes stored, uint8_t *buffer)
 {
     struct json_walk walk;
@@ -85,7 +86,7 @@ void node_values_close(struct node *n)
 
 /* --- writing --- */
 
-/* The size of all stored keys except this one. */
+/* Returns the total size of all persistent KV entries other than `key`. */
 static size_t bytes_without(const struct node *n, struct bytes key)
 {
     size_t bytes = 0;

@@ -7,7 +7,7 @@
 #include "node/core/state/state.h"
 
 enum {
-    NODE_VALUES_MAX_BYTES = 1 << 20, /* of all these keys and values */
+    NODE_VALUES_MAX_BYTES = 1 << 20, /* The limit on the total size of names and values. */
 };
 
 void node_values_init(struct node *n);

@@ -93,8 +93,8 @@ struct node_encryption {
     /* A datagram to send before all others, or an empty one. */
     struct bytes token_answer;
     struct addr token_answer_to;
-    /* An insecure node alternates between encrypted and unencrypted datagrams to addresses of no
-     * member. This flag says which form is next. */
+    /* An insecure node alternates between encrypted and unencrypted datagrams when it sends to an
+     * address that belongs to no known member. This flag says which form is next. */
     bool is_next_plain;
     uint64_t unknown_key_logged_ms;
 };
@@ -119,14 +119,14 @@ struct node_refusal {
     uint64_t at_ms; /* 0 in an unused row. */
 };
 
-/* The evidence for the health check (cluster/health.c). */
+/* The observations on which the health check is based (cluster/health.c). */
 struct node_health {
     struct node_refusal refusals[NODE_REFUSALS_MAX];
-    /* A caller is a peer that sends gossip with a cluster key that this node does not have. */
+    /* The latest peer that was challenged because its gossip used an unknown cluster key. */
     struct addr unknown_key_sender;
-    bool was_challenged; /* The caller's latest datagram was answered with a question. */
-    uint64_t unknown_key; /* The fingerprint of the key that the latest caller used. */
-    uint64_t unknown_key_ms; /* When a caller last sent gossip, or 0. */
+    bool was_challenged; /* Its latest datagram was answered with a challenge. */
+    uint64_t unknown_key; /* The fingerprint of the latest unknown cluster key. */
+    uint64_t unknown_key_ms; /* When gossip with an unknown key last arrived, or 0. */
     bool has_others; /* Another member was live at the latest check. */
     /* A probe asks a member to connect to this node. */
     unsigned probes_unanswered;

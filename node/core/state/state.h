@@ -33,13 +33,13 @@ struct node_options {
     uint64_t generation;
     const char *name;
     const char *cluster;
-    const char *version; /* of Weft */
+    const char *version; /* The version of Weft. */
     struct addr gossip_addr; /* The advertised address. */
-    unsigned cores; /* of the machine, published as `load:cores` */
-    /* of the machine, published as `load:memory_bytes` */
+    unsigned cores; /* The machine's processor count, which is published as `load:cores`. */
+    /* The machine's memory size, which is published as `load:memory_bytes`. */
     uint64_t memory_bytes;
     bool has_seeds; /* There is a seed other than this node. */
-    uint64_t seed; /* for all random choices */
+    uint64_t seed; /* The seed for all random choices. */
 
     /* The options of the cores. The node fills in identities, seeds and memory pools. */
     struct gossip_options gossip;
@@ -57,8 +57,8 @@ struct node_options {
     const struct keyring *keys;
     bool is_insecure; /* Allow unencrypted traffic with members that share no cluster key. */
 
-    /* Receives each event of gossip before the node handles it, to observe
-     * simulations. May be NULL. */
+    /* If not NULL, this callback receives each gossip event before the node handles it. The
+     * simulator uses it to observe the node. */
     void (*trace)(void *owner, const struct gossip_action *event);
     void *trace_owner;
 };
@@ -69,20 +69,21 @@ enum node_log_level {
     NODE_NOTICE,
 };
 
+/* What the process must do for the node. The comments refer to fields of struct node_action. */
 enum node_action_type {
-    NODE_SEND, /* `datagram` to `to` */
-    NODE_POOL, /* `pool`: for the TCP adaptor */
-    NODE_LOCAL, /* `local`: for the local socket's adaptor */
-    NODE_LOG, /* `urgency`, `text`: a message for the operator */
-    NODE_STORE_GENERATION, /* store `generation` before the next datagram */
-    NODE_STORE_DECISION, /* store `decision`, then call node_decision_stored */
-    NODE_STORE_RESERVATION, /* store `epoch`, then call node_reservation_stored */
-    NODE_STORE_COMMITS, /* store `text`, then call node_commits_stored */
-    NODE_STORE_VALUES, /* store `text`, then call node_values_stored */
-    NODE_STORE_KEYS, /* store the node's `keys`, then call node_keys_stored */
-    NODE_READY, /* `active` is published */
-    NODE_DRAINING_BEGAN, /* new streams are rejected from now on */
-    NODE_STOPPED, /* exit with `exit_code` */
+    NODE_SEND, /* Send `datagram` to the address `to`. */
+    NODE_POOL, /* Pass `pool` to the TCP adaptor. */
+    NODE_LOCAL, /* Pass `local` to the adaptor of the local socket. */
+    NODE_LOG, /* Log `text` at the level `urgency`. */
+    NODE_STORE_GENERATION, /* Store `generation` before sending the next datagram. */
+    NODE_STORE_DECISION, /* Store `decision`, then call node_decision_stored. */
+    NODE_STORE_RESERVATION, /* Store `epoch`, then call node_reservation_stored. */
+    NODE_STORE_COMMITS, /* Store `text`, then call node_commits_stored. */
+    NODE_STORE_VALUES, /* Store `text`, then call node_values_stored. */
+    NODE_STORE_KEYS, /* Store the node's cluster keys, then call node_keys_stored. */
+    NODE_READY, /* The node has become active. */
+    NODE_DRAINING_BEGAN, /* The node rejects new streams from now on. */
+    NODE_STOPPED, /* Exit with `exit_code`. */
 };
 
 struct node_action {

@@ -13,7 +13,7 @@ enum {
     /* Sources start this long after their node is active. Sinks start immediately. */
     SOURCES_DELAY_MS = 2000,
     RESTART_MS = 1000,
-    DRAIN_MS = 120 * 1000, /* time allowed for the sources to finish at the end */
+    DRAIN_MS = 120 * 1000, /* The time allowed for the sources to finish at the end. */
 };
 
 static const char prefix[] = "load-";

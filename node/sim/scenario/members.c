@@ -153,7 +153,8 @@ static void observe_agreement(struct run *r)
 
 /* --- leaders ------------------------------------------------------------------------- */
 
-/* "node 1 leads all nodes", or "node 1 leads nodes 1-6, node 7 leads nodes 7-12". */
+/* Describes the leaders, as in "node 1 leads all nodes" or "node 1 leads nodes 1-6, node 7 leads
+ * nodes 7-12". */
 static void leaders_text(const struct run *r, char text[static SCENARIO_TEXT_BYTES])
 {
     size_t used = 0;
@@ -328,7 +329,7 @@ void run_checkpoints_end(struct run *r)
     const struct run_checkpoints *c = &r->checkpoints;
 
     if (r->options->like->checkpoint.interval_ms == 0) {
-        return; /* checkpoints are made on request only */
+        return; /* Checkpoints are made on request only. */
     }
     (void)measure_gap(r);
     run_add_sample(r, SCENARIO_UNCOMMITTED, c->commits == 0 ? SCENARIO_NEVER : c->worst_ms);

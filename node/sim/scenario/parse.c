@@ -15,7 +15,7 @@
 enum {
     LINK_US_MAX = 60 * 1000 * 1000,
     BURST_MAX = 1000000,
-    RATE_MAX = 100000, /* records per second of one source */
+    RATE_MAX = 100000, /* The most records that one source may send per second. */
     SECOND_MS = 1000,
     DAY_MS = 24 * 60 * 60 * SECOND_MS,
 };
@@ -195,8 +195,8 @@ static int parse_rate(const char *text, uint64_t *pace_us, struct error *err)
 
 /* Value types in addition to those of weft.ini. */
 enum {
-    MICROSECONDS = CONF_TYPES, /* uint64_t */
-    SHARE, /* double */
+    MICROSECONDS = CONF_TYPES, /* Stored as a uint64_t. */
+    SHARE, /* Stored as a double. */
 };
 
 static int parse(
@@ -218,8 +218,8 @@ static int parse(
 
 struct field {
     const char *name;
-    int type; /* enum conf_type, or one of the above */
-    size_t at; /* offset of the value in its struct */
+    int type; /* An enum conf_type, MICROSECONDS or SHARE. */
+    size_t at; /* The offset of the value in its struct. */
     uint64_t min;
     uint64_t max;
 };
@@ -274,7 +274,7 @@ int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key, con
 #define TIB (UINT64_C(1) << 40)
 
 /* clang-format off */
-/* scenario_apply relies on each being 8 bytes */
+/* scenario_apply relies on each of these fields being 8 bytes long. */
 static const struct field link_properties[SCENARIO_LINK_PROPERTIES] = {
     {"delay", MICROSECONDS, AT(delay_us), 0, 0},
     {"jitter", MICROSECONDS, AT(jitter_us), 0, 0},
@@ -382,7 +382,7 @@ static const struct verb {
     const char *name;
     enum scenario_verb verb;
     enum world_fault fault;
-    size_t min; /* bounds on the number of arguments */
+    size_t min; /* Bounds on the number of arguments. */
     size_t max;
     const char *usage;
 } verbs[] = {
@@ -412,7 +412,8 @@ enum {
     VERBS = COUNT_OF(verbs),
 };
 
-/* Elements begin at the first word with an equals sign. */
+/* Parses the nodes of a link event, followed by its link properties, which begin at the first word
+ * with an equals sign. */
 static int parse_links(const struct scenario *s, char **words, size_t count,
         struct scenario_event *event, struct error *err)
 {

@@ -11,8 +11,8 @@
 #include "node/sim/scenario/parse.h"
 
 enum {
-    KEY_BYTES = 16, /* the longest name of a generated KV entry */
-    OWN_KEYS_BYTES = 16 * 1024, /* room reserved for the node's own KV entries */
+    KEY_BYTES = 16, /* The longest name of a generated KV entry. */
+    OWN_KEYS_BYTES = 16 * 1024, /* Room reserved for the node's own KV entries. */
 };
 
 /* The sections of a scenario file. SETTINGS and the values after it are sections of weft.ini. */
@@ -93,7 +93,7 @@ static int add_event(struct scenario *s, unsigned line, const char *text,
 
 /* --- settings of the nodes ------------------------------------------------------------ */
 
-/* Whether a setting of weft.ini has an effect in a simulation. */
+/* Returns true if a setting of weft.ini has an effect in a simulation. */
 static bool is_simulated(const struct conf_setting *setting)
 {
     size_t i = SETTINGS;
@@ -125,7 +125,7 @@ static int set_setting(struct scenario *s, unsigned line, const char *section, c
 
 /* --- sections --------------------------------------------------------------------- */
 
-/* Replaces any space between words by one plain space. */
+/* Replaces each run of whitespace between words with a single space. */
 static const char *plain_words(struct bytes from, char text[static CONF_LINE_MAX + 1])
 {
     size_t size = 0;
@@ -225,7 +225,8 @@ static void on_pair(
     char texts[2][CONF_LINE_MAX + 1];
     struct error err;
 
-    (void)conf_text_unquote(&plain, NULL); /* other quotes are invalid */
+    /* Malformed quotes are left in place, and make the value invalid. */
+    (void)conf_text_unquote(&plain, NULL);
     section = plain_words(bytes_text(section), texts[0]);
     if (set(s, line, section, key, plain_words(plain, texts[1]), &err) != 0) {
         conf_report_add(s->report, "%s:%u: %s.%s: %s", s->conf->file, line, section, key, err.text);

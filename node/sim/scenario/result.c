@@ -28,7 +28,7 @@ void run_report(struct run *r, uint64_t at_ms, const char *kind, const char *for
 const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static RUN_NODES_BYTES])
 {
     enum {
-        SPARE_BYTES = 24, /* for a range or three dots */
+        SPARE_BYTES = 24, /* Room for one more range, or for three dots. */
     };
     size_t used = (size_t)snprintf(
             text, RUN_NODES_BYTES, "node%s", scenario_count_nodes(nodes) == 1 ? "" : "s");
@@ -75,7 +75,7 @@ static void add_moment(struct scenario_result *all, const struct scenario_moment
 
 bool scenario_result_read(struct scenario_result *all, FILE *in)
 {
-    int64_t sample[2]; /* as run_add_sample writes it */
+    int64_t sample[2]; /* The measure and the value, as run_add_sample writes them. */
     struct scenario_moment moment;
 
     while (fread(sample, sizeof(sample), 1, in) == 1) {

@@ -2,11 +2,11 @@
 
 enum {
     OBSERVE_MS = 20,
-    LINK_DELAY_US = 500, /* default delay, and jitter */
-    BUFFER_BYTES = 64 * 1024, /* buffer size of a socket */
-    STORE_US = 5000, /* maximum duration of a write to the data_dir */
+    LINK_DELAY_US = 500, /* The default for both the delay and the jitter of a link. */
+    BUFFER_BYTES = 64 * 1024, /* The buffer size of a socket. */
+    STORE_US = 5000, /* The maximum duration of a write to the data_dir. */
     MINUTE_MS = 60 * 1000,
-    RETURN_MS = 20 * 1000, /* maximum time until churn restarts a node */
+    RETURN_MS = 20 * 1000, /* The maximum time until churn restarts a node. */
 };
 
 /* --- events ------------------------------------------------------------------------- */
@@ -117,7 +117,7 @@ static uint64_t choose_victim(struct run *r, const struct scenario_event *e)
     return victim;
 }
 
-/* Deaths are evenly spaced. */
+/* Returns the time between two deaths, which are evenly spaced. */
 static uint64_t churn_gap_ms(const struct scenario_event *e)
 {
     double a_minute = e->share * (double)scenario_count_nodes(&e->nodes);
@@ -134,7 +134,7 @@ static void on_churn(struct world *w, const struct world_event *event)
     uint64_t victim;
 
     if (r->churn != e) {
-        return; /* a later churn has replaced it */
+        return; /* A later churn has replaced it. */
     }
     victim = choose_victim(r, e);
     if (victim != 0) {

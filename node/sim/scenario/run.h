@@ -12,18 +12,18 @@
 #include "base/text/columns.h"
 #include "node/sim/scenario/scenario.h"
 
-#define SCENARIO_NEVER INT64_MAX /* a sample that did not happen in time */
+#define SCENARIO_NEVER INT64_MAX /* The sample for an event that never happened. */
 
 enum {
     SCENARIO_TEXT_BYTES = 640,
     SCENARIO_KIND_BYTES = 12,
-    SCENARIO_MOMENTS_MAX = 2000, /* more are only counted */
+    SCENARIO_MOMENTS_MAX = 2000, /* Further moments are only counted. */
 };
 
 /* The measures, which docs/simulation.md defines. Times are in milliseconds. */
 enum scenario_measure {
-    SCENARIO_DEATH_DETECTION, /* one sample for each death */
-    SCENARIO_RECONVERGENCE, /* one sample for each healed partition */
+    SCENARIO_DEATH_DETECTION, /* One sample for each death. */
+    SCENARIO_RECONVERGENCE, /* One sample for each healed partition. */
     /* This measure and the following ones have at most one sample per run. */
     SCENARIO_FALSE_DEATHS,
     SCENARIO_STALE,
@@ -46,7 +46,7 @@ struct scenario_samples {
 
 struct scenario_moment {
     uint64_t at_ms;
-    /* event, members, leader, checkpoint, keys, records */
+    /* One of "event", "members", "leader", "checkpoint", "keys" and "records". */
     char kind[SCENARIO_KIND_BYTES];
     char text[SCENARIO_TEXT_BYTES];
 };
@@ -54,7 +54,7 @@ struct scenario_moment {
 /* The combined results of several runs. Initialise it with zeros. */
 struct scenario_result {
     struct scenario_samples samples[SCENARIO_MEASURES];
-    struct scenario_moment *moments; /* by time */
+    struct scenario_moment *moments; /* Sorted by time. */
     size_t moments_count;
     size_t moments_left_out;
     size_t runs;

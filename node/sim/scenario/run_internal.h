@@ -5,17 +5,17 @@
 #include "node/sim/scenario/run.h"
 
 enum {
-    RUN_NODES_BYTES = 96, /* room for the text of a set of nodes */
+    RUN_NODES_BYTES = 96, /* Room for the text of a set of nodes. */
 };
 
 struct run_node {
-    uint64_t active_ms; /* when it became active; 0: it is not active */
-    uint64_t returns_ms; /* when churn restarts it; 0: never */
-    uint64_t leader; /* the leader that it follows */
-    uint64_t history_us; /* time of the latest processed entry of its checkpoint history */
-    uint64_t died_ms; /* when it died; 0 once all nodes have noticed */
-    bool has_left; /* it left gracefully, so declaring it dead is not reported */
-    uint64_t interrupted_ms; /* the latest time that it was down or paused */
+    uint64_t active_ms; /* When it became active, or 0 if it is not active. */
+    uint64_t returns_ms; /* When churn will restart it, or 0. */
+    uint64_t leader; /* The leader that it follows. */
+    uint64_t history_us; /* The time of the latest processed entry of its checkpoint history. */
+    uint64_t died_ms; /* When it died, or 0 once all nodes have noticed. */
+    bool has_left; /* It left gracefully, so declaring it dead is not reported. */
+    uint64_t interrupted_ms; /* The latest time that it was down or paused. */
 };
 
 struct run_declaration {
@@ -31,15 +31,15 @@ struct run_declared {
 };
 
 struct run_members {
-    struct run_declared *declared; /* by number of the dead node */
-    uint64_t declared_ms; /* time of the latest unreported declaration; 0: none */
-    size_t false_deaths; /* false declarations that have been reported */
+    struct run_declared *declared; /* Indexed by the number of the dead node. */
+    uint64_t declared_ms; /* The time of the latest unreported declaration, or 0. */
+    size_t false_deaths; /* The false declarations that have been reported. */
     bool agree;
-    bool have_agreed; /* at least once */
-    bool have_changed; /* the members have changed since the latest observation */
-    uint64_t healed_ms; /* when the network was healed; 0: there is nothing to measure */
-    uint64_t leaders_ms; /* when the leaders changed; 0: the change has been reported */
-    char leaders[SCENARIO_TEXT_BYTES]; /* the latest report */
+    bool have_agreed; /* The nodes have agreed on the members at least once. */
+    bool have_changed; /* The members have changed since the latest observation. */
+    uint64_t healed_ms; /* When the network was healed, or 0 if no recovery is being measured. */
+    uint64_t leaders_ms; /* When the leaders changed, or 0 once the change has been reported. */
+    char leaders[SCENARIO_TEXT_BYTES]; /* The latest report. */
 };
 
 struct run_checkpoints {
@@ -47,19 +47,20 @@ struct run_checkpoints {
     /* Time of the latest commit, or else of the first agreement on the members, or else 0. */
     uint64_t commit_ms;
     uint64_t worst_ms;
-    size_t aborted; /* checkpoints aborted since the latest commit */
-    char reason[SCENARIO_TEXT_BYTES]; /* the reason for the latest reported abort */
+    size_t aborted; /* The checkpoints aborted since the latest commit. */
+    char reason[SCENARIO_TEXT_BYTES]; /* The reason for the latest reported abort. */
 };
 
 /* The writes of one node, across all its KV entries. */
 struct run_writes {
     uint64_t *times_ms;
     size_t count;
-    uint64_t due; /* writes that were due so far */
+    uint64_t due; /* The writes that were due so far. */
 };
 
 struct run_keys {
-    struct run_writes *writes; /* by node number; NULL if the scenario writes no KV entries */
+    /* Indexed by node number, or NULL if the scenario writes no KV entries. */
+    struct run_writes *writes;
     /* For each pair of observer and owner, the number of the latest write that the observer has
      * seen. */
     uint32_t *seen;
@@ -76,8 +77,8 @@ struct run_program {
     bool is_sink;
     bool is_running;
     size_t program;
-    uint64_t life; /* its node's `life` when the program started */
-    uint64_t next_ms; /* earliest restart */
+    uint64_t life; /* Its node's `life` when the program started. */
+    uint64_t next_ms; /* The earliest time at which it may restart. */
 };
 
 /* Sources of a stage that failed recently. */
@@ -86,7 +87,7 @@ struct run_failures {
     size_t count;
     uint64_t lost;
     uint64_t last_ms;
-    char text[SCENARIO_TEXT_BYTES]; /* the message of the first failure */
+    char text[SCENARIO_TEXT_BYTES]; /* The message of the first failure. */
 };
 
 struct run_records {
@@ -101,13 +102,13 @@ struct run_records {
 struct run {
     const struct world_options *options;
     const struct scenario *scenario;
-    FILE *out; /* receives the result */
+    FILE *out; /* Receives the result. */
     struct world *world;
     uint64_t nodes_count;
-    struct run_node *nodes; /* by number */
-    uint64_t event_ms; /* time of the latest event */
-    const struct scenario_event *churn; /* NULL: none */
-    uint64_t up_ms; /* total uptime of all nodes */
+    struct run_node *nodes; /* Indexed by node number. */
+    uint64_t event_ms; /* The time of the latest event. */
+    const struct scenario_event *churn; /* The latest churn event, or NULL. */
+    uint64_t up_ms; /* The total uptime of all nodes. */
     struct run_members members;
     struct run_checkpoints checkpoints;
     struct run_keys keys;
@@ -119,7 +120,8 @@ static inline uint64_t run_now_ms(const struct run *r)
     return world_now_ms(r->world);
 }
 
-/* A group of related reports ends after three gossip intervals without another. */
+/* Returns true if three gossip intervals have passed since `since_ms`. Such a pause ends a group of
+ * related reports. */
 static inline bool run_is_quiet(const struct run *r, uint64_t since_ms)
 {
     return run_now_ms(r) >= since_ms + 3 * r->world->interval_ms;
@@ -135,11 +137,11 @@ static inline bool run_is_running(const struct run *r, uint64_t node)
 void run_add_sample(struct run *r, enum scenario_measure measure, uint64_t value);
 void run_report(struct run *r, uint64_t at_ms, const char *kind, const char *format, ...)
         __attribute__((format(printf, 4, 5)));
-/* "node 3" or "nodes 1-6,9". Returns `text`. */
+/* Formats a set of nodes, as in "node 3" or "nodes 1-6,9", and returns `text`. */
 const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static RUN_NODES_BYTES]);
 
-/* Each observer has functions for an event of gossip, for every 20 ms, and for the end of
- * the scenario. */
+/* An observer has up to three entry points: _on_gossip handles a gossip event, _observe runs every
+ * 20 ms, and _end runs at the end of the scenario. */
 
 /* --- members.c: members, leaders and checkpoints --- */
 

@@ -3,11 +3,10 @@
  *     scenario_read(&s, &conf, "racks.ini", NULL, &report);
  *     scenario_apply_flags(&s, sets, sets_count);
  *
- * A scenario is an INI file with the syntax of weft.ini. A name is defined above the lines
- * that use it. `conf` has the settings of the operator, or the defaults. The scenario
- * overrides these, and the flags (`section.key=value`) override the scenario. Settings
- * without an effect in a simulation get their defaults. All errors go to the report as
- * `FILE:LINE: message`. */
+ * A scenario is an INI file with the syntax of weft.ini. A name must be defined above the lines
+ * that use it. `conf` holds the settings of the operator, or the defaults. The scenario overrides
+ * these, and the flags (`section.key=value`) override the scenario. Settings that have no effect in
+ * a simulation are reset to their defaults. All errors go to the report as `FILE:LINE: message`. */
 #pragma once
 
 #include "conf/conf.h"
@@ -16,14 +15,14 @@
 
 enum {
     SCENARIO_NODES_MAX = 1024,
-    SCENARIO_NAME_BYTES = 33, /* size of a group's name */
-    SCENARIO_GROUPS_MAX = 65, /* one of them is `all` */
+    SCENARIO_NAME_BYTES = 33, /* The size of a group's name. */
+    SCENARIO_GROUPS_MAX = 65, /* This includes the predefined group `all`. */
     SCENARIO_STAGES_MAX = 16,
     SCENARIO_EVENTS_MAX = 512,
     SCENARIO_RUNS_MAX = 10000,
-    SCENARIO_WRITES_MAX = 4000000, /* writes of KV entries in one run */
-    SCENARIO_RECORDS_MAX = 4000000, /* records of all sources in one run */
-    SCENARIO_LINK_PROPERTIES = 12, /* number of properties of a link */
+    SCENARIO_WRITES_MAX = 4000000, /* The limit on writes of KV entries in one run. */
+    SCENARIO_RECORDS_MAX = 4000000, /* The limit on the records of all sources in one run. */
+    SCENARIO_LINK_PROPERTIES = 12, /* The number of properties of a link. */
 };
 
 /* A set of nodes, by number. */
@@ -40,7 +39,7 @@ struct scenario_stage {
     char name[WORLD_STAGE_BYTES];
     struct scenario_nodes sources;
     struct scenario_nodes sinks;
-    uint64_t pace_us; /* between two records of a source */
+    uint64_t pace_us; /* The time between two records of a source. */
     uint64_t record_bytes;
 };
 
@@ -48,7 +47,7 @@ enum scenario_verb {
     /* Events that apply to links. */
     SCENARIO_CUT,
     SCENARIO_JOIN,
-    SCENARIO_CHANGE, /* changes properties of the links */
+    SCENARIO_CHANGE, /* Changes properties of the links. */
     SCENARIO_RESET,
     /* Events that apply to nodes. */
     SCENARIO_FAULT,
@@ -64,18 +63,20 @@ struct scenario_event {
     unsigned line;
     uint64_t at_ms;
     enum scenario_verb verb;
-    enum world_fault fault; /* for SCENARIO_FAULT */
-    char text[CONF_LINE_MAX + 1]; /* without the time; "" for a section */
+    enum world_fault fault; /* The fault that SCENARIO_FAULT applies. */
+    /* The event's text without its time. It is empty for a section. */
+    char text[CONF_LINE_MAX + 1];
     struct scenario_nodes nodes;
     /* An event for links applies between `nodes` and `others`. */
     struct scenario_nodes others;
     bool is_one_way;
     struct world_link link;
     unsigned lines
-            [SCENARIO_LINK_PROPERTIES]; /* the line that set each link property; 0: unchanged */
-    int64_t clock_ms; /* the clock step of SCENARIO_CLOCK */
-    double share; /* for SCENARIO_CHURN: deaths per minute and node */
-    uint64_t for_ms; /* how long SCENARIO_CHURN lasts */
+            /* The line that set each link property, or 0 if it is unchanged. */
+            [SCENARIO_LINK_PROPERTIES];
+    int64_t clock_ms; /* The clock step of SCENARIO_CLOCK. */
+    double share; /* The rate of SCENARIO_CHURN, in deaths per minute and node. */
+    uint64_t for_ms; /* How long SCENARIO_CHURN lasts. */
 };
 
 /* The scalar settings. SCENARIO_KEYS and later ones belong to [load], the others to [scenario]. */
@@ -95,13 +96,14 @@ struct scenario {
     uint64_t nodes;
     uint64_t duration_ms;
     uint64_t runs;
-    uint64_t seed; /* valid only if lines[SCENARIO_SEED] is not 0 */
-    bool has_disk; /* nodes have a data_dir */
-    bool shows_nodes; /* a run prints the nodes' state at its end */
-    uint64_t keys; /* number of KV entries that each node writes */
+    uint64_t seed; /* Valid only if lines[SCENARIO_SEED] is not 0. */
+    bool has_disk; /* Nodes have a data_dir. */
+    bool shows_nodes; /* A run prints the nodes' state at its end. */
+    uint64_t keys; /* The number of KV entries that each node writes. */
     uint64_t value_bytes;
-    uint64_t every_ms; /* interval between two writes of the same entry */
-    unsigned lines[SCENARIO_SCALARS]; /* the line that set each scalar; 0: it has its default */
+    uint64_t every_ms; /* The interval between two writes of the same entry. */
+    /* The line that set each scalar, or 0 if it has its default. */
+    unsigned lines[SCENARIO_SCALARS];
 
     struct scenario_group groups[SCENARIO_GROUPS_MAX];
     size_t groups_count;
@@ -110,7 +112,7 @@ struct scenario {
     struct scenario_event events[SCENARIO_EVENTS_MAX];
     size_t events_count;
 
-    struct conf *conf; /* the nodes' settings; `conf->file` is the scenario's file */
+    struct conf *conf; /* The nodes' settings; `conf->file` is the scenario's file. */
 
     /* These fields are only used while the file is being read. */
     struct conf_report *report;
@@ -128,7 +130,7 @@ int scenario_parse_nodes(const struct scenario *s, const char *text, struct scen
         struct error *err);
 size_t scenario_count_nodes(const struct scenario_nodes *nodes);
 
-/* Whether the event applies to the link from one node to the other. */
+/* Returns true if the event applies to the link from one node to the other. */
 bool scenario_affects_link(const struct scenario_event *event, uint64_t from, uint64_t to);
 /* Copies the link properties that the event sets into `link`. */
 void scenario_apply(const struct scenario_event *event, struct world_link *link);

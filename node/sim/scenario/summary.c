@@ -10,7 +10,7 @@
 #include "base/text/write_json.h"
 
 enum {
-    LINES_MAX = 60, /* moments of the first run that are printed */
+    LINES_MAX = 60, /* At most this many moments of the first run are printed. */
     QUOTED_BYTES = 4096,
     PERCENTILES = 3,
 };
@@ -51,7 +51,7 @@ static int compare(const void *a, const void *b)
 struct statistics {
     size_t count;
     size_t never;
-    int64_t values[PERCENTILES]; /* SCENARIO_NEVER without samples */
+    int64_t values[PERCENTILES]; /* All are SCENARIO_NEVER if there are no samples. */
 };
 
 static struct statistics statistics_of(const struct scenario_samples *samples)
