@@ -377,14 +377,14 @@ void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32
 }
 
 void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
-        uint64_t checkpoint, int code, const char *text)
+        uint64_t cut_id, int code, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
 
     shuffle_streams_begin(st, now_ms);
     if (code == 0 || listed == NULL ||
-            checkpoint != (listed->speaks_weft ? cut->cut_id : cut->announced)) {
+            cut_id != (listed->speaks_weft ? cut->cut_id : cut->announced)) {
         return;
     }
     shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
@@ -528,14 +528,14 @@ void shuffle_streams_outcome(
 static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     const struct shuffle_barriers *b = st->barriers;
-    uint64_t checkpoint = in->mark.cut_id;
-    bool is_known = checkpoint == 0 || checkpoint == b->cut.cut_id;
+    uint64_t cut_id = in->mark.cut_id;
+    bool is_known = cut_id == 0 || cut_id == b->cut.cut_id;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        is_known |= checkpoint == b->early[i].cut_id;
+        is_known |= cut_id == b->early[i].cut_id;
     }
     assert(is_known);
-    assert(checkpoint != 0 || in->park_at == UINT64_MAX);
+    assert(cut_id != 0 || in->park_at == UINT64_MAX);
 }
 
 /* Only a cut can hold a source or mark its streams. */
@@ -555,11 +555,11 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
     const struct shuffle_instream *in = NULL;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        uint64_t checkpoint = b->early[i].cut_id;
+        uint64_t cut_id = b->early[i].cut_id;
 
         assert(i == 0 || b->early[i - 1].since_ms <= b->early[i].since_ms);
-        assert(!shuffle_cut_is_current(&b->cut, checkpoint));
-        assert(shuffle_cut_find_finished(&b->cut, checkpoint) == NULL);
+        assert(!shuffle_cut_is_current(&b->cut, cut_id));
+        assert(shuffle_cut_find_finished(&b->cut, cut_id) == NULL);
     }
     for (size_t i = 1; i < b->peers_count; i++) {
         assert(b->peers[i - 1].id < b->peers[i].id);

@@ -83,8 +83,8 @@ void shuffle_barriers_finish(struct shuffle_streams *st);
 /* Returns the record of what the node has sent for an unannounced cut, and creates it if necessary.
  * Any other early cut of that node is discarded. */
 struct shuffle_barriers_early *shuffle_barriers_early(
-        struct shuffle_streams *st, uint64_t checkpoint, uint64_t node);
-void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoint);
+        struct shuffle_streams *st, uint64_t cut_id, uint64_t node);
+void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id);
 
 /* Discards early cuts after `align_timeout`, and arms the next tick. */
 void shuffle_barriers_expire(struct shuffle_streams *st);
@@ -130,7 +130,7 @@ void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32
 /* Reports whether the connection pool accepted our Barrier: `code` is 0, or an error with a
  * `text`. */
 void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
-        uint64_t checkpoint, int code, const char *text);
+        uint64_t cut_id, int code, const char *text);
 
 /* Applies the outcome of a checkpoint: releases parked records, and sends OUTCOME to the clients.
  * It may be called twice for one cut, first with `unknown` and later with the real outcome. The

@@ -18,25 +18,25 @@
 
 /* ---- early cuts ---- */
 
-void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoint)
+void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id)
 {
     size_t kept = 0;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        if (b->early[i].cut_id != checkpoint) {
+        if (b->early[i].cut_id != cut_id) {
             b->early[kept++] = b->early[i];
         }
     }
     b->early_count = kept;
 }
 
-static void discard(struct shuffle_streams *st, uint64_t checkpoint)
+static void discard(struct shuffle_streams *st, uint64_t cut_id)
 {
     struct shuffle_barriers *b = st->barriers;
 
-    shuffle_barriers_remove_early(b, checkpoint);
-    shuffle_cut_unmark(st, &b->cut, checkpoint);
-    shuffle_cut_add_finished(&b->cut, &(struct shuffle_cut_finished){.cut_id = checkpoint});
+    shuffle_barriers_remove_early(b, cut_id);
+    shuffle_cut_unmark(st, &b->cut, cut_id);
+    shuffle_cut_add_finished(&b->cut, &(struct shuffle_cut_finished){.cut_id = cut_id});
     b->discarded++;
 }
 
@@ -56,7 +56,7 @@ void shuffle_barriers_expire(struct shuffle_streams *st)
 }
 
 struct shuffle_barriers_early *shuffle_barriers_early(
-        struct shuffle_streams *st, uint64_t checkpoint, uint64_t node)
+        struct shuffle_streams *st, uint64_t cut_id, uint64_t node)
 {
     struct shuffle_barriers *b = st->barriers;
     size_t at = 0;
@@ -64,30 +64,29 @@ struct shuffle_barriers_early *shuffle_barriers_early(
     while (at < b->early_count && b->early[at].node != node) {
         at++;
     }
-    if (at < b->early_count && b->early[at].cut_id == checkpoint) {
+    if (at < b->early_count && b->early[at].cut_id == cut_id) {
         return &b->early[at];
     }
     if (at < b->early_count) {
         discard(st, b->early[at].cut_id);
     }
     b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
-    b->early[b->early_count++] = (struct shuffle_barriers_early){
-            .cut_id = checkpoint, .node = node, .since_ms = st->now_ms};
+    b->early[b->early_count++] =
+            (struct shuffle_barriers_early){.cut_id = cut_id, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, expires_ms(st));
     return &b->early[b->early_count - 1];
 }
 
 /* Fails the cut with that number. An early cut remembers the failure until it is announced. */
-static void fail_checkpoint(
-        struct shuffle_streams *st, uint64_t checkpoint, uint64_t peer, const char *text)
+static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t peer, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_barriers_early *early;
 
-    if (shuffle_cut_is_current(cut, checkpoint)) {
+    if (shuffle_cut_is_current(cut, cut_id)) {
         shuffle_barriers_fail(st, peer, "%s", text);
-    } else if (shuffle_cut_find_finished(cut, checkpoint) == NULL) {
-        early = shuffle_barriers_early(st, checkpoint, peer);
+    } else if (shuffle_cut_find_finished(cut, cut_id) == NULL) {
+        early = shuffle_barriers_early(st, cut_id, peer);
         if (early->failure[0] == '\0') { /* the first failure is the cause of later ones */
             (void)snprintf(early->failure, sizeof(early->failure), "%s", text);
         }
@@ -99,8 +98,8 @@ static void fail_checkpoint(
 /* The two ends disagree about the number of records: fails the cut and the
  * stream. `what` completes "source 3 of node 7 marks 5 of its records on stage
  * words, and 7". Returns false. */
-static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
-        uint64_t checkpoint, uint64_t next, uint64_t found, const char *what)
+static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in, uint64_t cut_id,
+        uint64_t next, uint64_t found, const char *what)
 {
     char marked[SHUFFLE_COUNT_BYTES];
     char expected[SHUFFLE_COUNT_BYTES];
@@ -111,7 +110,7 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
             " placed the checkpoint after %s records of stage %s, but %s %s",
             in->source.number, in->source.node, shuffle_count_text(next, marked), in->stage,
             shuffle_count_text(found, expected), what);
-    fail_checkpoint(st, checkpoint, in->source.node, text);
+    fail_cut(st, cut_id, in->source.node, text);
     shuffle_instream_abort(st, in, text);
     return false;
 }
@@ -120,18 +119,18 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
 static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
-    uint64_t checkpoint = mark->cut_id;
+    uint64_t cut_id = mark->cut_id;
 
-    if (in->mark.cut_id == checkpoint) {
+    if (in->mark.cut_id == cut_id) {
         return in->mark.next == mark->next ||
-               reject_mark(st, in, checkpoint, mark->next, in->mark.next, "were reported earlier");
+               reject_mark(st, in, cut_id, mark->next, in->mark.next, "were reported earlier");
     }
     if (mark->next < in->received_records) {
         return reject_mark(
-                st, in, checkpoint, mark->next, in->received_records, "have already arrived");
+                st, in, cut_id, mark->next, in->received_records, "have already arrived");
     }
     return !in->has_end || mark->next <= in->end_next ||
-           reject_mark(st, in, checkpoint, mark->next, in->end_next, "were sent in total");
+           reject_mark(st, in, cut_id, mark->next, in->end_next, "were sent in total");
 }
 
 /* A new mark replaces the stream's previous one. If the previous mark still parks records, its cut
@@ -184,7 +183,7 @@ void shuffle_barriers_stray_mark(
     }
     (void)snprintf(text, sizeof(text),
             "node %" PRIu64 " sent a barrier for a source that had already ended here", peer);
-    fail_checkpoint(st, mark->cut_id, peer, text);
+    fail_cut(st, mark->cut_id, peer, text);
 }
 
 /* ---- streams that begin and end ---- */
@@ -230,7 +229,7 @@ void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuff
             in->source.node, in->stage);
     shuffle_barriers_fail(st, in->source.node, "%s", text);
     if (in->mark.cut_id != 0) {
-        fail_checkpoint(st, in->mark.cut_id, in->source.node, text);
+        fail_cut(st, in->mark.cut_id, in->source.node, text);
     }
 }
 

@@ -25,9 +25,9 @@ void shuffle_cut_close(struct shuffle_cut *cut)
     shuffle_waits_clear(&cut->without);
 }
 
-bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint)
+bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t cut_id)
 {
-    return cut->phase != SHUFFLE_PHASE_NONE && cut->cut_id == checkpoint;
+    return cut->phase != SHUFFLE_PHASE_NONE && cut->cut_id == cut_id;
 }
 
 bool shuffle_cut_is_running(const struct shuffle_cut *cut)
@@ -58,10 +58,10 @@ struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_
 }
 
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
-        const struct shuffle_cut *cut, uint64_t checkpoint)
+        const struct shuffle_cut *cut, uint64_t cut_id)
 {
     for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
-        if (cut->finished[i].cut_id == checkpoint) {
+        if (cut->finished[i].cut_id == cut_id) {
             return &cut->finished[i];
         }
     }
@@ -225,13 +225,12 @@ void shuffle_cut_remove_mark(struct shuffle_instream *in)
     in->park_at = UINT64_MAX;
 }
 
-void shuffle_cut_unmark(
-        struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t checkpoint)
+void shuffle_cut_unmark(struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t cut_id)
 {
     struct shuffle_instream *in = NULL;
 
     while ((in = shuffle_cut_next_stream(st, cut, in)) != NULL) {
-        if (in->mark.cut_id == checkpoint) {
+        if (in->mark.cut_id == cut_id) {
             shuffle_cut_remove_mark(in);
         }
     }
@@ -363,7 +362,7 @@ bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source
             st, source->program.client, &source->cut.outcomes, outcome, is_for_all);
 }
 
-bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t checkpoint, bool is_final)
+bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t cut_id, bool is_final)
 {
-    return shuffle_pending_outcomes_match(&source->cut.held_by, checkpoint, is_final);
+    return shuffle_pending_outcomes_match(&source->cut.held_by, cut_id, is_final);
 }

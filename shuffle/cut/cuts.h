@@ -55,7 +55,7 @@ struct shuffle_cut {
 void shuffle_cut_close(struct shuffle_cut *cut);
 
 /* True if the cut has begun and has that number. */
-bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint);
+bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t cut_id);
 
 /* True in ALIGNING and WRITING, while the cut can still fail. */
 bool shuffle_cut_is_running(const struct shuffle_cut *cut);
@@ -74,7 +74,7 @@ struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_
 
 /* Returns the record of a recently finished cut, or NULL. */
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
-        const struct shuffle_cut *cut, uint64_t checkpoint);
+        const struct shuffle_cut *cut, uint64_t cut_id);
 void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_finished *finished);
 
 /* Removes all marks, and remembers the outcome. Held sources stay held, so that they can be given
@@ -111,8 +111,7 @@ void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mar
 void shuffle_cut_remove_mark(struct shuffle_instream *in);
 
 /* Removes the marks with that number from all streams of the cut's delivery mode. */
-void shuffle_cut_unmark(
-        struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t checkpoint);
+void shuffle_cut_unmark(struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t cut_id);
 
 /* True if the stream has the cut's mark, or needs none. */
 bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in);
@@ -152,4 +151,4 @@ bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source
         const struct shuffle_wire_outcome *outcome, bool is_for_all);
 
 /* Returns true if the checkpoint has held the source. A final outcome also forgets that. */
-bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t checkpoint, bool is_final);
+bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t cut_id, bool is_final);

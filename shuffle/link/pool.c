@@ -352,7 +352,7 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 /* Returns 0 if the barrier was queued on an established link, 1 if it waits for a link and will
  * be reported later, or a negative error code. */
 static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
-        uint64_t checkpoint, struct error *err)
+        uint64_t cut_id, struct error *err)
 {
     struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
     int code = check_peer_state(pool, peer, id, err);
@@ -369,7 +369,7 @@ static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes pay
         return error_set(err, ERR_FULL, "%d barriers are already queued for node %" PRIu64,
                 SHUFFLE_PEER_BARRIERS_MAX, id);
     }
-    peer->barriers[peer->barriers_count++] = checkpoint;
+    peer->barriers[peer->barriers_count++] = cut_id;
     code = send_to(pool, peer, &frame, err);
     if (code != 0) {
         peer->barriers_count--;

@@ -6,23 +6,23 @@
 static void remove_outcome(struct shuffle_pending_outcomes *pending, size_t at)
 {
     pending->count--;
-    memmove(pending->checkpoints + at, pending->checkpoints + at + 1,
-            (pending->count - at) * sizeof(pending->checkpoints[0]));
+    memmove(pending->cut_ids + at, pending->cut_ids + at + 1,
+            (pending->count - at) * sizeof(pending->cut_ids[0]));
 }
 
-void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t checkpoint)
+void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t cut_id)
 {
     if (pending->count == SHUFFLE_PENDING_MAX) {
         remove_outcome(pending, 0);
     }
-    pending->checkpoints[pending->count++] = checkpoint;
+    pending->cut_ids[pending->count++] = cut_id;
 }
 
 bool shuffle_pending_outcomes_match(
-        struct shuffle_pending_outcomes *pending, uint64_t checkpoint, bool is_final)
+        struct shuffle_pending_outcomes *pending, uint64_t cut_id, bool is_final)
 {
     for (size_t i = 0; i < pending->count; i++) {
-        if (pending->checkpoints[i] == checkpoint) {
+        if (pending->cut_ids[i] == cut_id) {
             if (is_final) {
                 remove_outcome(pending, i);
             }

@@ -26,17 +26,17 @@ struct shuffle_mark {
 };
 
 struct shuffle_pending_outcomes {
-    uint64_t checkpoints[SHUFFLE_PENDING_MAX]; /* the oldest first */
+    uint64_t cut_ids[SHUFFLE_PENDING_MAX]; /* the oldest first */
     size_t count;
 };
 
 /* Drops the oldest if there is no room. */
-void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t checkpoint);
+void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t cut_id);
 
 /* True if the checkpoint's outcome is pending. A final outcome removes it;
  * `unknown` is followed by another one. */
 bool shuffle_pending_outcomes_match(
-        struct shuffle_pending_outcomes *pending, uint64_t checkpoint, bool is_final);
+        struct shuffle_pending_outcomes *pending, uint64_t cut_id, bool is_final);
 
 struct shuffle_pending_echoes {
     struct shuffle_wire_mark marks[SHUFFLE_PENDING_MAX];
