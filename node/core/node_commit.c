@@ -158,10 +158,10 @@ static void begin_cut(struct node *n, const struct control_commit *r)
                     .epoch = r->epoch,
                     .members = r->members,
                     .members_count = r->members_count,
-                    .moving = stages,
-                    .moving_count = r->places_count,
-                    .without = r->excluded_stages,
-                    .without_count = r->excluded_stages_count,
+                    .moved_stages = stages,
+                    .moved_stages_count = r->places_count,
+                    .skipped_stages = r->excluded_stages,
+                    .skipped_stages_count = r->excluded_stages_count,
                     .wait_ms = r->sink_timeout_ms});
 }
 

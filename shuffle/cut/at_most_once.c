@@ -27,13 +27,13 @@ static bool needs_mark(const struct shuffle_outstream *out)
 {
     bool has_end = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
 
-    return !has_end || out->acked_records != out->cut_next;
+    return !has_end || out->acked_records != out->records_before_cut;
 }
 
 static struct shuffle_wire_mark stream_mark(
         const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
-    return shuffle_cut_mark(cut(st), out->cut_next);
+    return shuffle_cut_mark(cut(st), out->records_before_cut);
 }
 
 /* Checkpoints detect missing marks with barriers, so there is nothing to count. */
@@ -146,7 +146,7 @@ static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker 
 const struct shuffle_mode shuffle_at_most_once = {
         .name = "at-most-once",
         .cut_includes_spill = true,
-        .had_no_hashes = true,
+        .old_releases_lack_hashes = true,
         .lost_source_code = SHUFFLE_FAIL_NODE_LOST,
 
         .cut = cut,

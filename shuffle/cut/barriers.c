@@ -148,8 +148,9 @@ static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_c
 {
     const struct shuffle_instream *in = NULL;
 
-    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+    for (const struct shuffle_source *s =
+                    shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 
@@ -174,7 +175,8 @@ static void check_acked(struct shuffle_streams *st, struct shuffle_source *sourc
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
-        if (!shuffle_barriers_includes(st, out->sink.node) && out->acked_records < out->cut_next) {
+        if (!shuffle_barriers_includes(st, out->sink.node) &&
+                out->acked_records < out->records_before_cut) {
             shuffle_source_fail_excluded(st, out);
             return;
         }
@@ -193,9 +195,9 @@ static void drop_unlisted(struct shuffle_streams *st)
             shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
         }
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = next) {
-        next = shuffle_source_from(s->next, &shuffle_at_most_once);
+        next = shuffle_source_with_mode(s->next, &shuffle_at_most_once);
         (void)shuffle_route_cut(s);
         check_acked(st, s);
     }
@@ -211,8 +213,8 @@ static void find_blocked(struct shuffle_streams *st)
     for (size_t i = 0; i < b->peers_count; i++) {
         b->peers[i].is_blocked = false;
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             struct shuffle_barriers_peer *peer =
                     shuffle_barriers_peer(st, s->streams[i]->sink.node);
@@ -272,7 +274,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->cut.cut_id = order->cut_id;
     b->cut.announced = order->announced;
     b->cut.epoch = order->epoch;
-    shuffle_waits_set_names(&b->cut.moving, order->rotate, order->rotate_count);
+    shuffle_waits_set_names(&b->cut.moved_stages, order->rotate, order->rotate_count);
     b->is_marked = false;
     b->has_due = true;
     b->has_failed_source = false;
@@ -438,7 +440,7 @@ void shuffle_barriers_align(struct shuffle_streams *st)
     }
     send_barriers(st);
     if (b->cut.phase == SHUFFLE_PHASE_ALIGNING && b->is_marked && is_aligned(st)) {
-        shuffle_programs_make_due(st);
+        shuffle_programs_make_all_due(st);
         emit(st, SHUFFLE_CUT_ALIGNED, 0, "");
         shuffle_cut_begin_writing(st, &b->cut);
         shuffle_laminar_release(st, true, true);
@@ -465,14 +467,14 @@ static void notify_clients(
 {
     struct shuffle_laminar *l = st->laminar;
 
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         if (shuffle_source_is_established(s)) {
             (void)shuffle_cut_notify_source(st, s, outcome, is_for_all);
         }
     }
-    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_at_most_once); s != NULL;
-            s = shuffle_sink_from(s->next, &shuffle_at_most_once)) {
+    for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
+            s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
         shuffle_cut_notify_sink(st, s, outcome, is_for_all);
     }
     for (size_t i = 0; i < l->sources_count; i++) {
@@ -569,12 +571,13 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
     while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
         check_stream(st, in);
     }
-    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_from(s->next, &shuffle_at_most_once)) {
+    for (const struct shuffle_source *s =
+                    shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         check_source(st, s);
     }
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_at_most_once);
-            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_at_most_once)) {
+    for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_at_most_once)) {
         assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
                 b->cut.phase == SHUFFLE_PHASE_FAILED);
     }

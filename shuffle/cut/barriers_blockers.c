@@ -120,7 +120,7 @@ static void count_stream(
     if (in->mark.cut_id == st->barriers->cut.cut_id) {
         next = in->mark.next;
     } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
-        next = in->end_next;
+        next = in->total_records;
     }
     if (next > in->received_records) {
         rest->records += next - in->received_records;
@@ -206,8 +206,8 @@ void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut
         add_marks(&a);
     }
     add_due(&a);
-    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_at_most_once); s != NULL;
-            s = shuffle_sink_from(s->next, &shuffle_at_most_once)) {
+    for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
+            s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
         add_sink(&a, s);
     }
 }

@@ -116,7 +116,7 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
 }
 
 /* Returns false, and fails the stream, if the mark contradicts earlier frames. */
-static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
+static bool check_mark(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
     uint64_t cut_id = mark->cut_id;
@@ -129,8 +129,8 @@ static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
         return reject_mark(
                 st, in, cut_id, mark->next, in->received_records, "have already arrived");
     }
-    return !in->has_end || mark->next <= in->end_next ||
-           reject_mark(st, in, cut_id, mark->next, in->end_next, "were sent in total");
+    return !in->has_end || mark->next <= in->total_records ||
+           reject_mark(st, in, cut_id, mark->next, in->total_records, "were sent in total");
 }
 
 /* A new mark replaces the stream's previous one. If the previous mark still parks records, its cut
@@ -142,7 +142,7 @@ void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream
     bool is_current = shuffle_cut_is_current(cut, mark->cut_id);
 
     if (mark->cut_id == 0 || shuffle_cut_find_finished(cut, mark->cut_id) != NULL ||
-            (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING) || !is_possible(st, in, mark) ||
+            (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING) || !check_mark(st, in, mark) ||
             in->mark.cut_id == mark->cut_id) {
         return; /* late or repeated */
     }

@@ -104,8 +104,8 @@ static const struct shuffle_instream *find_unmarked(
 
 void shuffle_blocked_add_late(struct shuffle_streams *st)
 {
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         const struct shuffle_instream *in = find_unmarked(st, sink);
 
         if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
@@ -131,8 +131,8 @@ void shuffle_blocked_find(struct shuffle_streams *st)
             check_source(st, s);
         }
     }
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         check_sink(st, sink);
     }
 }
@@ -142,7 +142,7 @@ bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
     const struct shuffle_waits *blocked = &st->commit->blocked;
 
     for (size_t i = 0; i < blocked->count; i++) {
-        if (shuffle_waits_find(&st->commit->cut.without, blocked->items[i].stage) == NULL) {
+        if (shuffle_waits_find(&st->commit->cut.skipped_stages, blocked->items[i].stage) == NULL) {
             return true;
         }
     }

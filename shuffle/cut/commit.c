@@ -35,7 +35,7 @@
 void shuffle_commit_close(struct shuffle_commit *commit)
 {
     shuffle_cut_close(&commit->cut);
-    shuffle_waits_clear(&commit->skipped);
+    shuffle_waits_clear(&commit->skipped_by_leader);
     shuffle_waits_clear(&commit->blocked);
 
     shuffle_names_clear(&commit->names);
@@ -94,15 +94,16 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
  * cut. */
 static void add_source_marks(struct shuffle_streams *st)
 {
-    for (const struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
-            s != NULL; s = shuffle_source_from(s->next, &shuffle_exactly_once)) {
+    for (const struct shuffle_source *s =
+                    shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_exactly_once)) {
         const struct shuffle_source_id id = {st->options.id, st->options.generation, s->number};
 
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 
             if (out->has_cut_mark) {
-                st->commit->stream_checksum += mark_hash(&id, &out->sink, out->cut_next);
+                st->commit->stream_checksum += mark_hash(&id, &out->sink, out->records_before_cut);
             }
         }
     }
@@ -147,12 +148,12 @@ void shuffle_streams_commit_members(
  * cannot block it: the leader can leave out only as many stages as can have a placement. */
 static void skip_unplaced(struct shuffle_streams *st)
 {
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+    for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         struct bytes stage = bytes_text(sink->stage->name);
 
         if (sink->placement.packed == NULL && shuffle_places_find(st, stage) == NULL) {
-            shuffle_waits_add(&st->commit->cut.without, stage, "%s", "");
+            shuffle_waits_add(&st->commit->cut.skipped_stages, stage, "%s", "");
         }
     }
 }
@@ -168,9 +169,12 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
     commit->can_skip_stages = order->wait_ms != 0;
     commit->stream_checksum = 0;
-    shuffle_waits_set(&commit->cut.without, order->without, order->without_count);
-    shuffle_waits_set(&commit->skipped, order->without, order->without_count);
-    shuffle_waits_set_names(&commit->cut.moving, order->moving, order->moving_count);
+    shuffle_waits_set(
+            &commit->cut.skipped_stages, order->skipped_stages, order->skipped_stages_count);
+    shuffle_waits_set(
+            &commit->skipped_by_leader, order->skipped_stages, order->skipped_stages_count);
+    shuffle_waits_set_names(
+            &commit->cut.moved_stages, order->moved_stages, order->moved_stages_count);
     set_members(commit, order->members, order->members_count);
 }
 
@@ -328,8 +332,7 @@ void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, st
 /* True if the stream's uncommitted records must be resent to other sinks. A dropped sink whose
  * records are all committed ends by itself. A lost sink that is still in the placement may yet
  * commit what it has, so its loss is reported again instead. */
-static bool must_take_back(
-        const struct shuffle_outstream *out, const struct shuffle_wire_sinks *sinks)
+static bool must_resend(const struct shuffle_outstream *out, const struct shuffle_wire_sinks *sinks)
 {
     return out->state != SHUFFLE_OUT_DONE && !shuffle_wire_has_sink(sinks, &out->sink) &&
            (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records);
@@ -356,7 +359,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
     for (size_t i = 0; is_ok && i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
-        if (must_take_back(out, sinks)) {
+        if (must_resend(out, sinks)) {
             shuffle_outstream_fail(
                     st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
             is_ok = shuffle_outstream_take_back(st, out, &uncommitted);
@@ -396,14 +399,14 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
-               shuffle_sink_is_clean(sink)) {
+               shuffle_sink_is_fully_committed(sink)) {
         shuffle_sink_retire(sink);
     } else if (sink->placement.packed != NULL) {
         shuffle_sink_evict(st, sink, "was detached, because its keys have moved to other sinks");
     }
 }
 
-static void place(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
+static void install_placement(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
     struct shuffle_source *next;
@@ -439,14 +442,15 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
         const struct shuffle_wire_outcome *outcome)
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
-    bool is_over = is_committed && source->cut.is_final && !shuffle_source_is_lingering(source);
+    bool has_source_ended =
+            is_committed && source->cut.is_final && !shuffle_source_is_lingering(source);
 
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
         if (out->has_cut_mark && is_committed) {
-            shuffle_outstream_committed(st, out, out->cut_next);
-        } else if (is_over && !out->is_leaving) {
+            shuffle_outstream_committed(st, out, out->records_before_cut);
+        } else if (has_source_ended && !out->is_leaving) {
             withdraw(st, out);
         }
         if (out->is_done && !shuffle_commit_needs_mark(out)) {
@@ -488,15 +492,15 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
     struct shuffle_source *next;
 
     assert(outcome->cut_id == cut->cut_id);
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
             s != NULL; s = next) {
-        next = shuffle_source_from(s->next, &shuffle_exactly_once);
+        next = shuffle_source_with_mode(s->next, &shuffle_exactly_once);
         if (shuffle_cut_includes(cut, s->stage)) {
             apply_outcome_to_source(st, s, &wire);
         }
     }
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         if (shuffle_cut_includes(cut, sink->stage)) {
             apply_outcome_to_sink(st, sink, &wire);
         }
@@ -512,7 +516,7 @@ void shuffle_streams_commit_outcome(
     shuffle_streams_begin(st, now_ms);
     st->commit->repeat_ms = 0;
     if (outcome->places_count > 0) {
-        shuffle_waits_clear(&st->commit->skipped);
+        shuffle_waits_clear(&st->commit->skipped_by_leader);
     }
     if (outcome->cut_id != 0) {
         end_cut(st, outcome);
@@ -522,15 +526,15 @@ void shuffle_streams_commit_outcome(
         }
     }
     for (size_t i = 0; i < outcome->places_count; i++) {
-        place(st, &outcome->places[i]);
+        install_placement(st, &outcome->places[i]);
     }
     shuffle_cut_release_sources(st, &st->commit->cut);
 }
 
-static bool is_spared(struct bytes stage, const struct shuffle_wait *spared, size_t spared_count)
+static bool is_listed(struct bytes stage, const struct shuffle_wait *stages, size_t count)
 {
-    for (size_t i = 0; i < spared_count; i++) {
-        if (bytes_equal(stage, spared[i].stage)) {
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(stage, stages[i].stage)) {
             return true;
         }
     }
@@ -544,18 +548,18 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
     struct shuffle_sink *next;
 
     shuffle_streams_begin(st, now_ms);
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
             s != NULL; s = next_source) {
-        next_source = shuffle_source_from(s->next, &shuffle_exactly_once);
+        next_source = shuffle_source_with_mode(s->next, &shuffle_exactly_once);
         if (shuffle_source_is_established(s) && !shuffle_source_is_lingering(s) &&
-                !is_spared(bytes_text(s->stage->name), spared, spared_count)) {
+                !is_listed(bytes_text(s->stage->name), spared, spared_count)) {
             shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
         }
     }
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
         if (sink->mode == &shuffle_exactly_once && sink->placement.packed != NULL &&
-                !is_spared(bytes_text(sink->stage->name), spared, spared_count)) {
+                !is_listed(bytes_text(sink->stage->name), spared, spared_count)) {
             shuffle_sink_evict(st, sink, "was detached, because an epoch was committed without it");
         }
     }
@@ -597,7 +601,7 @@ void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
     while (*at != NULL) {
         struct shuffle_place *place = *at;
 
-        if (is_spared(bytes_text(place->stage), stages, count)) {
+        if (is_listed(bytes_text(place->stage), stages, count)) {
             at = &place->next;
         } else {
             *at = place->next;
@@ -651,20 +655,20 @@ void shuffle_commit_flush(struct shuffle_streams *st)
 
 void shuffle_commit_check(const struct shuffle_streams *st)
 {
-    bool is_cut = st->commit->cut.phase != SHUFFLE_PHASE_NONE;
+    bool has_cut = st->commit->cut.phase != SHUFFLE_PHASE_NONE;
 
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_from(sink->next, &shuffle_exactly_once)) {
+    for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         assert(sink->commit.committed_records <= sink->output.delivered_records);
-        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || is_cut);
+        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || has_cut);
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, &shuffle_exactly_once);
-            s != NULL; s = shuffle_source_from(s->next, &shuffle_exactly_once)) {
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_exactly_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 
             assert(out->committed_records <= out->routed_records);
-            assert(!out->has_cut_mark || is_cut);
+            assert(!out->has_cut_mark || has_cut);
         }
     }
 }

@@ -57,7 +57,7 @@ struct shuffle_commit {
     uint64_t repeat_ms; /* the interval between urgent requests; 0 before the first */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
-    struct shuffle_waits skipped;
+    struct shuffle_waits skipped_by_leader;
     struct shuffle_waits blocked; /* stages that cannot be cut here */
     bool has_slow_sink;
     uint64_t checked_ms; /* when `blocked` was last rebuilt */
@@ -73,10 +73,10 @@ struct shuffle_commit_order {
     uint64_t epoch;
     const uint64_t *members; /* nodes that take part */
     size_t members_count;
-    const struct bytes *moving; /* stages that get another placement */
-    size_t moving_count;
-    const struct shuffle_wait *without; /* stages that are not cut */
-    size_t without_count;
+    const struct bytes *moved_stages; /* stages that get another placement */
+    size_t moved_stages_count;
+    const struct shuffle_wait *skipped_stages; /* stages that are not cut */
+    size_t skipped_stages_count;
     uint64_t wait_ms; /* how long sinks may take; 0 if the leader cannot skip stages */
 };
 

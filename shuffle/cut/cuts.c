@@ -21,8 +21,8 @@
 
 void shuffle_cut_close(struct shuffle_cut *cut)
 {
-    shuffle_waits_clear(&cut->moving);
-    shuffle_waits_clear(&cut->without);
+    shuffle_waits_clear(&cut->moved_stages);
+    shuffle_waits_clear(&cut->skipped_stages);
 }
 
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t cut_id)
@@ -43,13 +43,13 @@ bool shuffle_cut_is_undecided(const struct shuffle_cut *cut)
 bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
     return cut->phase != SHUFFLE_PHASE_NONE &&
-           shuffle_waits_find(&cut->without, bytes_text(stage->name)) == NULL;
+           shuffle_waits_find(&cut->skipped_stages, bytes_text(stage->name)) == NULL;
 }
 
 bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
     return cut->phase != SHUFFLE_PHASE_NONE &&
-           shuffle_waits_find(&cut->moving, bytes_text(stage->name)) != NULL;
+           shuffle_waits_find(&cut->moved_stages, bytes_text(stage->name)) != NULL;
 }
 
 struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next)
@@ -86,12 +86,12 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 
     assert(cut->phase != SHUFFLE_PHASE_NONE);
     shuffle_cut_unmark(st, cut, cut->cut_id);
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode); sink != NULL;
-            sink = shuffle_sink_from(sink->next, cut->mode)) {
+    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode); sink != NULL;
+            sink = shuffle_sink_with_mode(sink->next, cut->mode)) {
         sink->cut.state = SHUFFLE_SINK_CUT_NONE;
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
-            s = shuffle_source_from(s->next, cut->mode)) {
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_with_mode(s->next, cut->mode)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             s->streams[i]->has_cut_mark = false;
             s->streams[i]->is_cut_mark_sent = false;
@@ -155,8 +155,8 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
 void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
     assert(shuffle_cut_is_running(cut));
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
-            s = shuffle_source_from(s->next, cut->mode)) {
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_with_mode(s->next, cut->mode)) {
         if (!shuffle_source_is_lingering(s) && shuffle_cut_includes(cut, s->stage)) {
             mark_source(st, s);
         }
@@ -165,8 +165,8 @@ void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_c
 
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->mode); s != NULL;
-            s = shuffle_source_from(s->next, cut->mode)) {
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
+            s = shuffle_source_with_mode(s->next, cut->mode)) {
         shuffle_route_release(s);
     }
     shuffle_streams_request_turn(st);
@@ -177,7 +177,7 @@ void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstr
     const struct shuffle_cut *cut = out->source->mode->cut(st);
 
     if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, out->source->stage)) {
-        assert(out->routed_records == 0 && out->cut_next == 0);
+        assert(out->routed_records == 0 && out->records_before_cut == 0);
         mark_stream(st, out);
     }
 }
@@ -266,8 +266,8 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
 {
     assert(shuffle_cut_is_running(cut));
     cut->phase = SHUFFLE_PHASE_WRITING;
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode); sink != NULL;
-            sink = shuffle_sink_from(sink->next, cut->mode)) {
+    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode); sink != NULL;
+            sink = shuffle_sink_with_mode(sink->next, cut->mode)) {
         if (sink->state != SHUFFLE_SINK_END_SENT && shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
         } else if (!sink->mode->ends_with_commit) {
@@ -326,10 +326,10 @@ bool shuffle_cut_echoed(
 
 bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->mode);
+    const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode);
 
     while (sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
-        sink = shuffle_sink_from(sink->next, cut->mode);
+        sink = shuffle_sink_with_mode(sink->next, cut->mode);
     }
     return sink == NULL;
 }

@@ -46,8 +46,8 @@ struct shuffle_cut {
     uint64_t cut_id; /* identifies the cut in its marks; 0 if there is no cut */
     uint64_t announced; /* the number by which LaminarDB members know the cut */
     uint64_t epoch; /* this field and the next two remain set after the cut has ended */
-    struct shuffle_waits moving; /* stages that get another placement */
-    struct shuffle_waits without; /* stages that are not cut */
+    struct shuffle_waits moved_stages; /* stages that get another placement */
+    struct shuffle_waits skipped_stages; /* stages that are not cut */
     struct shuffle_cut_finished finished[SHUFFLE_CUT_FINISHED_MAX]; /* a ring */
     size_t finished_count; /* the number of cuts that have ever finished */
 };

@@ -72,7 +72,7 @@ static enum need need_of_source(
 /* A sink with an open stream requests nothing, because the source's node does so. */
 static enum need need_of_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_clean(sink) ||
+    if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_fully_committed(sink) ||
             is_blocked(st, sink->stage)) {
         return NONE;
     }
@@ -89,7 +89,8 @@ static enum need more_urgent(enum need a, enum need b)
 static enum need unless_skipped(
         const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
 {
-    return need == NOW && shuffle_waits_find(&st->commit->skipped, bytes_text(stage->name)) != NULL
+    return need == NOW && shuffle_waits_find(
+                                  &st->commit->skipped_by_leader, bytes_text(stage->name)) != NULL
                    ? SOON
                    : need;
 }

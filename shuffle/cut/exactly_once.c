@@ -38,7 +38,7 @@ static struct shuffle_wire_mark stream_mark(
 {
     const struct shuffle_source *source = out->source;
     bool is_end = source->cut.is_final && source->input.state != SHUFFLE_INPUT_ABANDONED;
-    struct shuffle_wire_mark mark = shuffle_cut_mark(cut(st), out->cut_next);
+    struct shuffle_wire_mark mark = shuffle_cut_mark(cut(st), out->records_before_cut);
 
     mark.flags = SHUFFLE_FLAG_COMMIT | (is_end ? SHUFFLE_FLAG_DRAIN : 0);
     return mark;
@@ -159,7 +159,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .is_placed_by_epochs = true,
         .ends_with_commit = true,
         .always_grants = true,
-        .sends_header_apart = true,
+        .sends_header_separately = true,
         .numbers_workers = true,
         .admits_late_workers = true,
         .moves_keys_between_epochs = true,

@@ -64,7 +64,7 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
         return false;
     case SHUFFLE_SINK_FILLING:
         return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit->cut.cut_id) &&
-               (!shuffle_sink_is_clean(sink) || !is_empty(sink));
+               (!shuffle_sink_is_fully_committed(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
         break;
@@ -98,7 +98,7 @@ void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
         return;
     }
     sink->pace.wrote_ms = st->now_ms - sink->pace.emptying_ms;
-    if (sink->pace.wrote_ms < QUICK_MS || shuffle_sink_is_clean(sink)) {
+    if (sink->pace.wrote_ms < QUICK_MS || shuffle_sink_is_fully_committed(sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else if (st->now_ms < sink->pace.turn_ms) {
         sink->pace.pause_cut = 0;
@@ -135,7 +135,7 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 }
 
 /* Evicts a sink that makes no progress, so that it cannot stall its stage. */
-static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
+static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t last_ms = sink->pace.since_ms + shuffle_commit_wait_max_ms(st);
 
@@ -167,7 +167,7 @@ void shuffle_pace_flush(struct shuffle_streams *st)
             end_emptying(st, sink);
         }
         if (sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING) {
-            check_time(st, sink);
+            evict_if_stuck(st, sink);
         }
     }
 }

@@ -24,7 +24,7 @@ enum {
 static void free_source(struct shuffle_laminar_source *source)
 {
     block_list_free(&source->records);
-    block_free(source->asked);
+    block_free(source->offered);
 }
 
 void shuffle_laminar_close(struct shuffle_streams *st)
@@ -64,7 +64,7 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
         return;
     }
     l->sources[l->sources_count++] =
-            (struct shuffle_laminar_source){.client = client, .is_read = true};
+            (struct shuffle_laminar_source){.client = client, .is_reading = true};
     shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
     shuffle_notify_read(st, client, true);
 }
@@ -221,55 +221,55 @@ static void next_record(struct shuffle_laminar_source *source)
 
     assert(is_there && record.whole.size == block->size);
     (void)is_there;
-    source->asked = block;
-    source->asked_bytes = block->size;
-    source->asked_peer = record.peer;
-    source->asked_vnode = record.vnode;
+    source->offered = block;
+    source->offered_bytes = block->size;
+    source->offered_peer = record.peer;
+    source->offered_vnode = record.vnode;
     block_skip(block, SHUFFLE_LAMINAR_HEAD_BYTES);
 }
 
 /* Asks the node whether everything for the latest peer is written. */
-static void ask_written(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+static void request_flush(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_LAMINAR_FLUSH, .client = source->client, .peer = source->peer};
 
-    source->is_asked = true;
-    source->asks_written = true;
+    source->awaits_result = true;
+    source->is_flushing = true;
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
 /* Offers the first record to the node, possibly for a second time. A record for another peer waits
  * until everything for the previous peer is written, because losses are counted for one peer
  * only. */
-static void ask_send(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+static void offer_record(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_LAMINAR, .client = source->client};
 
-    if (source->asked_bytes == 0) {
+    if (source->offered_bytes == 0) {
         next_record(source);
     }
-    if (source->asked_peer != source->peer && source->peer_records > 0 && !source->is_written) {
-        ask_written(st, source);
+    if (source->offered_peer != source->peer && source->peer_records > 0 && !source->is_written) {
+        request_flush(st, source);
         return;
     }
-    source->is_asked = true;
-    source->asks_written = false;
+    source->awaits_result = true;
+    source->is_flushing = false;
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
-bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_action *action)
+bool shuffle_laminar_fill_offer(struct shuffle_laminar *l, struct shuffle_streams_action *action)
 {
     const struct shuffle_laminar_source *source = shuffle_laminar_find(l, action->client);
 
     if (source == NULL) {
         return false;
     }
-    assert(source->is_asked);
-    action->peer = source->asked_peer;
-    action->vnode = source->asked_vnode;
-    action->block = source->asked;
+    assert(source->awaits_result);
+    action->peer = source->offered_peer;
+    action->vnode = source->offered_vnode;
+    action->block = source->offered;
     return true;
 }
 
@@ -279,15 +279,15 @@ static bool advance_source(struct shuffle_streams *st, struct shuffle_laminar_so
 {
     uint32_t client = source->client;
 
-    if (source->is_asked) {
+    if (source->awaits_result) {
         return false;
     }
-    if (source->asked_bytes > 0 || source->records.head != NULL) {
-        ask_send(st, source);
+    if (source->offered_bytes > 0 || source->records.head != NULL) {
+        offer_record(st, source);
         return false;
     }
     if (source->is_drained && source->sent_records > 0 && !source->is_written) {
-        ask_written(st, source);
+        request_flush(st, source);
         return false;
     }
     if (source->is_drained) {
@@ -295,8 +295,8 @@ static bool advance_source(struct shuffle_streams *st, struct shuffle_laminar_so
         remove_source(st->laminar, source);
         return true;
     }
-    if (!source->is_read) {
-        source->is_read = true;
+    if (!source->is_reading) {
+        source->is_reading = true;
         shuffle_notify_read(st, client, true);
     }
     return false;
@@ -307,8 +307,8 @@ static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source
 {
     struct shuffle_laminar *l = st->laminar;
 
-    if (source->peer != source->asked_peer) {
-        source->peer = source->asked_peer;
+    if (source->peer != source->offered_peer) {
+        source->peer = source->offered_peer;
         source->peer_records = 0;
         source->peer_since = l->stage.records_in;
     }
@@ -317,14 +317,14 @@ static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source
     source->sent_records++;
     source->progress_ms = st->now_ms;
     l->stage.records_in++;
-    l->stage.bytes_in += source->asked_bytes;
-    source->asked_bytes = 0;
-    source->asked = NULL;
+    l->stage.bytes_in += source->offered_bytes;
+    source->offered_bytes = 0;
+    source->offered = NULL;
 }
 
 /* Returns how many of the last `frames` frames on the link certainly came from this source. Any
  * frame that other sources have sent since its first one may be among them. */
-static uint64_t certainly_own(const struct shuffle_laminar *l,
+static uint64_t min_own_frames(const struct shuffle_laminar *l,
         const struct shuffle_laminar_source *source, uint64_t frames)
 {
     uint64_t since = l->stage.records_in - source->peer_since;
@@ -338,7 +338,7 @@ static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source 
         const struct shuffle_laminar_loss *loss, const char *text)
 {
     uint64_t most = source->peer_records;
-    uint64_t least = certainly_own(st->laminar, source, loss->unsent_frames);
+    uint64_t least = min_own_frames(st->laminar, source, loss->unsent_frames);
     uint64_t acked = loss->unacked_frames < most ? most - loss->unacked_frames : 0;
     char counts[3][SHUFFLE_COUNT_BYTES];
     char known[SHUFFLE_MESSAGE_BYTES] = "";
@@ -379,8 +379,8 @@ void shuffle_streams_laminar_sent(
     if (source == NULL) {
         return;
     }
-    assert(source->is_asked);
-    source->is_asked = false;
+    assert(source->awaits_result);
+    source->awaits_result = false;
     if (code == ERR_FULL) {
         return; /* the next flush repeats the action */
     }
@@ -388,7 +388,7 @@ void shuffle_streams_laminar_sent(
         fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, text);
         return;
     }
-    if (source->asks_written) {
+    if (source->is_flushing) {
         source->is_written = true;
     } else {
         count_sent(st, source);
@@ -493,8 +493,8 @@ static bool accept_data(struct shuffle_streams *st, struct shuffle_laminar_sourc
         fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, err.text);
         return true;
     }
-    if (source->is_read) {
-        source->is_read = false;
+    if (source->is_reading) {
+        source->is_reading = false;
         shuffle_notify_read(st, source->client, false);
     }
     (void)advance_source(st, source);

@@ -44,20 +44,20 @@ struct shuffle_laminar_loss {
 struct shuffle_laminar_source {
     uint32_t client;
     struct block_list records; /* those after the offered record, one in each block */
-    struct block *asked; /* the body of the record that is offered to the pool */
+    struct block *offered; /* the body of the record that is offered to the pool */
     uint64_t read_records;
     uint64_t sent_records;
     uint64_t progress_ms; /* when `sent_records` last increased */
-    bool is_asked; /* a LAMINAR or LAMINAR_FLUSH has no result yet */
-    bool asks_written; /* the pending action is LAMINAR_FLUSH */
+    bool awaits_result; /* a LAMINAR or LAMINAR_FLUSH has no result yet */
+    bool is_flushing; /* the pending action is LAMINAR_FLUSH */
     bool is_written; /* everything for `peer` has been written to the socket */
-    size_t asked_bytes; /* the size of the offered record with its head, or 0 */
-    uint64_t asked_peer;
-    uint32_t asked_vnode;
+    size_t offered_bytes; /* the size of the offered record with its head, or 0 */
+    uint64_t offered_peer;
+    uint32_t offered_vnode;
     uint64_t peer; /* of the latest record that the pool took */
     uint64_t peer_records; /* consecutive records that the pool accepted for `peer` */
     uint64_t peer_since; /* the stage's `records_in` before the first of these records */
-    bool is_read; /* the node has been told to read the client's socket */
+    bool is_reading; /* the node has been told to read the client's socket */
     bool is_drained;
     struct shuffle_pending_outcomes outcomes;
 };
@@ -105,7 +105,7 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client);
 
 /* Fills in a LAMINAR action with the record that its source offers. Returns false if the source is
  * gone. */
-bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_action *action);
+bool shuffle_laminar_fill_offer(struct shuffle_laminar *l, struct shuffle_streams_action *action);
 
 /* Resumes reading from peers if possible, and offers the sources' records again. Called in each
  * turn. */

@@ -148,7 +148,7 @@ static void answer_ok(struct shuffle_streams *st, uint32_t link, const struct sh
 }
 
 /* A sink of whole records also accepts those with a key or a hash. */
-static bool takes_format(const struct shuffle_sink *sink, uint8_t format)
+static bool accepts_format(const struct shuffle_sink *sink, uint8_t format)
 {
     return format == sink->format ||
            (sink->format == SHUFFLE_FORMAT_WHOLE &&
@@ -157,7 +157,7 @@ static bool takes_format(const struct shuffle_sink *sink, uint8_t format)
 
 /* Returns the stage's sink if it accepts streams and the placement in the OPEN includes it.
  * Otherwise returns NULL. */
-static struct shuffle_sink *named_sink(
+static struct shuffle_sink *find_target_sink(
         const struct shuffle_streams *st, const struct shuffle_wire_open *open)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, open->stage);
@@ -174,7 +174,7 @@ static struct shuffle_sink *named_sink(
 static void accept_stream(
         struct shuffle_streams *st, uint32_t link, const struct shuffle_wire_open *open)
 {
-    struct shuffle_sink *sink = named_sink(st, open);
+    struct shuffle_sink *sink = find_target_sink(st, open);
     enum shuffle_opened_code code;
     struct shuffle_instream *in;
 
@@ -182,7 +182,7 @@ static void accept_stream(
         refuse_open(st, link, open->stream, SHUFFLE_OPENED_NO_SINK, NULL);
         return;
     }
-    if (!takes_format(sink, open->format)) {
+    if (!accepts_format(sink, open->format)) {
         refuse_open(st, link, open->stream, SHUFFLE_OPENED_FORMAT, NULL);
         return;
     }

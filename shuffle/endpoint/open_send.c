@@ -423,7 +423,7 @@ static void open_first_streams(struct shuffle_streams *st, struct shuffle_source
 }
 
 /* Uses the latest placement that others use, or else all present sinks. */
-static void choose(struct shuffle_streams *st, struct shuffle_source *source,
+static void choose_placement(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *live)
 {
     struct shuffle_wire_sinks sinks = {0};
@@ -535,7 +535,7 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     } else if (st->options.asks_for_placement) {
         ask_node_to_place(st, source, &live);
     } else {
-        choose(st, source, &live);
+        choose_placement(st, source, &live);
     }
 }
 
@@ -558,7 +558,7 @@ void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source 
     if (sinks == NULL) {
         live = shuffle_open_send_present_sinks(st, bytes_text(source->stage->name), &none);
         if (shuffle_wire_sinks_count(&live) >= source->want) {
-            choose(st, source, &live);
+            choose_placement(st, source, &live);
         }
     } else if (shuffle_wire_sinks_count(sinks) >= source->want) {
         open_first_streams(st, source, sinks);

@@ -102,7 +102,7 @@ bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink)
     return sink->output.acked_records == sink->output.delivered_records &&
            sink->cut.echoes.count == 0 &&
            (!sink->mode->moves_keys_between_epochs ||
-                   (shuffle_sink_is_clean(sink) && sink->cut.outcomes.count == 0));
+                   (shuffle_sink_is_fully_committed(sink) && sink->cut.outcomes.count == 0));
 }
 
 static void send_header(struct shuffle_streams *st, const struct shuffle_workers *all,
@@ -266,13 +266,13 @@ static void add_hashed(struct shuffle_streams *st, const struct shuffle_instream
     uint64_t hash = reader_u64le(&key);
     bool is_header =
             hash < st->options.vnodes &&
-            (!in->sink->mode->sends_header_apart ||
+            (!in->sink->mode->sends_header_separately ||
                     (in->header != NULL &&
                             bytes_equal(record->body, bytes_of(in->header, in->header_bytes))));
 
     if (!is_header) {
         add_record(st, owner_of(all, hash), record->body, share_bytes);
-    } else if (!in->sink->mode->sends_header_apart) {
+    } else if (!in->sink->mode->sends_header_separately) {
         for (size_t i = 0; i < all->active_count; i++) {
             add_record(st, all->active[i], record->body, share_bytes);
         }

@@ -78,7 +78,7 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
         const struct shuffle_wire_attach *attach)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
-    const char *why = shuffle_workers_objection(st, sink, attach, text, sizeof(text));
+    const char *why = shuffle_workers_refusal_reason(st, sink, attach, text, sizeof(text));
 
     if (why != NULL) {
         shuffle_notify_refused(st, client, why);
@@ -306,7 +306,8 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
 {
     bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
                    sink->output.acked_records == sink->output.delivered_records &&
-                   sink->cut.state == SHUFFLE_SINK_CUT_NONE && shuffle_sink_is_clean(sink);
+                   sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
+                   shuffle_sink_is_fully_committed(sink);
 
     if (is_over || is_idle) {
         fail_for_leaving(st, sink);
@@ -377,7 +378,7 @@ static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
                 notify_lost(st, sink, in, "");
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
-        } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next) {
+        } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records) {
             sink->mode->stream_drained(st, in);
         } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
             shuffle_sink_remove_due(sink, in);
@@ -415,7 +416,7 @@ bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&
-            shuffle_sink_is_clean(sink)) {
+            shuffle_sink_is_fully_committed(sink)) {
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_ENDING;
     }

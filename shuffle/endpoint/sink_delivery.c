@@ -55,7 +55,7 @@ static bool is_large(const struct block *block)
 
 /* Sends the block to the client, preceded by HEADER if the CSV header has changed. Returns the
  * number of bytes that the client is sent. */
-static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
+static size_t send_block(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, struct block *block)
 {
     size_t bytes = block->size;
@@ -101,7 +101,7 @@ static bool deliver(
     bytes = block->size;
     records = block->records;
     in->waiting_bytes -= bytes;
-    handed_bytes = hand_over(st, sink, in, block);
+    handed_bytes = send_block(st, sink, in, block);
     shuffle_sink_add_delivery(sink, in, records, bytes + shuffle_window_extra_bytes(in, records));
     count_delivered(sink, records, handed_bytes);
     if (handed_bytes == 0) {

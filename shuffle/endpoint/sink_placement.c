@@ -83,7 +83,7 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
 
 /* True if the placement has a former sink of our node: it was decided before
  * this one attached. */
-static bool names_former(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+static bool contains_former_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks)
 {
     for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
@@ -107,7 +107,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
         return; /* applied already */
     }
-    if (names_former(st, sink, sinks)) {
+    if (contains_former_sink(st, sink, sinks)) {
         return;
     }
     shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));

@@ -196,7 +196,7 @@ void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_out
             (unsigned long long)out->sink.node, out->source->stage->name);
     /* The node may only be paused, and should not wait for more records. */
     shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, reason);
-    fail_source(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason, out->cut_next);
+    fail_source(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason, out->records_before_cut);
 }
 
 static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream *out)
@@ -229,7 +229,8 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
 
 /* Ends the input early. The node commits the records that it has read, and then fails the
  * source. */
-static void give_up(struct shuffle_streams *st, struct shuffle_source *source, const char *why)
+static void abandon_input(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *why)
 {
     if (!shuffle_source_has_read_all(source)) {
         shuffle_route_abandon(source, why);
@@ -265,7 +266,7 @@ void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *s
 
     if (can_outlive_program(st, source)) {
         detach_program(st, source);
-        give_up(st, source, why);
+        abandon_input(st, source, why);
         return;
     }
     source->mode->source_failed(st, source, NULL, why);
@@ -280,7 +281,7 @@ void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *so
     static const char why[] = "its program reported a failure";
 
     if (source->mode->ends_with_commit && shuffle_source_is_established(source)) {
-        give_up(st, source, why);
+        abandon_input(st, source, why);
         return;
     }
     if (shuffle_source_is_established(source)) {
@@ -596,7 +597,7 @@ void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle
         assert(out->is_leaving == (i >= source->placement.sinks_count));
 
         assert(!source->spill.is_held || !out->has_cut_mark ||
-                out->routed_records <= out->cut_next);
+                out->routed_records <= out->records_before_cut);
         assert(shuffle_outstream_find(st, out->link, out->number) == out);
         routed += out->routed_records;
         shuffle_outstream_check(out);

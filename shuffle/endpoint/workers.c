@@ -99,7 +99,7 @@ static size_t count_max(const struct shuffle_sink *sink)
     return expected_of(sink) > 1 ? expected_of(sink) : SHUFFLE_WORKERS_MAX;
 }
 
-const char *shuffle_workers_objection(const struct shuffle_streams *st,
+const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
         size_t text_bytes)
 {

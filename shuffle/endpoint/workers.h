@@ -83,7 +83,7 @@ void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink
 void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Returns the reason why the client cannot join the sink, written to `text`, or NULL if it can. */
-const char *shuffle_workers_objection(const struct shuffle_streams *st,
+const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
         size_t text_bytes);
 

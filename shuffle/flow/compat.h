@@ -9,14 +9,14 @@
 static inline bool shuffle_compat_lacks_hashes(
         const struct shuffle_streams *st, const struct shuffle_mode *mode, uint64_t node)
 {
-    return mode->had_no_hashes && shuffle_members_is_earlier(&st->members, node);
+    return mode->old_releases_lack_hashes && shuffle_members_is_old_release(&st->members, node);
 }
 
 /* True if the node understands a MARK that carries a CSV header. Releases 0.1 and 0.2 would mistake
  * it for the MARK of a cut. */
 static inline bool shuffle_compat_accepts_header(const struct shuffle_streams *st, uint64_t node)
 {
-    return !shuffle_members_is_earlier(&st->members, node);
+    return !shuffle_members_is_old_release(&st->members, node);
 }
 
 /* True if the attaching client can share the sink. An exactly-once client that does not attach with

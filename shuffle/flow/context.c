@@ -8,13 +8,13 @@
 void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms)
 {
     st->now_ms = now_ms;
-    shuffle_programs_make_due(st);
+    shuffle_programs_make_all_due(st);
 }
 
 void shuffle_streams_request_turn(struct shuffle_streams *st)
 {
     st->is_unsettled = true;
-    shuffle_programs_make_due(st);
+    shuffle_programs_make_all_due(st);
 }
 
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)

@@ -126,7 +126,7 @@ struct shuffle_instream *shuffle_instream_new(
 void shuffle_instream_settle(struct shuffle_instream *in)
 {
     shuffle_sink_wake_stream(in);
-    if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->end_next) {
+    if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->total_records) {
         in->state = SHUFFLE_IN_DRAINED;
         in->expires_ms = UINT64_MAX;
         if (!in->sink->ended.counts_names || !shuffle_source_has_name(&in->source)) {
@@ -158,7 +158,7 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
     in->received_records += t.count;
     in->received_bytes += t.bytes;
     in->got_data = true;
-    if (in->has_end && in->received_records > in->end_next) {
+    if (in->has_end && in->received_records > in->total_records) {
         in->has_end = false; /* MARK DRAIN had counted fewer records */
         shuffle_instream_lose(st, in);
         return false;
@@ -253,7 +253,7 @@ void shuffle_instream_acked(
 
 /* While data keeps arriving, one GRANT can serve several turns. It must not be delayed if the
  * source's next record might exceed its remaining credit. */
-static bool may_wait(const struct shuffle_instream *in)
+static bool may_delay_grant(const struct shuffle_instream *in)
 {
     return in->got_data && !in->is_grant_delayed &&
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
@@ -264,7 +264,7 @@ void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream 
     if (in->needed_limit != 0) {
         shuffle_window_extend(st, in);
     }
-    if (in->is_grant_due && in->link != 0 && !may_wait(in)) {
+    if (in->is_grant_due && in->link != 0 && !may_delay_grant(in)) {
         grant(st, in);
     }
     in->is_grant_delayed = in->is_grant_due;
@@ -284,7 +284,7 @@ void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes heade
     in->header_bytes = header.size;
     in->header_hash = hash_xxh3(header);
     memcpy(in->header, header.data, header.size);
-    if (in->sink->mode->sends_header_apart && in->sink->workers != NULL &&
+    if (in->sink->mode->sends_header_separately && in->sink->workers != NULL &&
             !shuffle_source_has_name(&in->source)) {
         shuffle_window_keep_keys(in);
     }
@@ -293,7 +293,7 @@ void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes heade
 void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records)
 {
     in->has_end = true;
-    in->end_next = records;
+    in->total_records = records;
     shuffle_instream_settle(in);
 }
 
@@ -464,7 +464,7 @@ void shuffle_instream_check(const struct shuffle_instream *in)
     assert(in->received_bytes <= in->credit_limit);
     assert(in->credit_limit <= in->acked_bytes + in->window_bytes + in->extra_bytes);
     assert(in->reserved_bytes >= 2 * in->window_bytes);
-    assert(!in->has_end || in->received_records <= in->end_next);
-    assert(in->state != SHUFFLE_IN_DRAINED || in->received_records == in->end_next);
+    assert(!in->has_end || in->received_records <= in->total_records);
+    assert(in->state != SHUFFLE_IN_DRAINED || in->received_records == in->total_records);
     assert(in->state != SHUFFLE_IN_LOST || in->link == 0);
 }

@@ -48,7 +48,7 @@ struct shuffle_instream {
     bool got_data; /* records have arrived in this turn */
     bool is_grant_due;
     bool is_grant_delayed; /* the due GRANT has already waited for one turn */
-    uint64_t end_next; /* the total number of records; valid if `has_end` is set */
+    uint64_t total_records; /* the total number of records; valid if `has_end` is set */
     struct shuffle_mark mark; /* of the latest cut */
     /* Records from this number onwards are parked after a cut. UINT64_MAX if none are. */
     uint64_t park_at;

@@ -44,7 +44,7 @@ struct shuffle_mode {
     bool always_grants;
 
     /* Workers receive a CSV header only in a HEADER frame, and never as a record. */
-    bool sends_header_apart;
+    bool sends_header_separately;
 
     /* Workers attach with a role of their own, and are told their number. */
     bool numbers_workers;
@@ -57,7 +57,7 @@ struct shuffle_mode {
     bool moves_keys_between_epochs;
 
     /* Earlier releases cannot send or receive the hashes of keys in this mode. See compat.h. */
-    bool had_no_hashes;
+    bool old_releases_lack_hashes;
 
     /* The code in the FAIL that a sink's node sends to a source that it has given up. */
     enum shuffle_fail_code lost_source_code;

@@ -145,7 +145,7 @@ static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out,
 /* Returns `size` bytes of a kept block, starting at `start`, for another owner. Usually that is the
  * block itself. If its former connection is still writing it, the result is a copy, or NULL if
  * there is no memory. */
-static struct block *share(
+static struct block *share_kept_block(
         struct shuffle_streams *st, struct block *block, size_t start, size_t size)
 {
     struct block *copy;
@@ -183,7 +183,7 @@ bool shuffle_outstream_resume(
         struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
                 .link = out->link,
                 .count = out->number,
-                .block = share(st, block, block->frame_start, block->frame_size)};
+                .block = share_kept_block(st, block, block->frame_start, block->frame_size)};
 
         if (action.block == NULL) {
             return false;
@@ -210,7 +210,7 @@ bool shuffle_outstream_take_back(
         size_t end = out->kept->frame_start + out->kept->frame_size;
         size_t start =
                 out->kept->frame_start + (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
-        struct block *block = share(st, out->kept, start, end - start);
+        struct block *block = share_kept_block(st, out->kept, start, end - start);
 
         if (block == NULL) {
             return false;
@@ -381,7 +381,7 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
     const struct shuffle_stage *stage = out->source->stage;
 
     return out->kept == NULL || out->source->spill.replay.head != NULL ||
-           (out->has_cut_mark && out->sent_records < out->cut_next) ||
+           (out->has_cut_mark && out->sent_records < out->records_before_cut) ||
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
 

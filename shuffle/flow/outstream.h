@@ -91,7 +91,7 @@ struct shuffle_outstream {
     uint64_t no_credit_ms; /* when `full` began to wait, plus 1; 0 if it is not waiting */
     uint64_t connect_deadline_ms;
     uint64_t retry_ms; /* when OPEN is repeated to a node that lacked memory, or 0 */
-    uint64_t cut_next; /* the number of records before the running cut */
+    uint64_t records_before_cut; /* the number of records before the running cut */
     uint64_t committed_records; /* exactly-once only */
 };
 
@@ -166,7 +166,7 @@ void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outst
 /* Sends the CSV header of the source, if it has one, ahead of the next records. */
 void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the announced cut's MARK, with `cut_next`, once on each link. */
+/* Sends the announced cut's MARK, with `records_before_cut`, once on each link. */
 void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* True if a MARK, of the cut or of the end, has not been sent yet. */

@@ -48,7 +48,7 @@ void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program
     all->due_end = &program->next_due;
 }
 
-void shuffle_program_rest(struct shuffle_streams *st, struct shuffle_program *program)
+void shuffle_program_make_idle(struct shuffle_streams *st, struct shuffle_program *program)
 {
     if (program->due_at == NULL) {
         return;
@@ -64,11 +64,11 @@ void shuffle_program_rest(struct shuffle_streams *st, struct shuffle_program *pr
 
 void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program)
 {
-    shuffle_program_rest(st, program);
+    shuffle_program_make_idle(st, program);
     LIST_REMOVE(shuffle_program, program_bucket(st, program->client), program, next_in_bucket);
 }
 
-void shuffle_programs_make_due(struct shuffle_streams *st)
+void shuffle_programs_make_all_due(struct shuffle_streams *st)
 {
     st->programs.are_all_due = true;
 }

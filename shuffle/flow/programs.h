@@ -46,10 +46,10 @@ struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, u
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program);
 
 /* Removes the program from the list of due programs, if it is in that list. */
-void shuffle_program_rest(struct shuffle_streams *st, struct shuffle_program *program);
+void shuffle_program_make_idle(struct shuffle_streams *st, struct shuffle_program *program);
 
 /* Makes all programs due, starting with the next call of `shuffle_programs_due`. */
-void shuffle_programs_make_due(struct shuffle_streams *st);
+void shuffle_programs_make_all_due(struct shuffle_streams *st);
 
 /* Returns the first due program. The others are linked by `next_due`. */
 struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st);

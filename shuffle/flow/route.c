@@ -175,7 +175,7 @@ static void count_spill(struct shuffle_source *source)
     while (shuffle_records_next(&records, &record)) {
         size_t owner = shuffle_placement_owner(&source->placement, key_hash(&record, is_hashed));
 
-        source->streams[owner]->cut_next++;
+        source->streams[owner]->records_before_cut++;
     }
 }
 
@@ -184,13 +184,13 @@ uint64_t shuffle_route_cut(struct shuffle_source *source)
     uint64_t records = 0;
 
     for (size_t i = 0; i < source->streams_count; i++) {
-        source->streams[i]->cut_next = source->streams[i]->routed_records;
+        source->streams[i]->records_before_cut = source->streams[i]->routed_records;
     }
     if (source->state == SHUFFLE_SOURCE_RUNNING && source->mode->cut_includes_spill) {
         count_spill(source);
     }
     for (size_t i = 0; i < source->streams_count; i++) {
-        records += source->streams[i]->cut_next;
+        records += source->streams[i]->records_before_cut;
     }
     return records;
 }
@@ -233,7 +233,7 @@ static bool can_route(const struct shuffle_source *source)
 
 /* Backpressure: the client's socket is read only while more input is expected, that input could be
  * routed, and no full frame is waiting for credit or memory. */
-static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
+static void update_reading(struct shuffle_streams *st, struct shuffle_source *source)
 {
     bool expects_input =
             source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_has_read_all(source);
@@ -400,7 +400,7 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
     if (source->spill.replay.head != NULL) {
         route_replay(st, source);
         if (source->spill.replay.head != NULL) {
-            set_read(st, source);
+            update_reading(st, source);
             return;
         }
     }
@@ -409,7 +409,7 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
         route_spill(st, source);
     }
     mark_end(st, source);
-    set_read(st, source);
+    update_reading(st, source);
 }
 
 /* Adds the unrouted rest of a frame to the spill. If `own` points to the block that contains the
@@ -479,7 +479,7 @@ bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *sourc
     if (data->records.size > SHUFFLE_RECORD_COMMON_MAX) {
         shuffle_route_resume(st, source);
     } else {
-        set_read(st, source);
+        update_reading(st, source);
     }
     return source->input.records == before + 1 ||
            data->records.size + SHUFFLE_DATA_HEAD_BYTES < SHUFFLE_DATA_FRAME_MAX;

@@ -11,7 +11,8 @@ struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_
     return program == NULL ? NULL : program->sink;
 }
 
-struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, const struct shuffle_mode *mode)
+struct shuffle_sink *shuffle_sink_with_mode(
+        struct shuffle_sink *first, const struct shuffle_mode *mode)
 {
     while (first != NULL && first->mode != mode) {
         first = first->next;

@@ -173,7 +173,7 @@ static inline bool shuffle_sink_is_ending(const struct shuffle_sink *sink)
 }
 
 /* True if no delivered record is waiting for a commit. An at-most-once sink is always clean. */
-static inline bool shuffle_sink_is_clean(const struct shuffle_sink *sink)
+static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *sink)
 {
     return !sink->mode->retains_records ||
            sink->commit.committed_records == sink->output.delivered_records;
@@ -190,7 +190,8 @@ static inline bool shuffle_sink_pauses_sources(const struct shuffle_sink *sink)
 struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client);
 
 /* Returns the first sink with that delivery mode in the list that starts at `first`, or NULL. */
-struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, const struct shuffle_mode *mode);
+struct shuffle_sink *shuffle_sink_with_mode(
+        struct shuffle_sink *first, const struct shuffle_mode *mode);
 
 /* Adds to the number of sources that have ended. */
 void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources);

@@ -13,7 +13,7 @@ struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uin
     return program == NULL ? NULL : program->source;
 }
 
-struct shuffle_source *shuffle_source_from(
+struct shuffle_source *shuffle_source_with_mode(
         struct shuffle_source *first, const struct shuffle_mode *mode)
 {
     while (first != NULL && first->mode != mode) {

@@ -173,7 +173,7 @@ static inline bool shuffle_source_is_lingering(const struct shuffle_source *sour
 struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
 
 /* Returns the first source with that delivery mode in the list that starts at `first`, or NULL. */
-struct shuffle_source *shuffle_source_from(
+struct shuffle_source *shuffle_source_with_mode(
         struct shuffle_source *first, const struct shuffle_mode *mode);
 
 /* Changes the state. An established source never returns to WAITING or OPENING. */

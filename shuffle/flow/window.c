@@ -13,7 +13,7 @@ enum {
 
 /* A record may lie in a block of twice its size, and the last block may be
  * nearly empty. */
-static size_t backing(size_t window)
+static size_t reservation_bytes(size_t window)
 {
     return 2 * window + SHUFFLE_DATA_FRAME_MAX;
 }
@@ -21,7 +21,7 @@ static size_t backing(size_t window)
 /* Reserves the memory for a window of that size. Returns false if the budget has no room. */
 static bool reserve_window(struct shuffle_instream *in, struct budget *budget, size_t window)
 {
-    size_t more = backing(window) - in->reserved_bytes;
+    size_t more = reservation_bytes(window) - in->reserved_bytes;
 
     if (!budget_can_spare(budget, more) || !budget_take(budget, more)) {
         return false;
@@ -124,7 +124,7 @@ void shuffle_window_grow(struct shuffle_streams *st, struct shuffle_instream *in
     if (window <= in->window_bytes || in->budget != budget) {
         return;
     }
-    more = backing(window) - in->reserved_bytes;
+    more = reservation_bytes(window) - in->reserved_bytes;
     if (4 * more <= left && more + st->options.max_frame_bytes <= left) {
         (void)reserve_window(in, in->budget, window);
     }

@@ -38,7 +38,7 @@ void shuffle_actions_push_text(
 }
 
 /* Points the action at what was copied for it: the field that its type has. */
-static void lend(struct shuffle_streams_action *action, struct bytes copied)
+static void point_at_copy(struct shuffle_streams_action *action, struct bytes copied)
 {
     action->payload = copied;
     action->text = bytes_of(copied.data, copied.size - 1);
@@ -57,7 +57,7 @@ bool shuffle_actions_pop(struct actions *q, struct shuffle_streams_action *actio
     }
     *action = item->action;
     if (item->copied.size > 0) {
-        lend(action, item->copied);
+        point_at_copy(action, item->copied);
     }
     return true;
 }

@@ -182,7 +182,7 @@ bool shuffle_members_is_dead(const struct shuffle_members *m, uint64_t id, uint6
            entry->facts.generation > generation;
 }
 
-bool shuffle_members_is_earlier(const struct shuffle_members *m, uint64_t id)
+bool shuffle_members_is_old_release(const struct shuffle_members *m, uint64_t id)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
 

@@ -105,7 +105,7 @@ bool shuffle_members_has_restarted(
 bool shuffle_members_is_dead(const struct shuffle_members *m, uint64_t id, uint64_t generation);
 
 /* True if the member is known to run Weft 0.1 or 0.2. */
-bool shuffle_members_is_earlier(const struct shuffle_members *m, uint64_t id);
+bool shuffle_members_is_old_release(const struct shuffle_members *m, uint64_t id);
 
 /* True if the member's sinks and placements may be used. */
 bool shuffle_members_is_usable(const struct shuffle_member_entry *entry);

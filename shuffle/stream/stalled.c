@@ -203,12 +203,12 @@ static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *fou
     }
     for (size_t i = 0; i < l->sources_count; i++) {
         const struct shuffle_laminar_source *source = &l->sources[i];
-        bool is_offering = source->asked_bytes > 0;
+        bool is_offering = source->offered_bytes > 0;
 
         if ((is_offering || source->is_drained) && is_stalled_since(st, source->progress_ms)) {
             add_wait(st, found, &l->stage,
                     (struct shuffle_wait_reason){SHUFFLE_WAIT_PEER_NOT_ACCEPTING,
-                            is_offering ? source->asked_peer : source->peer});
+                            is_offering ? source->offered_peer : source->peer});
         }
     }
 }

@@ -152,7 +152,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         shuffle_barriers_marked(st, in, mark);
         return true;
     }
-    if (mark->next < in->received_records || (in->has_end && mark->next != in->end_next)) {
+    if (mark->next < in->received_records || (in->has_end && mark->next != in->total_records)) {
         return false;
     }
     if (!shuffle_barriers_stream_ends(st, in, mark->next)) {
@@ -164,7 +164,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
 
 /* Handles a frame for one of our sinks. Frames for a stream that has ended are late, and are
  * ignored. */
-static bool to_sink(
+static bool receive_for_sink(
         struct shuffle_streams *st, uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload)
 {
     union shuffle_wire_frame frame;
@@ -177,7 +177,7 @@ static bool to_sink(
     if (in != NULL) {
         shuffle_programs_wake_sink(st, in->sink);
     } else if (tag == SHUFFLE_TAG_OPEN) {
-        shuffle_programs_make_due(st);
+        shuffle_programs_make_all_due(st);
     }
     switch (tag) {
     case SHUFFLE_TAG_OPEN:
@@ -204,7 +204,8 @@ static bool to_sink(
 }
 
 /* Handles a frame for one of our sources. Frames for a stream that has ended are ignored. */
-static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag, struct bytes payload)
+static bool receive_for_source(
+        struct shuffle_streams *st, uint32_t link, uint8_t tag, struct bytes payload)
 {
     union shuffle_wire_frame frame;
     struct shuffle_outstream *out;
@@ -239,12 +240,12 @@ bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32
     if (entry != NULL) {
         entry->received_ms = now_ms;
     }
-    return entry != NULL && entry->link == link ? to_source(st, link, tag, payload)
-                                                : to_sink(st, link, peer, tag, payload);
+    return entry != NULL && entry->link == link ? receive_for_source(st, link, tag, payload)
+                                                : receive_for_sink(st, link, peer, tag, payload);
 }
 
 /* Handles a frame or block from this node to itself. */
-static void deliver_own(struct shuffle_streams *st, const struct shuffle_streams_action *action)
+static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_streams_action *action)
 {
     struct bytes payload = bytes_of(st->inner, action->payload.size);
     bool is_ok;
@@ -265,9 +266,9 @@ static void deliver_own(struct shuffle_streams *st, const struct shuffle_streams
     assert(payload.size <= st->scratch_capacity);
     memcpy(st->inner, action->payload.data, action->payload.size);
     if (action->link == SHUFFLE_LINK_SELF) {
-        is_ok = to_sink(st, SHUFFLE_LINK_SELF_BACK, st->options.id, action->tag, payload);
+        is_ok = receive_for_sink(st, SHUFFLE_LINK_SELF_BACK, st->options.id, action->tag, payload);
     } else {
-        is_ok = to_source(st, SHUFFLE_LINK_SELF, action->tag, payload);
+        is_ok = receive_for_source(st, SHUFFLE_LINK_SELF, action->tag, payload);
     }
     assert(is_ok);
     (void)is_ok;
@@ -362,7 +363,7 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
         return;
     }
     st->deadline_ms = UINT64_MAX;
-    shuffle_programs_make_due(st);
+    shuffle_programs_make_all_due(st);
     tick_drain(st);
     shuffle_streams_recheck(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
@@ -391,9 +392,9 @@ bool shuffle_streams_next(struct shuffle_streams *st, struct shuffle_streams_act
     for (;;) {
         if (shuffle_actions_pop(&st->actions, action)) {
             if (is_own(action)) {
-                deliver_own(st, action);
+                deliver_to_self(st, action);
             } else if (action->type != SHUFFLE_STREAMS_LAMINAR ||
-                       shuffle_laminar_lend(st->laminar, action)) {
+                       shuffle_laminar_fill_offer(st->laminar, action)) {
                 return true;
             }
         } else if (st->is_unsettled) {

@@ -23,15 +23,15 @@ static size_t count_committing(const struct shuffle_streams *st)
 {
     size_t count = 0;
 
-    for (const struct shuffle_sink *s = shuffle_sink_from(st->sinks, &shuffle_exactly_once);
-            s != NULL; s = shuffle_sink_from(s->next, &shuffle_exactly_once)) {
+    for (const struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_exactly_once)) {
         count++;
     }
     return count;
 }
 
 /* True if the client would create a new exactly-once sink, instead of joining an existing one. */
-static bool adds_committing(
+static bool adds_exactly_once_sink(
         const struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
@@ -75,7 +75,7 @@ static const char *find_attach_name_error(
 
 /* Returns the reason why the client may not attach, or NULL if it may. `text` may be used for the
  * reason. */
-static const char *objection(const struct shuffle_streams *st,
+static const char *refusal_reason(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES])
 {
     if (st->drain_at_ms != 0) {
@@ -103,7 +103,7 @@ static const char *objection(const struct shuffle_streams *st,
             attach->format != SHUFFLE_FORMAT_WHOLE) {
         return "a sink that shares its stage with other workers must use record format 1";
     }
-    if (adds_committing(st, attach) && count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
+    if (adds_exactly_once_sink(st, attach) && count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
                 "this node is at its limit of %d exactly-once sinks; stop one first, or use "
                 "another node",
@@ -120,7 +120,7 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
         const struct shuffle_wire_attach *attach)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
-    const char *why = objection(st, attach, text);
+    const char *why = refusal_reason(st, attach, text);
 
     shuffle_streams_begin(st, now_ms);
     assert(client != 0 && shuffle_source_find(st, client) == NULL &&

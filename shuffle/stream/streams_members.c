@@ -25,7 +25,7 @@ void shuffle_streams_recheck(struct shuffle_streams *st)
     struct shuffle_source *next_source;
 
     st->must_recheck = false;
-    shuffle_programs_make_due(st);
+    shuffle_programs_make_all_due(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;
         if (!shuffle_source_check_nodes(st, s)) {

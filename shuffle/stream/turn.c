@@ -52,7 +52,7 @@ static bool owes_frame(const struct shuffle_instream *in)
 {
     return in->is_grant_due || in->needed_limit != 0 ||
            (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) ||
-           (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next);
+           (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records);
 }
 
 static bool has_busy_stream(const struct shuffle_sink *sink)
@@ -75,7 +75,7 @@ static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuff
     }
     return !sink->mode->retains_records ||
            (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
-                   shuffle_sink_is_clean(sink));
+                   shuffle_sink_is_fully_committed(sink));
 }
 
 static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_program *program)
@@ -86,14 +86,14 @@ static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_pr
 }
 
 /* Programs that can only wait for a frame stop being due. */
-static void rest_idle_programs(struct shuffle_streams *st)
+static void unschedule_idle_programs(struct shuffle_streams *st)
 {
     struct shuffle_program *next;
 
     for (struct shuffle_program *p = st->programs.due; p != NULL; p = next) {
         next = p->next_due;
         if (is_at_rest(st, p)) {
-            shuffle_program_rest(st, p);
+            shuffle_program_make_idle(st, p);
         }
     }
 }
@@ -173,5 +173,5 @@ void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms)
     apply_changes(st);
     move_records(st);
     report_cuts(st);
-    rest_idle_programs(st);
+    unschedule_idle_programs(st);
 }

@@ -300,9 +300,9 @@ CLUSTER_TEST(missing_records_of_an_ending_stream_are_blockers, 2)
     sink->pace = 0;
     cluster_run(1000);
     in = stream_at(2);
-    assert_true(in->has_end && in->end_next == 8000);
+    assert_true(in->has_end && in->total_records == 8000);
     (void)snprintf(owed, sizeof(owed), "the sink of words has %d records still to arrive",
-            (int)(in->end_next - in->received_records));
+            (int)(in->total_records - in->received_records));
     a = cluster_propose(NULL);
     cluster_prepare(a, 2);
     assert_contains(blockers_at(2).text, owed);
