@@ -127,7 +127,7 @@ void shuffle_blocked_find(struct shuffle_streams *st)
     shuffle_waits_clear(&st->commit->blocked);
     st->commit->checked_ms = st->now_ms;
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->mode == &shuffle_exactly_once && shuffle_source_is_established(s)) {
+        if (s->mode->is_exactly_once && shuffle_source_is_established(s)) {
             check_source(st, s);
         }
     }

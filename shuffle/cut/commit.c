@@ -291,7 +291,7 @@ static void roll_back_sinks(struct shuffle_streams *st)
     st->commit->must_check_rollback = false;
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
-        if (sink->mode == &shuffle_exactly_once && must_roll_back(sink)) {
+        if (sink->mode->is_exactly_once && must_roll_back(sink)) {
             shuffle_sink_rollback(st, sink);
         }
     }
@@ -417,12 +417,11 @@ static void install_placement(struct shuffle_streams *st, const struct shuffle_c
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
-        if (s->stage == stage && s->mode == &shuffle_exactly_once &&
-                !shuffle_source_is_lingering(s)) {
+        if (s->stage == stage && s->mode->is_exactly_once && !shuffle_source_is_lingering(s)) {
             move_source(st, s, &p->sinks);
         }
     }
-    if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once) {
+    if (stage->sink != NULL && stage->sink->mode->is_exactly_once) {
         move_sink(st, stage->sink, &p->sinks);
     }
     st->must_recheck = true;
@@ -558,7 +557,7 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
     }
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
-        if (sink->mode == &shuffle_exactly_once && sink->placement.packed != NULL &&
+        if (sink->mode->is_exactly_once && sink->placement.packed != NULL &&
                 !is_listed(bytes_text(sink->stage->name), spared, spared_count)) {
             shuffle_sink_evict(st, sink, "was detached, because an epoch was committed without it");
         }
@@ -578,14 +577,14 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
     (void)snprintf(text, sizeof(text), "%s; start a sink and send again", why);
     for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
         next = s->next_of_stage;
-        if (s->mode == &shuffle_exactly_once && s->state == SHUFFLE_SOURCE_OPENING) {
+        if (s->mode->is_exactly_once && s->state == SHUFFLE_SOURCE_OPENING) {
             shuffle_open_send_withdraw(st, s, "the stage has no sinks");
-        } else if (s->mode == &shuffle_exactly_once && shuffle_source_is_established(s) &&
+        } else if (s->mode->is_exactly_once && shuffle_source_is_established(s) &&
                    !shuffle_source_is_lingering(s)) {
             shuffle_source_fail(st, s, text);
         }
     }
-    if (stage->sink != NULL && stage->sink->mode == &shuffle_exactly_once &&
+    if (stage->sink != NULL && stage->sink->mode->is_exactly_once &&
             stage->sink->placement.packed != NULL) {
         (void)snprintf(text, sizeof(text), "was detached, because %s", why);
         shuffle_sink_evict(st, stage->sink, text);

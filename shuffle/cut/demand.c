@@ -1,7 +1,6 @@
 #include "shuffle/cut/demand.h"
 
 #include "shuffle/cut/commit.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/outstream.h"
@@ -44,7 +43,7 @@ static enum need need_of_source(
 {
     enum need need = NONE;
 
-    if (source->mode == &shuffle_at_most_once || shuffle_source_is_lingering(source) ||
+    if (!source->mode->is_exactly_once || shuffle_source_is_lingering(source) ||
             source->spill.replay.head != NULL || find_lost(source) != NULL ||
             is_blocked(st, source->stage)) {
         return NONE;
@@ -105,7 +104,7 @@ static enum need find_need(struct shuffle_streams *st)
         if (p->source != NULL) {
             need = more_urgent(
                     need, unless_skipped(st, p->source->stage, need_of_source(st, p->source)));
-        } else if (p->sink->mode == &shuffle_exactly_once) {
+        } else if (p->sink->mode->is_exactly_once) {
             need = more_urgent(need, unless_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
         }
     }

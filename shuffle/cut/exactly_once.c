@@ -155,6 +155,7 @@ static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker 
 
 const struct shuffle_mode shuffle_exactly_once = {
         .name = "exactly-once",
+        .is_exactly_once = true,
         .retains_records = true,
         .is_placed_by_epochs = true,
         .ends_with_commit = true,

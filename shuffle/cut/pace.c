@@ -1,7 +1,6 @@
 #include "shuffle/cut/pace.h"
 
 #include "shuffle/cut/commit.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/cut/own_mark.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
@@ -156,7 +155,7 @@ void shuffle_pace_flush(struct shuffle_streams *st)
         struct shuffle_sink *sink = p->sink;
 
         next = p->next_due;
-        if (sink == NULL || sink->mode == &shuffle_at_most_once) {
+        if (sink == NULL || !sink->mode->is_exactly_once) {
             continue;
         }
         st->commit->has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;

@@ -2,7 +2,6 @@
 
 #include "base/hash.h"
 #include "shuffle/cut/cuts.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
@@ -62,12 +61,12 @@ void shuffle_rotate_stage(
     if (stage == NULL || shuffle_wire_sinks_count(&placement->sinks) == 0) {
         return;
     }
-    if (stage->sink != NULL && stage->sink->mode == &shuffle_at_most_once) {
+    if (stage->sink != NULL && !stage->sink->mode->is_exactly_once) {
         shuffle_sink_adopt(st, stage->sink, &placement->sinks, is_in_time);
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
-        if (s->stage == stage && s->mode == &shuffle_at_most_once) {
+        if (s->stage == stage && !s->mode->is_exactly_once) {
             move_source(st, s, &placement->sinks, is_in_time);
         }
     }
@@ -180,7 +179,7 @@ size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
     /* A draining source sends no more records, so its placement does not
      * matter. */
     for (const struct shuffle_source *source = st->sources; source != NULL; source = source->next) {
-        if (source->state == SHUFFLE_SOURCE_RUNNING && source->mode == &shuffle_at_most_once) {
+        if (source->state == SHUFFLE_SOURCE_RUNNING && !source->mode->is_exactly_once) {
             struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
 
             check_placement(&s, bytes_text(source->stage->name), &sinks);

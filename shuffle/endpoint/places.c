@@ -44,7 +44,7 @@ bool shuffle_places_has_sink(
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
 
     if (id->node == st->options.id) {
-        return stage != NULL && stage->sink != NULL && stage->sink->mode == st->exactly_once &&
+        return stage != NULL && stage->sink != NULL && stage->sink->mode->is_exactly_once &&
                id->generation == st->options.generation && id->number == stage->sink->number;
     }
     for (size_t i = 0; entry != NULL && entry->facts.live &&

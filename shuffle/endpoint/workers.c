@@ -106,7 +106,7 @@ const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
     unsigned long long node = st->options.id;
     const char *stage = sink->stage->name;
 
-    if ((sink->mode == st->exactly_once) != shuffle_role_commits(attach->role)) {
+    if (sink->mode->is_exactly_once != shuffle_role_commits(attach->role)) {
         (void)snprintf(text, text_bytes,
                 "node %llu already has a sink of %s, which is %s; the sinks of a stage must all "
                 "use the same delivery mode",

@@ -23,6 +23,8 @@ struct shuffle_mode {
 
     /* The name of the mode in messages. */
     const char *name;
+    /* True for the exactly-once mode, and false for the at-most-once mode. */
+    bool is_exactly_once;
 
     /* A source keeps its records until they are committed, and resends those of a lost sink.
      * Otherwise it drops them when they are acknowledged, and they are lost with their sink. */

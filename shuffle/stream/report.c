@@ -28,7 +28,7 @@ size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
     size_t count = 0;
 
     for (const struct shuffle_sink *s = st->sinks; s != NULL && count < sinks_max; s = s->next) {
-        if (s->state == SHUFFLE_SINK_RUNNING && (s->mode == st->exactly_once) == commits &&
+        if (s->state == SHUFFLE_SINK_RUNNING && s->mode->is_exactly_once == commits &&
                 s->stage != &st->laminar->stage) {
             sinks[count++] = (struct shuffle_member_sink){
                     .stage = bytes_text(s->stage->name), .number = s->number, .commits = commits};

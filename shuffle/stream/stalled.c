@@ -1,6 +1,5 @@
 #include "shuffle/stream/stalled.h"
 
-#include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/sink.h"
@@ -95,7 +94,7 @@ static struct shuffle_wait_reason find_stall(
 static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
         char text[static SHUFFLE_WAIT_BYTES])
 {
-    bool is_exactly_once = source->mode == &shuffle_exactly_once;
+    bool is_exactly_once = source->mode->is_exactly_once;
     struct shuffle_wait_reason reason;
 
     if (is_exactly_once && shuffle_stage_why_no_epochs(st, source->stage, text) != NULL) {
@@ -138,7 +137,7 @@ static void update_source(
         return;
     }
     source->stall.found_ms = st->now_ms;
-    if (source->mode == &shuffle_at_most_once || shuffle_waits_find(found, stage) == NULL) {
+    if (!source->mode->is_exactly_once || shuffle_waits_find(found, stage) == NULL) {
         shuffle_waits_add(found, stage, "%s", text);
     }
     if (source->stall.since_ms == 0) {
@@ -180,7 +179,7 @@ static void update_sink(
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    if (sink->mode == &shuffle_exactly_once) {
+    if (sink->mode->is_exactly_once) {
         shuffle_sink_update(st, sink);
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, text);

@@ -143,10 +143,10 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         return true;
     }
     if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0) {
-        if (in->sink->mode == &shuffle_exactly_once) {
+        if (in->sink->mode->is_exactly_once) {
             shuffle_commit_marked(st, in, mark);
         }
-        return in->sink->mode == &shuffle_exactly_once;
+        return in->sink->mode->is_exactly_once;
     }
     if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
         shuffle_barriers_marked(st, in, mark);
