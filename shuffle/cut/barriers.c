@@ -120,7 +120,7 @@ void shuffle_barriers_clear_failed(struct shuffle_streams *st)
 
 /* ---- nodes that take no part ---- */
 
-/* True if this node saw that generation live, and then declared it dead. */
+/* True if this node saw that generation alive and then declared it dead. */
 static bool has_died(const struct shuffle_members *m, uint64_t id, uint64_t generation)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
@@ -129,8 +129,8 @@ static bool has_died(const struct shuffle_members *m, uint64_t id, uint64_t gene
            entry->facts.generation == generation && entry->last_live_generation == generation;
 }
 
-/* True if the order should have listed the node and does not. A node that this node has also
- * declared dead is rightly missing. */
+/* True if the leader should have listed the node in the order, but did not. It is correct to omit a
+ * node that this node has also declared dead. */
 static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_cut_order *order,
         uint64_t node, uint64_t generation)
 {
@@ -169,7 +169,8 @@ static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_c
     return 0;
 }
 
-/* Fails the source if an unlisted node has not acked all of its records. */
+/* Fails the source if a node that takes no part in the cut has not acknowledged all of the source's
+ * records. */
 static void check_acked(struct shuffle_streams *st, struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -183,8 +184,8 @@ static void check_acked(struct shuffle_streams *st, struct shuffle_source *sourc
     }
 }
 
-/* Ends streams from Weft nodes that take no part, and fails sources with
- * unacked records to one. Runs before anything is marked. */
+/* Ends the streams from Weft nodes that take no part in the cut, and fails the sources that have
+ * unacknowledged records for such a node. This runs before any stream is marked. */
 static void drop_unlisted(struct shuffle_streams *st)
 {
     struct shuffle_instream *in = NULL;
@@ -205,7 +206,8 @@ static void drop_unlisted(struct shuffle_streams *st)
 
 /* ---- our Barriers ---- */
 
-/* Finds the nodes to which a stream owes its MARK. */
+/* Finds the peers that cannot be sent our Barrier yet, because a stream to them has not sent its
+ * MARK. */
 static void find_blocked(struct shuffle_streams *st)
 {
     struct shuffle_barriers *b = st->barriers;
@@ -318,10 +320,10 @@ void shuffle_streams_cut(
     bool is_late = shuffle_cut_find_finished(cut, order->cut_id) != NULL;
     uint64_t unlisted;
 
-    assert(order->cut_id != 0); /* a stream without a mark has 0 */
+    assert(order->cut_id != 0); /* 0 is reserved to mean "no mark" */
     shuffle_streams_begin(st, now_ms);
     if (shuffle_cut_is_current(cut, order->cut_id)) {
-        return; /* a repeated Prepare */
+        return; /* The leader has repeated its Prepare. */
     }
     if (cut->phase != SHUFFLE_PHASE_NONE) {
         end_cut(st, false);
@@ -390,15 +392,16 @@ void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, u
         return;
     }
     shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
-    if (shuffle_cut_is_undecided(&st->barriers->cut)) { /* it is WRITTEN, and can no longer fail */
+    if (shuffle_cut_is_undecided(&st->barriers->cut)) {
+        /* The cut is WRITTEN, so it can no longer fail. */
         st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
         shuffle_barriers_link_down(st, peer);
     }
 }
 
-/* The streams repeat their MARKs on the next link, and the Barrier follows
- * them. A source that failed since WRITTEN does not repeat its MARKs: then no
- * Barrier may follow. */
+/* The streams repeat their MARKs on the next link, and the Barrier follows them. A source that has
+ * failed since the cut was WRITTEN does not repeat its MARKs, so in that case the Barrier must not
+ * be repeated either. */
 void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
 {
     struct shuffle_barriers *b = st->barriers;
@@ -540,7 +543,7 @@ static void check_stream(const struct shuffle_streams *st, const struct shuffle_
     assert(cut_id != 0 || in->park_at == UINT64_MAX);
 }
 
-/* Only a cut can hold a source or mark its streams. */
+/* Asserts that the source is held, or has marked streams, only while there is a cut. */
 static void check_source(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     bool is_cut = st->barriers->cut.phase != SHUFFLE_PHASE_NONE;

@@ -20,7 +20,7 @@ struct shuffle_barriers_peer {
     uint64_t id;
     bool speaks_weft;
     bool has_barrier; /* its Barrier has arrived; Weft participants only */
-    bool is_due; /* our Barrier must be sent to it, or repeated */
+    bool is_due; /* our Barrier must be sent to it, for the first time or again */
     bool is_blocked; /* a stream to it has no MARK yet */
 };
 
@@ -30,7 +30,7 @@ struct shuffle_barriers_early {
     uint64_t node;
     uint64_t since_ms;
     bool has_barrier;
-    char failure[SHUFFLE_CUT_TEXT_BYTES]; /* empty: none */
+    char failure[SHUFFLE_CUT_TEXT_BYTES]; /* why the cut has failed; empty if it has not */
 };
 
 struct shuffle_barriers {
@@ -39,11 +39,11 @@ struct shuffle_barriers {
     bool has_due; /* our Barrier is due for at least one peer */
     bool has_failed_source; /* a local source has failed since the cut was WRITTEN */
     uint64_t retry_ms; /* when a Barrier that could not be sent is retried */
-    struct shuffle_barriers_peer *peers; /* ascending ids */
+    struct shuffle_barriers_peer *peers; /* the other participants, sorted by id */
     size_t peers_count;
     struct shuffle_barriers_early *early; /* at most one for each node, the oldest first */
     size_t early_count;
-    uint64_t discarded; /* cuts that no Prepare announced in time */
+    uint64_t discarded; /* counts the early cuts that no Prepare announced in time */
     uint64_t *blockers; /* memory for the result of shuffle_streams_cut_blockers */
 };
 
@@ -57,7 +57,7 @@ bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node);
 struct shuffle_barriers_peer *shuffle_barriers_peer(
         const struct shuffle_streams *st, uint64_t node);
 
-/* Fails the announced cut if it is running. `peer` is the cause, or 0. */
+/* Fails the announced cut if it is running. `peer` is the node that caused the failure, or 0. */
 void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
@@ -123,7 +123,7 @@ void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle
 void shuffle_streams_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order);
 
-/* Barrier (02) from a peer, on a link that the peer made. */
+/* Handles a Barrier frame that arrived on a link that the peer opened. */
 void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
 

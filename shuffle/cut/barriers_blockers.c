@@ -1,4 +1,5 @@
-/* What the announced cut of a checkpoint waits for, and what it has parked. */
+/* Diagnostics for checkpoints: describes what the announced cut is waiting for, and counts the
+ * bytes that it has parked. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -22,7 +23,7 @@
 struct list {
     struct shuffle_streams *st;
     struct shuffle_cut_blockers *blockers;
-    size_t size; /* of the text so far */
+    size_t size; /* the length of the text so far */
 };
 
 /* Appends an item, separated by a semicolon. An item that does not fit is omitted entirely. */
@@ -48,7 +49,7 @@ static void add_blocker(struct list *a, const char *format, ...)
     a->size += (size_t)size;
 }
 
-/* Adds each node once. */
+/* Adds the node to the list of blocking nodes, unless it is already listed. */
 static void add_node(struct list *a, uint64_t node)
 {
     uint64_t *nodes = a->st->barriers->blockers;
@@ -106,10 +107,10 @@ static void add_marks(struct list *a)
     }
 }
 
-/* What a sink has yet to write before the cut. */
+/* The data that a sink must still write before it reaches the cut. */
 struct rest {
-    uint64_t records; /* not received */
-    uint64_t bytes; /* received */
+    uint64_t records; /* records that have not arrived yet */
+    uint64_t bytes; /* the size of the records that have arrived */
 };
 
 static void count_stream(
@@ -171,7 +172,7 @@ static void add_sink(struct list *a, const struct shuffle_sink *sink)
     struct rest rest = {0};
 
     if (cut->phase == SHUFFLE_PHASE_WRITING && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
-        return; /* the echo has arrived */
+        return; /* The client has already echoed the MARK. */
     }
     count_deliveries(sink, &rest);
     if (sink->cut.state == SHUFFLE_SINK_CUT_MARKED) {

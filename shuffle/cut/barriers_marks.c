@@ -1,4 +1,4 @@
-/* The marks of checkpoints in incoming streams, including those of cuts that are not announced
+/* The marks of checkpoints in incoming streams, including the marks of cuts that are not announced
  * yet. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -95,9 +95,9 @@ static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t peer,
 
 /* ---- marks ---- */
 
-/* The two ends disagree about the number of records: fails the cut and the
- * stream. `what` completes "source 3 of node 7 marks 5 of its records on stage
- * words, and 7". Returns false. */
+/* Fails the cut and the stream, because the two ends disagree about the number of records. `what`
+ * completes the message "source 3 of node 7 marks 5 of its records on stage words, and 7 …". Always
+ * returns false. */
 static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in, uint64_t cut_id,
         uint64_t next, uint64_t found, const char *what)
 {
@@ -144,7 +144,7 @@ void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream
     if (mark->cut_id == 0 || shuffle_cut_find_finished(cut, mark->cut_id) != NULL ||
             (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING) || !check_mark(st, in, mark) ||
             in->mark.cut_id == mark->cut_id) {
-        return; /* late or repeated */
+        return; /* The mark is late or repeated. */
     }
     if (!is_current) {
         (void)shuffle_barriers_early(st, mark->cut_id, in->source.node);
@@ -179,7 +179,7 @@ void shuffle_barriers_stray_mark(
     if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->next == 0 ||
             is_done(st, peer, mark) ||
             (shuffle_cut_is_current(cut, mark->cut_id) && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
-        return; /* no record before the cut is lost */
+        return; /* No record before the cut was lost. */
     }
     (void)snprintf(text, sizeof(text),
             "node %" PRIu64 " sent a barrier for a source that had already ended here", peer);

@@ -15,7 +15,7 @@
 #include "shuffle/state/waits.h"
 
 enum {
-    CHECK_MS = 100, /* between two searches while a stage is blocked */
+    CHECK_MS = 100, /* the interval between two searches while a stage is blocked */
     REPORT_MS = 1000,
 };
 

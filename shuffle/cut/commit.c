@@ -57,7 +57,8 @@ static uint64_t mark_hash(
 
 /* ---- the cut ---- */
 
-/* Answers the running cut. If it is not written, `blocked` holds the reasons. */
+/* Reports the result of the running cut to the node, and does nothing if no cut is running. If
+ * `is_written` is false, the cut has failed, and `blocked` holds the reasons. */
 static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
@@ -185,7 +186,8 @@ void shuffle_streams_begin_commit_cut(
     assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
     shuffle_streams_begin(st, now_ms);
     if (order->wait_ms == 0) {
-        shuffle_named_fail(st); /* the leader, or a member, has version 0.2 */
+        /* The leader or a member runs Weft 0.2, which does not support names. */
+        shuffle_named_fail(st);
     }
     copy_order(st, order);
     skip_unplaced(st);
@@ -210,7 +212,9 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
     if (shuffle_cut_find_finished(&st->commit->cut, mark->cut_id) != NULL ||
             mark->epoch <= in->sink->placement.epoch || in->mark.cut_id == mark->cut_id ||
             mark->next < in->received_records) {
-        return; /* late, repeated, or overtaken by later records, which fails the cut */
+        /* The mark is late or repeated, or later records have overtaken it. In the last case the
+         * checksum will not match, so the cut fails. */
+        return;
     }
     shuffle_cut_park(in, mark);
 }
@@ -305,7 +309,7 @@ bool shuffle_commit_sink_lost(struct shuffle_streams *st, struct shuffle_outstre
         return false;
     }
     if (shuffle_source_is_lingering(out->source)) {
-        shuffle_outstream_finish(st, out); /* its records are committed */
+        shuffle_outstream_finish(st, out); /* All its records are already committed. */
         st->must_recheck = true;
         return true;
     }
@@ -330,8 +334,8 @@ void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, st
 }
 
 /* True if the stream's uncommitted records must be resent to other sinks. A dropped sink whose
- * records are all committed ends by itself. A lost sink that is still in the placement may yet
- * commit what it has, so its loss is reported again instead. */
+ * records are all committed ends by itself. A lost sink that is still in the placement may still
+ * commit the records that it has received, so its loss is reported again instead. */
 static bool must_resend(const struct shuffle_outstream *out, const struct shuffle_wire_sinks *sinks)
 {
     return out->state != SHUFFLE_OUT_DONE && !shuffle_wire_has_sink(sinks, &out->sink) &&
@@ -339,7 +343,7 @@ static bool must_resend(const struct shuffle_outstream *out, const struct shuffl
 }
 
 /* Switches a source to a new placement. Streams to dropped sinks end, and their uncommitted records
- * are queued ahead of any others that wait to be resent, which are newer. */
+ * are queued ahead of any others that are waiting to be resent, because those are newer. */
 static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks)
 {
@@ -377,7 +381,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
 
 /* A mark may belong to a cut for which this node receives neither Prepare nor an outcome. Usually
  * the next mark replaces it. After a new placement, however, the stage is not cut until the records
- * of lost sinks have been resent, and those would be parked by the stale mark forever. */
+ * of lost sinks have been resent, and the stale mark would park those records forever. */
 static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {

@@ -27,8 +27,8 @@
  * lost, each sink that has received later records of that source is rolled back: its program
  * drops what is not committed and attaches again, and the other sources resend their part.
  *
- * The end. A source has ended when its last record is committed. Its final mark tells the sinks
- * so.
+ * End of input. A source has ended when its last record is committed. Its final mark tells the
+ * sinks so.
  *
  * Memory. `shuffle_outstream_room` limits the uncommitted records of a stage. At half of that
  * room, the node requests an epoch. At three quarters, the stage's sources wait, so that a stage
@@ -41,8 +41,10 @@
 #include "shuffle/state/names.h"
 
 enum {
-    SHUFFLE_COMMIT_MS = 1000, /* between epochs while records flow */
-    SHUFFLE_COMMIT_SINKS_MAX = 256, /* on one node, because an epoch lists all stages */
+    SHUFFLE_COMMIT_MS = 1000, /* the interval between epochs while records flow */
+    /* The most exactly-once sinks on one node. There is a limit because an epoch lists all
+     * stages. */
+    SHUFFLE_COMMIT_SINKS_MAX = 256,
 };
 
 struct shuffle_commit {
@@ -67,15 +69,16 @@ struct shuffle_commit {
     bool must_check_rollback; /* a sink may have to be rolled back because of a lost source */
 };
 
-/* What a cut asks of the streams. Everything is copied. */
+/* The parameters of an epoch's cut, as chosen by the leader. The streams copy everything that they
+ * keep. */
 struct shuffle_commit_order {
-    uint64_t cut_id; /* number of the cut */
+    uint64_t cut_id; /* identifies the cut in its marks; never 0 */
     uint64_t epoch;
-    const uint64_t *members; /* nodes that take part */
+    const uint64_t *members; /* the nodes that take part in the cut */
     size_t members_count;
-    const struct bytes *moved_stages; /* stages that get another placement */
+    const struct bytes *moved_stages; /* the stages that get a new placement */
     size_t moved_stages_count;
-    const struct shuffle_wait *skipped_stages; /* stages that are not cut */
+    const struct shuffle_wait *skipped_stages; /* the stages that the cut leaves out */
     size_t skipped_stages_count;
     uint64_t wait_ms; /* how long sinks may take; 0 if the leader cannot skip stages */
 };
@@ -102,12 +105,14 @@ void shuffle_streams_commit_outcome(
 void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *spared, size_t spared_count);
 
-/* Another node has given up this sink. Detaches the sink if it is still attached here. */
+/* Reports that another node considers this sink lost. Evicts the sink if it is still attached
+ * here. */
 void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink);
 
-/* Drops the placements of all stages other than these. Sources of a dropped stage fail, and
- * its sinks attach again. Both are told `why`. */
+/* Drops the placements of all stages that are not listed in `stages`. The sources of a dropped
+ * stage fail, and its sinks are evicted and attach again. `why` is the reason that they are
+ * given. */
 void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *stages, size_t count, const char *why);
 

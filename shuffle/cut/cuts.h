@@ -41,14 +41,15 @@ struct shuffle_cut_finished {
 };
 
 struct shuffle_cut {
-    const struct shuffle_mode *mode; /* of the stages that it cuts */
+    const struct shuffle_mode *mode; /* the delivery mode of the stages that are cut */
     enum shuffle_cut_phase phase;
     uint64_t cut_id; /* identifies the cut in its marks; 0 if there is no cut */
     uint64_t announced; /* the number by which LaminarDB members know the cut */
     uint64_t epoch; /* this field and the next two remain set after the cut has ended */
-    struct shuffle_waits moved_stages; /* stages that get another placement */
-    struct shuffle_waits skipped_stages; /* stages that are not cut */
-    struct shuffle_cut_finished finished[SHUFFLE_CUT_FINISHED_MAX]; /* a ring */
+    /* The stages that get a new placement; their reasons are empty. */
+    struct shuffle_waits moved_stages;
+    struct shuffle_waits skipped_stages; /* the stages that this cut leaves out */
+    struct shuffle_cut_finished finished[SHUFFLE_CUT_FINISHED_MAX]; /* a ring of the latest cuts */
     size_t finished_count; /* the number of cuts that have ever finished */
 };
 
@@ -135,7 +136,7 @@ bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuff
 void shuffle_cut_send_mark(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
 
-/* Takes an echo from the sink's client. Returns false if no such mark is outstanding. */
+/* Handles an echo from the sink's client. Returns false if no such mark is outstanding. */
 bool shuffle_cut_match_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark);
 
 /* --- outcomes --- */
@@ -150,5 +151,6 @@ void shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *si
 bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_outcome *outcome, bool is_for_all);
 
-/* Returns true if the checkpoint has held the source. A final outcome also forgets that. */
+/* Returns true if the checkpoint has held the source. If the outcome is final, the record of that
+ * hold is removed. */
 bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t cut_id, bool is_final);

@@ -13,7 +13,7 @@
 #include "shuffle/state/waits.h"
 
 enum {
-    WANT_MIN_MS = 50, /* until an urgent request is repeated for the first time */
+    WANT_MIN_MS = 50, /* the delay before an urgent request is first repeated */
 };
 
 enum need {

@@ -39,7 +39,7 @@ static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *li
     link->has_barrier = on;
 }
 
-/* Reads the link again. */
+/* Resumes reading a link that was held after its barrier. */
 static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link *link)
 {
     set_held(st, link, false);
@@ -101,11 +101,11 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t
     struct shuffle_laminar_link *from;
 
     if (is_finished(st, barrier) || (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
-        return; /* it arrived late */
+        return; /* The barrier belongs to a cut that has already finished. */
     }
     from = shuffle_laminar_link_of(st->laminar, link, peer);
     if (from->has_barrier) {
-        /* the peer has given up the earlier checkpoint */
+        /* The peer has abandoned the earlier checkpoint. */
         release_link(st, from);
     }
     from->cut_id = barrier->cut_id;

@@ -31,7 +31,7 @@ static void enter(
     sink->pace.paused_ms = st->now_ms;
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
-            in->is_grant_due = true; /* GRANT carries the pause */
+            in->is_grant_due = true; /* GRANT tells the source whether to pause. */
             shuffle_sink_wake_stream(in);
         }
     }

@@ -31,7 +31,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
         const struct shuffle_wire_sinks *sinks, bool is_in_time)
 {
     if (!is_in_time && source->placement.epoch >= sinks->epoch) {
-        return; /* applied already */
+        return; /* This placement has already been applied. */
     }
     switch (source->state) {
     case SHUFFLE_SOURCE_WAITING:
@@ -130,7 +130,8 @@ static bool is_checked(
     return false;
 }
 
-/* True if a sink is present and not placed, and no placed one is on a dead node. */
+/* True if some present sink is missing from the placement, and no sink of the placement is on a
+ * dead node. */
 static bool is_due(const struct shuffle_streams *st, const struct shuffle_wire_sinks *placed,
         const struct shuffle_wire_sinks *present)
 {

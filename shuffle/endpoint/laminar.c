@@ -382,7 +382,7 @@ void shuffle_streams_laminar_sent(
     assert(source->awaits_result);
     source->awaits_result = false;
     if (code == ERR_FULL) {
-        return; /* the next flush repeats the action */
+        return; /* The next turn repeats the action. */
     }
     if (code != 0) {
         fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, text);
@@ -415,7 +415,7 @@ static struct block *record_block(
     return block;
 }
 
-/* The largest body that fits a frame 05. */
+/* Returns the size of the largest body that fits into a VnodeData frame. */
 static size_t body_max(const struct shuffle_streams *st)
 {
     return st->options.max_frame_bytes - SHUFFLE_VNODE_HEAD_BYTES;

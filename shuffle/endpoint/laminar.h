@@ -37,13 +37,13 @@ struct shuffle_streams;
 
 /* How many frames were outstanding on a link when it ended. */
 struct shuffle_laminar_loss {
-    uint64_t unsent_frames; /* lower bound */
-    uint64_t unacked_frames; /* upper bound; UINT64_MAX = unknown */
+    uint64_t unsent_frames; /* at least this many were not sent */
+    uint64_t unacked_frames; /* at most this many did not arrive; UINT64_MAX if unknown */
 };
 
 struct shuffle_laminar_source {
     uint32_t client;
-    struct block_list records; /* those after the offered record, one in each block */
+    struct block_list records; /* the records that follow the offered one, one in each block */
     struct block *offered; /* the body of the record that is offered to the pool */
     uint64_t read_records;
     uint64_t sent_records;
@@ -54,7 +54,7 @@ struct shuffle_laminar_source {
     size_t offered_bytes; /* the size of the offered record with its head, or 0 */
     uint64_t offered_peer;
     uint32_t offered_vnode;
-    uint64_t peer; /* of the latest record that the pool took */
+    uint64_t peer; /* the destination of the latest record that the pool accepted */
     uint64_t peer_records; /* consecutive records that the pool accepted for `peer` */
     uint64_t peer_since; /* the stage's `records_in` before the first of these records */
     bool is_reading; /* the node has been told to read the client's socket */
@@ -68,7 +68,7 @@ struct shuffle_laminar_link {
     uint64_t peer;
     bool has_data;
     bool has_barrier; /* a Barrier has arrived, so the link is not read */
-    uint64_t cut_id; /* of that barrier */
+    uint64_t cut_id; /* the cut id in that Barrier */
     uint64_t epoch;
     uint64_t since_ms;
     struct block_list after_cut; /* records after the barrier, from the same read */

@@ -17,8 +17,8 @@
 #include "shuffle/state/positions.h"
 
 enum {
-    REPEAT_MS = 500, /* between two requests for a name */
-    NOTIFY_MS = 1000, /* until the program learns why it waits */
+    REPEAT_MS = 500, /* the interval between two requests for a name */
+    NOTIFY_MS = 1000, /* the delay before the program is told why it is waiting */
 };
 
 void shuffle_named_init(struct shuffle_source *source, struct bytes name)
@@ -49,7 +49,7 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
     return false;
 }
 
-/* The source's name as this node knows it. */
+/* Returns the entry for the source's name, as this node knows it. */
 static struct shuffle_name name_of(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {

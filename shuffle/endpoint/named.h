@@ -21,7 +21,7 @@ void shuffle_named_init(struct shuffle_source *source, struct bytes name);
  * name. */
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Takes a POSITION frame from the source's program. Returns false if the frame is invalid. */
+/* Handles a POSITION frame from the source's program. Returns false if the frame is invalid. */
 bool shuffle_named_position(struct shuffle_source *source, struct bytes payload);
 
 /* Returns the entry that the source's name will have if the epoch commits. `is_cut` says whether
@@ -39,7 +39,7 @@ void shuffle_named_fail(struct shuffle_streams *st);
 void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_name *name, const struct shuffle_name *former);
 
-/* The name has been removed from the table. `name` is its last entry. */
+/* Reports that a name has been removed from the table. `name` is its last entry. */
 void shuffle_streams_name_removed(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
 

@@ -132,8 +132,9 @@ static void refuse_open(struct shuffle_streams *st, uint32_t link, uint32_t stre
     shuffle_send(st, link, SHUFFLE_TAG_OPENED, &opened);
 }
 
-/* GRANT goes first: when OPENED arrives, the source compares what was acked
- * with what it sent, and tells its program how large a record may be. */
+/* Accepts an OPEN. GRANT is sent before OPENED, because the source needs it as soon as OPENED
+ * arrives: it compares the acknowledged records with the records it has sent, and tells its program
+ * how large a record may be. */
 static void answer_ok(struct shuffle_streams *st, uint32_t link, const struct shuffle_instream *in)
 {
     const struct shuffle_wire_opened opened = {.stream = in->number,
@@ -147,7 +148,8 @@ static void answer_ok(struct shuffle_streams *st, uint32_t link, const struct sh
     shuffle_send(st, link, SHUFFLE_TAG_OPENED, &opened);
 }
 
-/* A sink of whole records also accepts those with a key or a hash. */
+/* True if the sink accepts records of that format. A sink of whole records also accepts records
+ * with a key or a hash. */
 static bool accepts_format(const struct shuffle_sink *sink, uint8_t format)
 {
     return format == sink->format ||
@@ -273,7 +275,7 @@ void shuffle_open_accept_note_generation(
     struct shuffle_instream *in = NULL;
 
     if (entry != NULL && entry->claimed_generation == generation) {
-        return; /* older ones are lost already */
+        return; /* The streams of older generations are already marked as lost. */
     }
     while ((in = shuffle_instream_next(st, in)) != NULL) {
         if (in->source.node == peer && in->source.generation < generation &&
@@ -308,7 +310,7 @@ void shuffle_open_accept_resume(struct shuffle_streams *st)
         struct shuffle_wire_open open;
         bool is_ok = shuffle_wire_decode(SHUFFLE_TAG_OPEN, block_bytes(kept->payload), &open);
 
-        assert(is_ok); /* it was decoded when it arrived */
+        assert(is_ok); /* The frame was validated when it arrived. */
         (void)is_ok;
         handle(st, kept->link, kept->peer, &open, block_bytes(kept->payload));
     }

@@ -155,7 +155,7 @@ struct shuffle_wire_sinks shuffle_open_send_present_sinks(const struct shuffle_s
     return (struct shuffle_wire_sinks){.packed = writer_bytes(&w)};
 }
 
-/* The member's published placement of that stage, or NULL. */
+/* Returns the member's published placement of that stage, or NULL. */
 static const struct shuffle_member_placement *placement_of(
         const struct shuffle_member_entry *entry, struct bytes stage)
 {
@@ -284,7 +284,7 @@ void shuffle_open_send_withdraw(
     va_end(args);
     source->opening.connecting = 0;
     if (strcmp(before, source->opening.obstacle) != 0) {
-        source->opening.next_status_ms = st->now_ms; /* report it with the next attempt */
+        source->opening.next_status_ms = st->now_ms; /* Report the reason with the next attempt. */
     }
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_fail(
@@ -303,7 +303,7 @@ void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outst
 
 /* ---- another placement ---- */
 
-/* The source's next placement while it is put together. */
+/* The streams of the source's next placement, while that placement is being assembled. */
 struct plan {
     struct shuffle_placement placement;
     struct shuffle_outstream **streams; /* has room for the streams of both placements */
@@ -325,8 +325,8 @@ static struct shuffle_outstream *take_stream(
     return out;
 }
 
-/* Finished streams are kept only for the summary, so those to one node are merged. Returns true if
- * the stream's counts were added to another stream. */
+/* Finished streams are kept only for the summary, so all finished streams to one node are merged.
+ * Returns true if the stream's counts were added to another stream. */
 static bool merge_ended(struct plan *plan, const struct shuffle_outstream *out)
 {
     if (out->state != SHUFFLE_OUT_DONE) {
@@ -422,7 +422,7 @@ static void open_first_streams(struct shuffle_streams *st, struct shuffle_source
     notify_opening(st, source);
 }
 
-/* Uses the latest placement that others use, or else all present sinks. */
+/* Chooses the latest placement that other sources use or, if there is none, all present sinks. */
 static void choose_placement(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *live)
 {
@@ -470,8 +470,8 @@ static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source 
     }
 }
 
-/* A stage with exactly-once sinks ignores its at-most-once sinks. Reports those, if there are
- * any, because they look as if they should count. */
+/* A stage with exactly-once sinks ignores its at-most-once sinks. Tells the client about any such
+ * sinks, because the user probably expects them to be used. */
 static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_excluded none = {0};
@@ -610,7 +610,7 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
     if (opened->code == SHUFFLE_OPENED_NO_SINK && out->source->mode->sink_lost(st, out)) {
         return;
     }
-    shuffle_outstream_unlink(st, out); /* no FAIL: that node has no stream */
+    shuffle_outstream_unlink(st, out); /* No FAIL is needed, because that node has no stream. */
     if (!shuffle_source_is_established(source)) {
         if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
             keep_hint(source, &opened->sinks);
@@ -705,7 +705,8 @@ void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstr
     }
 }
 
-/* STATE 1 names the connection only if it takes SHUFFLE_CONNECTING_MS. */
+/* The client is told about the pending connection only if it takes longer than
+ * SHUFFLE_CONNECTING_MS. */
 void shuffle_open_send_connecting(
         struct shuffle_streams *st, struct shuffle_outstream *out, const char *to)
 {

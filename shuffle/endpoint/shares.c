@@ -114,14 +114,15 @@ static void send_header(struct shuffle_streams *st, const struct shuffle_workers
     }
 }
 
-/* How many slots the active worker with that index should have. */
+/* Returns how many slots the active worker with that index should have. */
 static size_t quota(const struct shuffle_workers *all, size_t index)
 {
     return SHUFFLE_WORKER_SLOTS / all->active_count +
            (index < SHUFFLE_WORKER_SLOTS % all->active_count ? 1 : 0);
 }
 
-/* Each active worker keeps the slots that it has, up to its quota. */
+/* Distributes the slots evenly. Each active worker keeps its present slots up to its quota, so that
+ * few keys move. */
 static void balance_slots(struct shuffle_workers *all)
 {
     size_t index = 0;
@@ -177,7 +178,7 @@ void shuffle_shares_begin(struct shuffle_streams *st, struct shuffle_sink *sink)
     add_to_span(sink->workers, sink->output.delivered_records, 0);
 }
 
-/* True if the records that wait have their keys. */
+/* True if the waiting records were stored with their keys. */
 static bool have_keys(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
@@ -188,7 +189,7 @@ static bool have_keys(const struct shuffle_sink *sink)
     return in == NULL;
 }
 
-/* How many workers should have a share. */
+/* Returns how many workers should have a share of the keys. */
 static size_t shares_due(const struct shuffle_sink *sink)
 {
     return sink->keyless_count > 0 ? 1 : sink->workers->count;
@@ -229,7 +230,8 @@ static void send_part(struct shuffle_streams *st, struct shuffle_worker *worker)
     }
 }
 
-/* `share_bytes` is the usual size of a part. */
+/* Appends a record to the worker's part, and first sends the part if it is full. `share_bytes` is
+ * the usual size of a part. */
 static void add_record(struct shuffle_streams *st, struct shuffle_worker *worker, struct bytes body,
         size_t share_bytes)
 {

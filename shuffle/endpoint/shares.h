@@ -6,8 +6,8 @@
  * and an at-most-once worker also receives it as a record.
  *
  * A span of records is acknowledged to the sink when every worker has acknowledged its part. One
- * worker may own all records of a block, so the sink's credit is that of the worker with the
- * least. The slowest worker therefore sets the pace for all.
+ * worker may own all records of a block, so the sink's credit is the smallest credit of any worker.
+ * The slowest worker therefore sets the pace for all.
  *
  * A single worker needs no keys, so they are not stored. A second worker waits until the next
  * records to be delivered have their keys, and until the sink is at rest:
@@ -45,5 +45,6 @@ bool shuffle_shares_hold(const struct shuffle_sink *sink);
 size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, struct block *block);
 
-/* Reports to the sink what all workers together have acked and granted. */
+/* Reports to the sink the records that all workers have acknowledged, and the credit that all of
+ * them have granted. */
 void shuffle_shares_grant(struct shuffle_streams *st, struct shuffle_sink *sink);

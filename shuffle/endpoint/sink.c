@@ -52,7 +52,7 @@ bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_s
     return shuffle_wire_has_sink(sinks, &id);
 }
 
-/* The sink takes records when all its workers have attached. */
+/* Starts the sink's run once all its workers have attached. */
 static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_GATHERING && shuffle_workers_missing(sink) == 0) {
@@ -142,7 +142,7 @@ void shuffle_sink_attach(
         shuffle_workers_add(st, sink, client, attach);
     }
     start_if_gathered(st, sink);
-    sink->status.is_waiting = true; /* until STATE 0 is sent */
+    sink->status.is_waiting = true; /* This is cleared when STATE 0 is sent. */
     shuffle_sink_update(st, sink);
 }
 

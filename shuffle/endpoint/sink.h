@@ -50,15 +50,16 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a worker of an at-most-once sink has exited. Fails the streams with unacknowledged
- * records, which may have gone to that worker. If `is_for_open` is set, also fails those that may
- * bring more records. The sink keeps running. */
+ * records, which may have gone to that worker. If `is_for_open` is set, also fails the streams that
+ * may bring more records. The sink keeps running. */
 void shuffle_sink_fail_streams(
         struct shuffle_streams *st, struct shuffle_sink *sink, bool is_for_open);
 
 /* Returns the sink to GATHERING, unless its run is over. The sink must have no open stream. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Delivers what credit and marks allow, a block of each stream in turn. */
+/* Delivers as many records as the credit and the marks allow, taking one block from each stream in
+ * turn. */
 void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Notes that the client has written `records` records in total. Returns false if that is more than

@@ -1,4 +1,4 @@
-/* Delivery of records to a sink's client, and its acks. */
+/* Delivers records to a sink's client, and handles the client's acknowledgements. */
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
@@ -47,7 +47,8 @@ static uint64_t credit_of(const struct shuffle_sink *sink)
                    : 0;
 }
 
-/* A large record is delivered without credit when all before it are acked. */
+/* True if the block holds a large record. Such a record is delivered without credit once all
+ * earlier records are acknowledged. */
 static bool is_large(const struct block *block)
 {
     return block->records == 1 && block->size > SHUFFLE_RECORD_COMMON_MAX;
@@ -105,12 +106,13 @@ static bool deliver(
     shuffle_sink_add_delivery(sink, in, records, bytes + shuffle_window_extra_bytes(in, records));
     count_delivered(sink, records, handed_bytes);
     if (handed_bytes == 0) {
-        shuffle_shares_grant(st, sink); /* a header alone, which no worker acks */
+        /* The block may hold only a header, which no worker acknowledges. */
+        shuffle_shares_grant(st, sink);
     }
     return true;
 }
 
-/* One block of each stream, beginning where the last round ended. */
+/* Delivers one block of each stream, beginning where the previous round ended. */
 static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_instream *first = sink->turn != NULL ? sink->turn : sink->due;
@@ -177,7 +179,7 @@ bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, u
         return false;
     }
     if (records <= sink->output.acked_records) {
-        return true; /* repeated */
+        return true; /* The acknowledgement is a repetition. */
     }
     sink->output.acked_records = records;
     sink->output.progress_ms = st->now_ms;

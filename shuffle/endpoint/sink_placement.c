@@ -1,4 +1,5 @@
-/* The placement in force at a sink: all its streams name the same one. */
+/* Tracks the placement that is in force at a sink. All streams of the sink must use the same
+ * placement. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,8 +82,8 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
     return true;
 }
 
-/* True if the placement has a former sink of our node: it was decided before
- * this one attached. */
+/* True if the placement contains a former sink of this node, which means that it was decided before
+ * the present sink attached. */
 static bool contains_former_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks)
 {
@@ -105,7 +106,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
 
     assert(!sink->mode->is_placed_by_epochs);
     if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
-        return; /* applied already */
+        return; /* This placement has already been applied. */
     }
     if (contains_former_sink(st, sink, sinks)) {
         return;

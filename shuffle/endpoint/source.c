@@ -35,7 +35,7 @@ void shuffle_source_attach(
 
     source->number = ++st->last_source_number;
     if (attach->name.size > 0) {
-        source->number |= 1U << 31; /* shuffle_source_has_name */
+        source->number |= 1U << 31; /* See shuffle_source_has_name. */
         shuffle_named_init(source, attach->name);
     }
     source->want = attach->want == 0 ? 1 : attach->want;
@@ -64,7 +64,7 @@ void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *sou
     free(source);
 }
 
-/* Frees the source, and publishes the stage without it. */
+/* Frees the source, and updates the published placement of its stage. */
 static void detach_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_stage *stage = source->stage;
@@ -80,8 +80,8 @@ static void detach_source(struct shuffle_streams *st, struct shuffle_source *sou
 
 /* ---- failing ---- */
 
-/* Returns the stream's confirmed records: those committed, or in an at-most-once stage, those
- * acknowledged. */
+/* Returns the number of the stream's confirmed records. A record is confirmed when it is committed
+ * or, in an at-most-once stage, acknowledged. */
 static uint64_t confirmed_records(const struct shuffle_outstream *out)
 {
     return out->source->mode->retains_records ? out->committed_records : out->acked_records;
@@ -211,7 +211,8 @@ static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream 
     fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason, out->routed_records);
 }
 
-/* `how` completes "node 2, with a sink of words, …". */
+/* Fails the source because of the stream's node. `how` completes the sentence "node 2, with a sink
+ * of words, …". */
 static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
         enum shuffle_fail_code code, const char *how)
 {
@@ -393,8 +394,8 @@ void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source 
     }
 }
 
-/* True if nothing is lost when the sink's node is: all records are acked, and
- * no more will follow. */
+/* True if losing the sink's node would lose no records, because all are acknowledged and no more
+ * will follow. */
 static bool is_complete(const struct shuffle_outstream *out)
 {
     return (out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING) &&
@@ -517,7 +518,7 @@ bool shuffle_source_opened(struct shuffle_streams *st, struct shuffle_outstream 
         const struct shuffle_wire_opened *opened)
 {
     if (out->state != SHUFFLE_OUT_OPENING) {
-        return true; /* repeated */
+        return true; /* The frame is a repetition. */
     }
     if (out->was_open) {
         reopened(st, out, opened);

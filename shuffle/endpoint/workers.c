@@ -43,7 +43,7 @@ static struct shuffle_worker *new_worker(
     return worker;
 }
 
-/* The caller divides the keys again if the worker had a share. */
+/* Frees the worker. If it had a share of the keys, the caller must divide them again. */
 static void free_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_workers *all = worker->sink->workers;
@@ -287,7 +287,7 @@ static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
     switch (tag) {
     case SHUFFLE_TAG_HEADER:
     case SHUFFLE_TAG_OUTCOME:
-        /* an at-most-once worker may lose its share after the mark */
+        /* An at-most-once worker may lose its share after the mark. */
         return sink->mode->moves_keys_between_epochs;
     case SHUFFLE_TAG_MARK:
         return (mark->flags & SHUFFLE_FLAG_DRAIN) == 0;
@@ -359,7 +359,7 @@ static bool granted(struct shuffle_streams *st, struct shuffle_worker *worker,
     return true;
 }
 
-/* True if each worker has returned the oldest mark that the sink waits for. */
+/* True if every worker has echoed the oldest mark that the sink is waiting for. */
 static bool is_mark_returned(const struct shuffle_sink *sink)
 {
     const struct shuffle_workers *all = sink->workers;
@@ -372,7 +372,7 @@ static bool is_mark_returned(const struct shuffle_sink *sink)
     return true;
 }
 
-/* Reports to the sink the marks that all workers have returned. */
+/* Reports to the sink the marks that all workers have echoed. */
 static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     while (is_mark_returned(sink)) {

@@ -25,14 +25,15 @@
 #include "shuffle/flow/send.h"
 
 enum {
-    SHUFFLE_WORKERS_MAX = 256, /* of one sink */
+    SHUFFLE_WORKERS_MAX = 256, /* the most workers that can share one sink */
     SHUFFLE_WORKER_SLOT_BITS = 10,
     SHUFFLE_WORKER_SLOTS = 1 << SHUFFLE_WORKER_SLOT_BITS,
-    SHUFFLE_WORKER_SPANS = 64, /* unacknowledged spans; at this limit the last span grows */
+    /* The most unacknowledged spans. At this limit, the last span grows instead. */
+    SHUFFLE_WORKER_SPANS = 64,
 };
 
 struct shuffle_worker {
-    struct shuffle_worker *next; /* of the sink */
+    struct shuffle_worker *next; /* the next worker of the same sink */
     struct shuffle_program program;
     struct shuffle_sink *sink;
     uint32_t number; /* unique within the sink, starting at 1 */
@@ -41,7 +42,7 @@ struct shuffle_worker {
     uint64_t delivered_records;
     uint64_t delivered_bytes;
     uint64_t acked_records; /* the sink's records in fully acknowledged spans */
-    uint64_t credit_limit; /* for `delivered_bytes`; only a large record may exceed it */
+    uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max;
     struct shuffle_pending_echoes echoes;
     struct block *part; /* this worker's records from the block that is being divided */
@@ -67,7 +68,7 @@ struct shuffle_workers {
     bool needs_keys; /* the sink has had more than one worker at some time */
     uint8_t *header; /* the CSV header for workers that join later, or NULL */
     size_t header_bytes;
-    uint64_t acked_records; /* of the sink, in whole spans */
+    uint64_t acked_records; /* the sink's records in fully acknowledged spans */
     struct shuffle_worker_span spans[SHUFFLE_WORKER_SPANS]; /* a ring */
     size_t spans_head;
     size_t spans_count;

@@ -1,11 +1,12 @@
-/* What the streams do only for the sake of nodes and clients of earlier releases. */
+/* Backward compatibility: the checks that the streams need only for nodes and clients of earlier
+ * releases. */
 #pragma once
 
 #include "shuffle/flow/context.h"
 
-/* True if the node runs release 0.1 or 0.2 and the mode had no hashed records then. Such a node
- * rejects hashed records at its sinks, and removes the hashes at its sources. The release of a node
- * is known once there is a link to it. */
+/* True if the node runs release 0.1 or 0.2 and that release does not support hashed records in this
+ * delivery mode. Such a node rejects hashed records at its sinks, and removes the hashes at its
+ * sources. The release of a node is known once there is a link to it. */
 static inline bool shuffle_compat_lacks_hashes(
         const struct shuffle_streams *st, const struct shuffle_mode *mode, uint64_t node)
 {

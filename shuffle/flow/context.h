@@ -15,26 +15,26 @@
 
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
-    SHUFFLE_DRAIN_MS = 6000, /* from SIGTERM until the remaining clients are failed */
-    SHUFFLE_STATUS_MS = 10000, /* between two reports of why a client waits */
-    SHUFFLE_CONNECTING_MS = 1000, /* until a pending connection is reported to a client */
+    SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
+    SHUFFLE_STATUS_MS = 10000, /* the interval between reports of why a client is waiting */
+    SHUFFLE_CONNECTING_MS = 1000, /* the delay before a client is told of a pending connection */
     SHUFFLE_BUCKETS = 1024,
     SHUFFLE_ENDED_MAX = 256, /* how many ended streams are remembered */
 };
 
 struct shuffle_streams_options {
-    uint64_t id; /* of this node; not 0 */
+    uint64_t id; /* this node's id, which is not 0 */
     uint64_t generation;
     uint32_t vnodes;
     size_t window_bytes; /* at least SHUFFLE_FIRST_WINDOW_BYTES */
     size_t max_frame_bytes;
     uint64_t connect_timeout_ms;
-    uint64_t peer_timeout_ms; /* until a silent connection is closed */
+    uint64_t peer_timeout_ms; /* how long a connection may be silent before it is closed */
     uint64_t align_timeout_ms; /* how long the marks of an unannounced cut are kept */
     uint32_t streams_max; /* the limit on incoming streams */
     bool can_commit; /* the node takes part in commits */
     bool asks_for_placement; /* sources ask the node for a placement instead of choosing one */
-    struct block_pool *blocks; /* for the frames of sources; must outlive the streams */
+    struct block_pool *blocks; /* supplies the frames of sources; must outlive the streams */
     struct budget *budget; /* the node's shared budget; must outlive the streams */
     uint64_t seed;
 };
@@ -65,7 +65,7 @@ struct shuffle_streams {
 
     /* Time, and work that is due. */
     uint64_t now_ms; /* as passed to the latest call */
-    uint64_t deadline_ms; /* of the next tick, which may come earlier than necessary */
+    uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
     uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
     bool must_recheck; /* the next turn must check all sources and sinks against the members */
     bool is_unsettled; /* another turn must run before the node waits for input */
@@ -73,7 +73,7 @@ struct shuffle_streams {
 
     /* Stages and their clients. */
     struct shuffle_stage *stages; /* in the order of their creation; `laminar` is always last */
-    struct shuffle_stage *stage_buckets[SHUFFLE_STAGE_BUCKETS]; /* by name */
+    struct shuffle_stage *stage_buckets[SHUFFLE_STAGE_BUCKETS]; /* hashed by name */
     struct shuffle_source *sources;
     struct shuffle_sink *sinks;
     struct shuffle_programs programs;
@@ -83,16 +83,17 @@ struct shuffle_streams {
     struct shuffle_waits without_epochs; /* exactly-once stages that get no epochs at present */
 
     /* Streams. */
-    uint32_t last_stream_number; /* of outgoing streams */
+    uint32_t last_stream_number; /* the number of the newest outgoing stream */
     uint32_t instreams_count;
-    struct shuffle_outstream *out_buckets[SHUFFLE_BUCKETS]; /* by number */
-    struct shuffle_instream *in_buckets[SHUFFLE_BUCKETS]; /* by link and number */
-    struct shuffle_instream *source_buckets[SHUFFLE_BUCKETS]; /* by source; includes `ended` */
+    struct shuffle_outstream *out_buckets[SHUFFLE_BUCKETS]; /* hashed by stream number */
+    struct shuffle_instream *in_buckets[SHUFFLE_BUCKETS]; /* hashed by link and stream number */
+    /* Hashed by source; includes `ended`. */
+    struct shuffle_instream *source_buckets[SHUFFLE_BUCKETS];
     struct shuffle_instream *ended; /* remembered incoming streams, the latest first */
     struct shuffle_deferred_opens deferred;
 
-    /* Blocks that the shared budget does not count: those of windows, whose memory is already
-     * reserved in that budget, and those without which a source could not make progress. */
+    /* Blocks that are not charged to the shared budget. They are used for windows, whose memory is
+     * already reserved in that budget, and when a source could not otherwise make progress. */
     struct block_pool windows;
     struct budget window_budget;
     /* Blocks for large incoming records, whose memory was reserved along with their credit. */

@@ -371,8 +371,8 @@ void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instr
     shuffle_streams_arm(st, in->expires_ms);
 }
 
-/* The source may notice only after `peer_timeout` that our connection has
- * ended, and then tries to connect again. */
+/* Returns how long an ended stream must be remembered. The source may take `peer_timeout` to notice
+ * that the connection has ended, and only then tries to reconnect. */
 static uint64_t remember_until(const struct shuffle_streams *st)
 {
     return st->now_ms + st->options.peer_timeout_ms + 3 * st->options.connect_timeout_ms + 1000;

@@ -20,8 +20,8 @@ enum shuffle_instream_state {
     SHUFFLE_IN_OPEN,
     SHUFFLE_IN_DRAINED,
     SHUFFLE_IN_LOST,
-    SHUFFLE_IN_DONE, /* remembered: DONE was sent */
-    SHUFFLE_IN_FAILED, /* remembered: FAIL was sent */
+    SHUFFLE_IN_DONE, /* DONE was sent, and only the result is remembered */
+    SHUFFLE_IN_FAILED, /* FAIL was sent, and only the result is remembered */
 };
 
 struct shuffle_sink;
@@ -34,11 +34,12 @@ struct shuffle_instream {
     struct shuffle_instream *
             *due_at; /* the pointer to this stream in that list; NULL if it is not due */
     struct shuffle_instream *next_in_bucket;
-    struct shuffle_instream *next_of_source; /* in a bucket of sources */
-    struct shuffle_sink *sink; /* NULL once it is only remembered */
+    /* The next stream in the same bucket of `source_buckets`. */
+    struct shuffle_instream *next_of_source;
+    struct shuffle_sink *sink; /* NULL after the stream has ended */
     enum shuffle_instream_state state;
-    uint32_t link; /* 0 while it is down */
-    uint32_t number; /* given by the source's node, the same on every link */
+    uint32_t link; /* 0 while the stream has no link */
+    uint32_t number; /* assigned by the source's node, and the same on every link */
     struct shuffle_source_id source;
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t placement_id; /* from the latest OPEN */
@@ -49,7 +50,7 @@ struct shuffle_instream {
     bool is_grant_due;
     bool is_grant_delayed; /* the due GRANT has already waited for one turn */
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */
-    struct shuffle_mark mark; /* of the latest cut */
+    struct shuffle_mark mark; /* the mark of the latest cut */
     /* Records from this number onwards are parked after a cut. UINT64_MAX if none are. */
     uint64_t park_at;
 
@@ -62,10 +63,10 @@ struct shuffle_instream {
 
     uint64_t received_records;
     uint64_t received_bytes;
-    uint64_t delivered_records; /* to the local sink */
-    uint64_t acked_records; /* by the local sink */
+    uint64_t delivered_records; /* records sent to the local sink */
+    uint64_t acked_records; /* records that the local sink has acknowledged */
     uint64_t acked_bytes; /* counts only fully acknowledged deliveries */
-    uint64_t credit_limit; /* bytes since the start that the source may send */
+    uint64_t credit_limit; /* how many bytes the source may send in total */
     size_t window_bytes;
     struct budget *budget; /* backs the window: the shared budget or `commit_budget` */
     size_t reserved_bytes; /* taken from `budget` */
@@ -81,7 +82,7 @@ struct shuffle_instream {
     /* When a stream without a link is given up, or a remembered one is forgotten. Otherwise
      * UINT64_MAX. */
     uint64_t expires_ms;
-    enum shuffle_fail_code fail_code; /* LOST, FAILED: sent to the source */
+    enum shuffle_fail_code fail_code; /* the code that the source is sent if the stream fails */
 };
 
 /* Creates a stream with its first window, and adds it to the sink. Returns NULL if the limit on
@@ -143,12 +144,12 @@ void shuffle_instream_acked(
 void shuffle_instream_report(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
-/* Sends DONE or FAIL of a stream that is lost or has ended. */
+/* Sends DONE or FAIL for a stream that is lost or has ended. */
 void shuffle_instream_report_end(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
-/* End of a turn: sends a due GRANT. While data arrives the GRANT may be delayed
- * by one turn, if the source has credit for the largest record. */
+/* Sends a GRANT that is due, and is called at the end of each turn. While data keeps arriving, the
+ * GRANT may be delayed by one turn if the source has credit for the largest record. */
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in);
 
 void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in);

@@ -63,8 +63,7 @@ static size_t filling_bytes(const struct shuffle_outstream *out)
     return out->filling == NULL ? 0 : (size_t)(out->at - block_end(out->filling));
 }
 
-/* Finishes the filling block, which can then be sent or wait as the full
- * one. */
+/* Completes the block that is being filled, so that it can be sent or can wait for credit. */
 static struct block *seal_block(struct shuffle_outstream *out)
 {
     struct block *block = out->filling;
@@ -128,7 +127,7 @@ static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
     out->source->stage->kept_bytes += block->capacity;
 }
 
-/* Drops the blocks whose records are all below `end`. */
+/* Frees the kept blocks whose records all have numbers below `end`. */
 static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t end)
 {
     struct block *block = out->kept;
@@ -157,7 +156,7 @@ static struct block *share_kept_block(
         return block;
     }
     copy = block_new(st->options.blocks, size);
-    if (copy == NULL) { /* exceed the budget, because otherwise the source would fail */
+    if (copy == NULL) { /* Exceed the budget, because otherwise the source would fail. */
         copy = block_new(&st->windows, size);
     }
     if (copy != NULL) {
@@ -397,7 +396,7 @@ static bool has_credit(
            out->sent_bytes + counted - out->known_bytes <= 2 * st->options.window_bytes;
 }
 
-/* Asks for the credit that a large record lacks. */
+/* Sends NEED to request the additional credit that a large record requires. */
 static void ask_for_credit(
         struct shuffle_streams *st, struct shuffle_outstream *out, const struct block *block)
 {
@@ -457,7 +456,7 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
     if (!may_send(st, out, block->size)) {
         ask_for_credit(st, out, block);
         if (out->no_credit_ms == 0) {
-            /* the wait starts now */
+            /* The wait for credit starts now. */
             out->no_credit_ms = st->now_ms + 1;
         }
         return;
@@ -555,7 +554,8 @@ void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstrea
     if (bytes == 0 || out->full != NULL || !may_send(st, out, bytes)) {
         return;
     }
-    /* A slow source would otherwise hold 64 KiB for each of its frames. */
+    /* Shrink the block, because a slow source would otherwise hold 64 KiB for each of its
+     * frames. */
     send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
 }
 

@@ -52,7 +52,7 @@ struct shuffle_outstream {
     struct shuffle_outstream **unsent_at; /* the pointer to this stream in that list, or NULL */
     bool is_done; /* exactly-once only: the sink has sent DONE */
     bool is_end_sent; /* MARK DRAIN was sent on the present link */
-    bool was_open; /* OPENED 0 has arrived once */
+    bool was_open; /* the sink has accepted the stream at least once */
     bool is_leaving; /* its sink has left the placement, so the stream is draining */
     bool is_paused; /* the sink has asked for a pause */
     bool has_cut_mark; /* the running cut has placed a MARK in this stream */
@@ -64,7 +64,7 @@ struct shuffle_outstream {
     uint32_t link; /* 0 while WANTED */
     struct shuffle_sink_id sink;
 
-    uint64_t routed_records; /* added to the stream since its start */
+    uint64_t routed_records; /* records added to the stream since its start */
     uint64_t routed_bytes;
     uint64_t sent_records;
     uint64_t sent_bytes;
@@ -74,8 +74,9 @@ struct shuffle_outstream {
     uint64_t needed_limit; /* requested by the latest NEED on the present link */
     uint32_t record_max; /* the largest record that the sink accepts; 0 if no large ones */
 
-    /* Acks count records. `known_bytes` is a lower bound of the acked bytes;
-     * when `next_known_records` are acked it becomes `next_known_bytes`. */
+    /* Acknowledgements count records, not bytes, so `known_bytes` is only a lower bound on the
+     * acknowledged bytes. It advances to `next_known_bytes` once `next_known_records` records are
+     * acknowledged. */
     uint64_t known_bytes;
     uint64_t next_known_records;
     uint64_t next_known_bytes;
@@ -147,9 +148,9 @@ void shuffle_outstream_add_large(
 bool shuffle_outstream_acked(
         struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records);
 
-/* Sends the full block if there is credit for it. Whatever the sink node
- * grants, at most two of our own windows are in flight: a node that grants
- * everything and reads nothing would otherwise fill our memory. */
+/* Sends the full block if there is credit for it. However much credit the sink's node grants, at
+ * most two of our own windows are in flight. Otherwise a node that grants everything and reads
+ * nothing could exhaust our memory. */
 void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the full block and the partly filled one, as far as credit allows. */

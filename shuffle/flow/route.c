@@ -36,7 +36,8 @@ static inline void forward(struct shuffle_outstream *out, struct bytes records, 
     out->routed_bytes += records.size;
 }
 
-/* A single sink owns all keys: copies as many records at a time as its frame takes. */
+/* Routes records when a single sink owns all keys. No hashing is needed, so this copies as many
+ * records at a time as fit into the frame. */
 static void route_to_one(
         struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_records *records)
 {
@@ -87,7 +88,7 @@ __attribute__((always_inline)) static inline void route_all(struct shuffle_strea
                                       : record.whole;
 
         if (!reserve_in_frame(st, out, onward.size)) {
-            records->at = at; /* it is read again */
+            records->at = at; /* Step back, so that this record is read again later. */
             break;
         }
         forward(out, onward, 1);
@@ -259,8 +260,8 @@ static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
     }
 }
 
-/* Memory for records that no stream takes yet. It may exceed the budget, since they were
- * read already. */
+/* Allocates a block for records that no stream can accept yet. It may exceed the budget, because
+ * the records have already been read. */
 static struct block *new_spill(struct shuffle_streams *st, size_t bytes)
 {
     size_t capacity = bytes + SHUFFLE_CLIENT_READ_MAX;
@@ -269,7 +270,7 @@ static struct block *new_spill(struct shuffle_streams *st, size_t bytes)
     return block != NULL ? block : xmalloc_check(block_new(&st->windows, capacity));
 }
 
-/* The bytes that its hash adds to a record of this stream. */
+/* Returns the number of bytes that the hash adds to each record of this stream. */
 static size_t hash_bytes(const struct shuffle_outstream *out)
 {
     return out->format == SHUFFLE_FORMAT_HASHED
@@ -460,7 +461,7 @@ static bool accept(struct shuffle_streams *st, struct shuffle_source *source, st
            spill(st, source, bytes_of(records.at, (size_t)(records.end - records.at)), own);
 }
 
-/* True if a frame of several records has no room for another one of their mean size. */
+/* True if a frame of several records has no room for one more record of their average size. */
 static bool is_full(size_t bytes, uint64_t records)
 {
     return records > 1 && bytes + bytes / records > SHUFFLE_PACK_BYTES;

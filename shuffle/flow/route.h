@@ -1,14 +1,14 @@
 /* Routing: from a client's DATA frames to the streams of its source.
  *
- * This is the hot path. A record costs one hash, one look-up, and one copy into
- * the frame that is filling for its owner. Memory comes from a pool, one block
- * for 64 KiB. The sink node does not hash again.
+ * This is the hot path. Each record costs one hash, one table look-up, and one copy into the frame
+ * that is being filled for its sink. Frames are 64 KiB blocks from a pool. The sink's node does not
+ * hash the key again.
  *
- * Backpressure: when a stream has a full frame and no credit, the client's
- * socket is not read. Records that were read already still go to the frames
- * that are filling. Those that find no room wait in the source's spill, in
- * order, until there is credit or memory. A large record always does: its block then
- * becomes that of the stream, so that it is not copied. */
+ * Backpressure: while a stream has a full frame and no credit, the client's socket is not read.
+ * Records that have already been read are still added to the frames that are being filled. If a
+ * record finds no room, it waits in the source's *spill*, an ordered overflow buffer, until there
+ * is credit or memory. A large record always goes through the spill, whose block is then handed to
+ * the stream so that the record is not copied. */
 #pragma once
 
 #include "base/frames/block.h"

@@ -163,8 +163,8 @@ void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t a
     shuffle_notify(st, client, SHUFFLE_TAG_FAIL, &fail);
 }
 
-/* The unused part of a block is memory that no budget counts: a small rest is copied
- * into a small block. */
+/* No budget counts the unused part of a block, so a small amount of data is copied into a smaller
+ * block. */
 static struct block *right_size(struct block_pool *pool, struct block *block)
 {
     return block->capacity <= BLOCK_CLASS_MIN_BYTES

@@ -58,7 +58,7 @@ void shuffle_notify_done(struct shuffle_streams *st, uint32_t client, uint64_t a
 /* Sends STATE 2 with the reason for a refusal, and closes the connection. */
 void shuffle_notify_refused(struct shuffle_streams *st, uint32_t client, const char *text);
 
-/* The text of a FAIL that has no details. */
+/* Returns the default message for a FAIL code. */
 const char *shuffle_fail_text(enum shuffle_fail_code code);
 
 /* Formats a count with separators, such as "1,041". Returns `text`. */

@@ -17,7 +17,8 @@
 #include "shuffle/state/marks.h"
 
 enum {
-    SHUFFLE_DELIVERIES_MAX = 1024, /* unacknowledged; further records wait in the windows */
+    /* The most unacknowledged deliveries. Further records wait in the windows. */
+    SHUFFLE_DELIVERIES_MAX = 1024,
     SHUFFLE_DELIVERY_BYTES = 32 << 10, /* a smaller delivery absorbs the next one of its stream */
 };
 
@@ -74,7 +75,7 @@ struct shuffle_sink_placement {
 struct shuffle_delivery {
     struct shuffle_instream *in; /* NULL if the stream has ended since */
     uint64_t records; /* not yet acknowledged */
-    uint64_t bytes; /* as the stream's credit counts them */
+    uint64_t bytes; /* the size that is charged to the stream's credit */
 };
 
 /* A ring of the deliveries that are not fully acknowledged. The client acknowledges records in
@@ -88,10 +89,10 @@ struct shuffle_sink_deliveries {
 /* Flow control between the node and the client. */
 struct shuffle_sink_output {
     uint64_t delivered_records;
-    uint64_t delivered_bytes; /* as the client's credit counts them */
+    uint64_t delivered_bytes; /* the size that is charged to the client's credit */
     uint64_t acked_records;
     uint64_t progress_ms; /* when `acked_records` last increased */
-    uint64_t credit_limit; /* for `delivered_bytes`; only a large record may exceed it */
+    uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max; /* the largest record that the client accepts; 0 if no large ones */
     uint64_t header_hash; /* identifies the CSV header that the client has; 0 if it has none */
 };
@@ -200,7 +201,8 @@ void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources);
  * an effect. */
 void shuffle_sink_count_names_since(struct shuffle_sink *sink, uint64_t epoch);
 
-/* Takes the node's count of the named sources that have ended. Returns true if it has increased. */
+/* Stores the node's count of the named sources that have ended. Returns true if it has
+ * increased. */
 bool shuffle_sink_count_named(struct shuffle_sink *sink, uint64_t sources);
 
 /* Called when the name of a source that ended in the epoch is removed. The source still counts as

@@ -75,7 +75,7 @@ void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream 
     }
 }
 
-/* Acks for the deliveries of a removed stream are dropped. */
+/* Later acknowledgements of the stream's deliveries will be ignored. */
 void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     shuffle_sink_remove_due(sink, in);

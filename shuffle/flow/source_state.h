@@ -41,7 +41,7 @@ enum shuffle_input_state {
 struct shuffle_source_input {
     enum shuffle_input_state state;
     const char *abandon_reason; /* NULL unless the state is ABANDONED */
-    uint64_t records; /* read so far */
+    uint64_t records; /* the number of records read so far */
     bool is_reading; /* the node has been told to read the client's socket */
     bool is_paused; /* a slow sink has asked the source to pause */
     bool has_more; /* the latest frame was full, so more records probably follow */

@@ -47,13 +47,13 @@ static bool is_unused(const struct shuffle_stage *stage)
     return stage->sink == NULL && stage->sources_count == 0;
 }
 
-/* At SHUFFLE_STAGES_MAX, frees the oldest stage without a client. */
+/* If the table holds SHUFFLE_STAGES_MAX stages, frees the oldest stage that has no client. */
 static void evict_stage(struct shuffle_streams *st)
 {
     struct shuffle_stage **unused = NULL;
     size_t count = 0;
 
-    /* the last one is the stage laminar, which stays */
+    /* The last stage is `laminar`, which is never evicted. */
     assert(st->stages != NULL);
     for (struct shuffle_stage **s = &st->stages; (*s)->next != NULL; s = &(*s)->next) {
         count++;

@@ -12,7 +12,8 @@
 enum {
     SHUFFLE_STAGES_MAX = 1024,
     SHUFFLE_STAGE_BUCKETS = 256,
-    /* From detecting a stall, which takes a second, until the programs are told about it. */
+    /* The delay between detecting a stall, which itself takes a second, and telling the programs
+     * about it. */
     SHUFFLE_STALLED_REPORT_MS = 9000,
 };
 
@@ -24,7 +25,7 @@ struct shuffle_stage {
     struct shuffle_stage *next;
     struct shuffle_stage *next_in_bucket;
     char name[SHUFFLE_STAGE_MAX + 1];
-    struct shuffle_sink *sink; /* the local one, or NULL */
+    struct shuffle_sink *sink; /* the local sink, or NULL */
     struct shuffle_source *sources; /* the local sources, the latest first */
     uint32_t sources_count;
     uint32_t established_count; /* how many of the sources are established */

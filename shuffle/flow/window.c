@@ -11,8 +11,8 @@ enum {
     EXTEND_RETRY_MS = 50,
 };
 
-/* A record may lie in a block of twice its size, and the last block may be
- * nearly empty. */
+/* Returns the memory to reserve for a window of that size. A record may lie in a block of twice its
+ * size, and the last block may be nearly empty. */
 static size_t reservation_bytes(size_t window)
 {
     return 2 * window + SHUFFLE_DATA_FRAME_MAX;
@@ -73,7 +73,7 @@ void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *
         return;
     }
     if (in->extra_bytes > 0) {
-        return; /* until the large record before this one is acked */
+        return; /* Wait until the previous large record has been acknowledged. */
     }
     in->extra_budget =
             budget_can_spare(st->options.budget, extra) ? st->options.budget : &st->record_budget;
@@ -143,7 +143,7 @@ uint8_t shuffle_window_format(const struct shuffle_instream *in)
     return in->keyed_at != UINT64_MAX ? in->format : in->sink->format;
 }
 
-/* The format of the block that begins with this record. */
+/* Returns the format of the stored block that begins with this record number. */
 static uint8_t format_at(const struct shuffle_instream *in, uint64_t record)
 {
     return record >= in->keyed_at ? in->format : in->sink->format;
@@ -162,8 +162,8 @@ size_t shuffle_window_extra_bytes(const struct shuffle_instream *in, uint64_t re
     return (size_t)records * extra;
 }
 
-/* A block of several records becomes one frame, and must not exceed its
- * maximum. */
+/* Returns the room that is left in the last block. A block of several records is delivered as one
+ * frame, so it must not exceed the maximum frame size. */
 static size_t room_in(const struct block *tail)
 {
     size_t room = block_room(tail);
@@ -279,7 +279,7 @@ void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in
     }
 }
 
-/* Merges small blocks. */
+/* A block that fits into the last waiting block is copied into it and freed. */
 void shuffle_window_push(struct shuffle_instream *in, struct block *block)
 {
     struct block *tail = in->waiting.tail;

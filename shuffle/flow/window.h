@@ -32,7 +32,7 @@ struct shuffle_streams;
  * if there is no room. */
 bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent);
 
-/* Returns the reserved memory and frees the waiting records. */
+/* Releases the reserved memory, and frees the waiting records. */
 void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Frees the undelivered records, as if they had never arrived. */
@@ -49,14 +49,14 @@ uint32_t shuffle_window_record_max(
 /* Grants the credit that the source needs for a large record, or tries again later. */
 void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* Returns the memory of large records that are acked. */
+/* Releases the extra memory of large records that have been acknowledged. */
 void shuffle_window_shrink(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* What one DATA frame brought. */
+/* The progress of copying one DATA frame into the window. */
 struct shuffle_window_intake {
-    struct shuffle_records records; /* `failed` when one was malformed */
+    struct shuffle_records records; /* the reader; its `failed` is set at a malformed record */
     uint64_t count;
-    size_t bytes; /* as the stream's credit counts them */
+    size_t bytes; /* the size that is charged to the stream's credit */
     bool is_out_of_memory;
 };
 

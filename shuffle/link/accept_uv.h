@@ -21,7 +21,7 @@ struct shuffle_accept {
     /* Called with each new non-blocking connection. The callee owns `fd`. */
     void (*on_accepted)(void *owner, int fd, const struct sockaddr *from);
 
-    /* While it returns false, new connections wait in the listen backlog; may be NULL. */
+    /* An optional callback. While it returns false, new connections wait in the listen backlog. */
     bool (*has_room)(void *owner);
 
     uint64_t errors; /* failed calls of accept */

@@ -261,7 +261,7 @@ static void end_round(struct shuffle_peer *peer)
     peer->link = 0;
 }
 
-/* Reports what became of the barriers that waited for the link. */
+/* Reports the result of each barrier that was waiting for the link. */
 static void report_barriers(
         struct shuffle_pool *pool, struct shuffle_peer *peer, int code, const char *why)
 {
@@ -280,7 +280,7 @@ void shuffle_connect_drop_pending(
     outbox_close(&peer->pending);
 }
 
-/* Ends a round of attempts; `peer->why` has the message. */
+/* Ends a failed round of connection attempts. The caller has stored the reason in `peer->why`. */
 static void end_failed_round(struct shuffle_pool *pool, struct shuffle_peer *peer, int code,
         enum shuffle_peer_state next)
 {
@@ -292,7 +292,8 @@ static void end_failed_round(struct shuffle_pool *pool, struct shuffle_peer *pee
     shuffle_peer_set_state(peer, next);
 }
 
-/* The back-off with a jitter of 25 % either way; the next one is twice as long. */
+/* Returns the next back-off with a random jitter of up to 25% either way, and doubles the back-off
+ * for the attempt after that. */
 static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     uint64_t base_ms = peer->backoff_ms;
@@ -303,7 +304,8 @@ static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_peer *
     return jittered_ms;
 }
 
-/* This round of attempts has failed; `peer->why` has the message. */
+/* Handles the failure of this round of attempts. The caller has stored the reason in
+ * `peer->why`. */
 static void attempt_failed(struct shuffle_pool *pool, struct shuffle_peer *peer, int code)
 {
     end_failed_round(pool, peer, code, SHUFFLE_PEER_BACKOFF);

@@ -19,7 +19,7 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
     shuffle_link_update_reading(pool, link);
 }
 
-/* The peer's generation as greeted on this link, otherwise as known from gossip. */
+/* Returns the peer's generation from its greeting on this link or, failing that, from gossip. */
 static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
@@ -27,7 +27,7 @@ static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuf
     return link->generation != 0 || peer == NULL ? link->generation : peer->generation;
 }
 
-/* What this node sends to the peer in GREET and WELCOME. */
+/* Returns the payload that this node sends to the peer in GREET or WELCOME. */
 static struct shuffle_wire_greet greeting(
         const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
@@ -44,7 +44,7 @@ static struct shuffle_wire_greet greeting(
     };
 }
 
-/* Sends GREET or WELCOME; false if there is no memory. */
+/* Sends GREET or WELCOME. Returns false if there is no memory. */
 static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag)
 {
     struct shuffle_wire_greet greet = greeting(pool, link);
@@ -56,7 +56,7 @@ static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, 
     return shuffle_link_push_urgent(pool, link, tag, &w) == 0;
 }
 
-/* Encrypts the new connection if the peer has a key. False without memory. */
+/* Encrypts the new connection if the peer has a key. Returns false if there is no memory. */
 static bool encrypt(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     const struct keyring_key *key = shuffle_connect_key(pool, shuffle_link_peer(pool, link));
@@ -359,7 +359,7 @@ static enum shuffle_reason check_compatible(const struct shuffle_wire_greet *our
     return reason;
 }
 
-/* Checks a GREET or WELCOME and stores the peer's generation. False if the link was
+/* Checks a GREET or WELCOME and stores the peer's generation. Returns false if the link was
  * rejected. */
 static bool check_greeting(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)

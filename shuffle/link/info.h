@@ -13,7 +13,7 @@ struct shuffle_info {
     enum shuffle_dialect dialect;
     bool is_encrypted;
     bool outgoing;
-    const char *state; /* one word; static */
+    const char *state; /* a static string of one word */
     size_t queued_bytes;
     uint64_t frames;
     uint64_t bytes;

@@ -19,12 +19,12 @@
 /* The state and direction of a link, which decide what frames are allowed. */
 enum phase {
     PHASE_FIRST = 1 << 0, /* accepted, before Hello */
-    /* accepted, after Hello: GREET or a frame of LaminarDB */
+    /* An accepted link after Hello, which expects GREET or a LaminarDB frame. */
     PHASE_SECOND = 1 << 1,
     PHASE_FROM_LAMINAR = 1 << 2, /* accepted, from a LaminarDB peer */
     PHASE_FROM_WEFT = 1 << 3, /* accepted, from a Weft peer */
     PHASE_HELD = 1 << 4, /* accepted, greeted, waits for WELCOME */
-    /* outgoing, to a LaminarDB peer, which never answers */
+    /* An outgoing link to a LaminarDB peer, which never answers. */
     PHASE_TO_LAMINAR = 1 << 5,
     PHASE_WELCOME = 1 << 6, /* outgoing, waits for WELCOME */
     PHASE_TO_WEFT = 1 << 7, /* outgoing, to a Weft peer */
@@ -143,8 +143,8 @@ static void handle_close(
     shuffle_link_end(pool, link, &ending);
 }
 
-/* The frames that are allowed, and in which phases; frequent ones come first. Those
- * without a handler are passed on as an action. */
+/* The frames that are allowed in each phase, with the most frequent first. A frame without a
+ * handler is passed on as an action. */
 static const struct rule {
     uint8_t tag;
     unsigned phases;
@@ -217,9 +217,9 @@ static bool pass_on(struct shuffle_pool_action *action, enum shuffle_pool_action
     return true;
 }
 
-/* Handles a frame; true if it is passed on in `action`. Tag and payload are stored
- * first, while they are in registers: loading them again after the check costs as
- * much as the check. */
+/* Handles a frame. Returns true if it is passed on in `action`. The tag and payload are stored
+ * first, while they are still in registers, because loading them again after the check would cost
+ * as much as the check itself. */
 static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         const struct frame *frame, struct shuffle_pool_action *action)
 {
@@ -348,9 +348,9 @@ bool shuffle_input_retry(struct shuffle_pool *pool)
     return true;
 }
 
-/* Fast path for VnodeData that lies completely in the read buffer, on a link that
- * has carried some before: only its head is checked. False: nothing was done, use
- * the general path. */
+/* Fast path for VnodeData that lies completely in the read buffer, on a link that has carried
+ * VnodeData before. Only the head of the frame is checked. Returns false if it did nothing, in
+ * which case the caller must use the general path. */
 static inline bool next_vnode_data(
         struct shuffle_pool *pool, struct shuffle_link *link, struct shuffle_pool_action *action)
 {
@@ -375,7 +375,7 @@ size_t shuffle_input_held_bytes(const struct shuffle_link *link)
            (link->secure == NULL ? 0 : shuffle_secure_held_bytes(link->secure));
 }
 
-/* Handles the next part of an encrypted input. False if more must be received. */
+/* Handles the next part of an encrypted input. Returns false if more input is needed. */
 static bool decrypt_more(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->secure == NULL) {
@@ -457,8 +457,8 @@ uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t number, siz
     return link == NULL || link->secure != NULL ? NULL : inbox_room(&link->in, size);
 }
 
-/* The first byte of an accepted connection shows whether it is encrypted. False if
- * the link was ended because it is not. */
+/* The first byte of an accepted connection shows whether it is encrypted. Returns false if the link
+ * was ended because it is unencrypted. */
 static bool detect_encryption(
         struct shuffle_pool *pool, struct shuffle_link *link, struct bytes bytes)
 {

@@ -31,7 +31,7 @@ struct shuffle_pool_event {
 /* Why a link is closed. This feeds the drop counters, the DOWN action and the Close frame. */
 struct shuffle_ending {
     enum shuffle_reason reason;
-    enum shuffle_drop drop; /* SHUFFLE_DROP_COUNT: nothing to count */
+    enum shuffle_drop drop; /* the counter to increment, or SHUFFLE_DROP_COUNT for none */
     const char *text;
 };
 
@@ -45,12 +45,13 @@ struct shuffle_pool_event *shuffle_pool_emit(
 struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
         enum shuffle_pool_action_type type, uint64_t peer, int code, const char *why);
 
-/* Makes sure that the next tick is not later than this. */
+/* Requests a tick no later than `deadline_ms`. */
 void shuffle_pool_arm(struct shuffle_pool *pool, uint64_t deadline_ms);
 
 /* --- shuffle/link/link.c --- */
 
-/* Creates a link, in state CONNECTING or HELLO; NULL at `links_max`. */
+/* Creates a link in state CONNECTING if it is outgoing, and otherwise in state HELLO. Returns NULL
+ * if there are already `links_max` links. */
 struct shuffle_link *shuffle_link_open(
         struct shuffle_pool *pool, bool outgoing, const struct addr *address);
 
@@ -65,11 +66,11 @@ static inline struct shuffle_link *shuffle_link_find(
     return link != NULL && link->number == number ? link : NULL;
 }
 
-/* The peer at the other end; NULL before Hello. */
+/* Returns the peer at the other end, or NULL if its Hello has not arrived yet. */
 struct shuffle_peer *shuffle_link_peer(
         const struct shuffle_pool *pool, const struct shuffle_link *link);
 
-/* Queues UP, or DOWN if there is an ending. */
+/* Queues an UP or DOWN action for the link. `ending` supplies the reason for DOWN. */
 void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending);
 
@@ -79,7 +80,7 @@ void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *l
 /* Requests a write, after a frame was queued in an empty outbox. */
 void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Queues a frame. ERR_FULL as for outbox_push. */
+/* Queues a frame. Returns ERR_FULL, and counts the drop, if the outbox rejects it. */
 static inline int shuffle_link_push(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct outbox_frame *frame)
 {
@@ -157,7 +158,7 @@ void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer);
  * on in `action`, and false if there is none or it was handled internally. */
 bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *action);
 
-/* Bytes of an incomplete frame, or of an encrypted message that is incomplete. */
+/* Returns how many bytes of an incomplete frame or encrypted message the link is holding. */
 size_t shuffle_input_held_bytes(const struct shuffle_link *link);
 
 /* Retries the allocation for the first link that waits for memory. Returns true if that queued
@@ -171,7 +172,7 @@ void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link 
 
 /* --- shuffle/link/connect.c --- */
 
-/* Finds or adds the peer; NULL at `peers_max`. */
+/* Finds or adds the peer. Returns NULL if it is new and there are already `peers_max` peers. */
 struct shuffle_peer *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id);
 
 /* Returns the cluster key for a connection to the peer, or NULL if there is none. */
@@ -184,11 +185,11 @@ void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_peer *peer)
 /* Cancels the back-off for a peer that has just connected to this node. */
 void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
-/* The outgoing link is up. */
+/* Called when the outgoing link to the peer has been established. */
 void shuffle_connect_up(
         struct shuffle_pool *pool, struct shuffle_peer *peer, struct shuffle_link *link);
 
-/* The outgoing link has ended. */
+/* Called when the outgoing link to the peer has ended. */
 void shuffle_connect_lost(
         struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending);
 

@@ -213,7 +213,7 @@ static bool may_write(const struct shuffle_link *link)
     return link->outgoing && link->state == SHUFFLE_LINK_UP;
 }
 
-/* The text of Close, which begins with the stable word. */
+/* Writes the text of the Close frame, which begins with the reason's stable word. */
 static void close_text(const struct shuffle_ending *ending, char *text, size_t text_size)
 {
     if (shuffle_reason_parse(bytes_text(ending->text)) == ending->reason) {
@@ -360,7 +360,7 @@ bool shuffle_link_has_output(const struct shuffle_link *link)
                                 : shuffle_secure_has_output(link->secure, &link->out);
 }
 
-/* Returns the number of pieces: one, or none. */
+/* Encrypts the next output into `piece`. Returns 1, or 0 if there is nothing to write. */
 static size_t encrypt_output(
         struct shuffle_pool *pool, struct shuffle_link *link, struct bytes *piece, size_t bytes_max)
 {

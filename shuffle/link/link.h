@@ -43,7 +43,9 @@ enum shuffle_link_state {
 /* A sample of how much of an incomplete frame has arrived, used to measure its progress. */
 struct shuffle_link_sample {
     uint64_t at_ms;
-    uint64_t frames_in; /* frames received before the incomplete one; UINT64_MAX = no sample */
+    /* The number of frames received before the incomplete one, or UINT64_MAX if no sample was
+     * taken. */
+    uint64_t frames_in;
     size_t held_bytes;
 };
 
@@ -57,7 +59,7 @@ struct shuffle_link {
     bool is_paused; /* the pool's owner has paused reading */
     bool is_read_stopped; /* the adaptor was told to stop reading */
     enum shuffle_dialect dialect;
-    uint64_t peer; /* 0 before Hello */
+    uint64_t peer; /* the peer's id, or 0 until its Hello has arrived */
     uint64_t generation; /* from the greeting; 0 for a LaminarDB peer, or if unknown */
     struct addr address; /* the peer's address */
 
@@ -72,14 +74,14 @@ struct shuffle_link {
     uint64_t received_ms; /* when the latest byte was received */
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
-    uint64_t ping_ms; /* when the unanswered PING was sent; 0 = none */
+    uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
     struct shuffle_link *next_waiting; /* the next link that waits for memory */
     bool waits_for_memory;
 
     struct shuffle_count count;
 };
 
-/* The slot in a link number. */
+/* Returns the slot part of a link number, which is its index in the pool's table of links. */
 uint32_t shuffle_link_slot(uint32_t number);
 
 /* Returns true in the states CLOSING and FINISHING, in which input is discarded. */

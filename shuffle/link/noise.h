@@ -6,13 +6,13 @@
  *     read                 <-- e, ee --         write
  *     split                                     split
  *
- * Both ends prove that they know the pre-shared key, and each connection has keys
- * of its own, which are gone when it ends (forward secrecy). A replayed first
- * message is accepted by the responder, so it must not have a payload that matters;
- * a replaying initiator never gets further.
+ * Both ends prove that they know the pre-shared key. Each connection has its own keys, which are
+ * destroyed when it ends (forward secrecy). The responder accepts a replayed first message, so that
+ * message must not carry a payload that matters. An initiator that replays it cannot complete the
+ * handshake.
  *
- * Each direction has its cipher. It changes its key (REKEY in the specification)
- * after SHUFFLE_NOISE_REKEY_MESSAGES messages, at most 4 GiB.
+ * Each direction has its own cipher, which changes its key (REKEY in the specification) after
+ * SHUFFLE_NOISE_REKEY_MESSAGES messages, or at most 4 GiB.
  *
  * Secrets of the handshake are wiped by `split`. */
 #pragma once
@@ -61,6 +61,6 @@ void shuffle_noise_split(struct shuffle_noise *n, struct shuffle_noise_cipher *o
 /* Writes `plain` and its tag to `message`. They must not overlap. */
 void shuffle_noise_encrypt(struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message);
 
-/* Writes the message without its tag to `plain`. False if it is forged, damaged or
- * out of order. */
+/* Verifies and decrypts the message into `plain`. Returns false if it is forged, damaged or out of
+ * order. */
 bool shuffle_noise_decrypt(struct shuffle_noise_cipher *c, struct bytes message, uint8_t *plain);

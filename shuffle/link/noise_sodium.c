@@ -35,7 +35,7 @@ static bool open_sealed(const uint8_t *key, uint64_t number, struct bytes associ
                    associated.data, associated.size, nonce, key) == 0;
 }
 
-/* The specification's REKEY. */
+/* Implements REKEY from the specification. */
 static void change_key(struct shuffle_noise_cipher *c)
 {
     static const uint8_t zeros[SHUFFLE_NOISE_KEY_BYTES];
@@ -80,7 +80,7 @@ static void mix_hash(struct shuffle_noise *n, struct bytes data)
     (void)crypto_hash_sha256_final(&state, n->hash);
 }
 
-/* HMAC of `data` and then the single byte `last`, unless that is 0. */
+/* Computes the HMAC of `data` followed by the single byte `last`. If `last` is 0, it is omitted. */
 static void hmac(
         const uint8_t *key, struct bytes data, uint8_t last, uint8_t out[SHUFFLE_NOISE_HASH_BYTES])
 {
@@ -95,8 +95,8 @@ static void hmac(
     sodium_memzero(&state, sizeof(state));
 }
 
-/* The specification's HKDF: replaces the chaining key, which is the first output,
- * and returns the others. */
+/* Implements HKDF from the specification. The first output replaces the chaining key, and the other
+ * outputs are returned. */
 static void derive(struct shuffle_noise *n, struct bytes material,
         uint8_t outputs[][SHUFFLE_NOISE_HASH_BYTES], uint8_t count)
 {

@@ -29,7 +29,8 @@ static int compare_id(const void *id, const void *item)
     return sort_compare_id(id, &(*peer)->id);
 }
 
-/* The index of the first peer whose id is not below `id`, or the count. */
+/* Returns the index of the first peer whose id is at least `id`, or the number of peers if there is
+ * none. */
 static size_t position_of(const struct shuffle_peers *peers, uint64_t id)
 {
     return sort_position(&id, peers->items, peers->count, sizeof(peers->items[0]), compare_id);

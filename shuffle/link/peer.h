@@ -1,9 +1,9 @@
 /* Peer table: the identity, addresses and reconnect state of each peer, and the frames that wait
  * for a connection to it.
  *
- * There are two addresses. A registered one is tried first and never removed. The
- * discovered one is published by the peer and is removed when a connection to it
- * fails. The state of connecting:
+ * A peer can have two addresses. The registered address is tried first and is never removed. The
+ * discovered address is published by the peer, and is removed when a connection to it fails.
+ * Connecting to a peer goes through these states:
  *
  *   IDLE ─► RESOLVING ─► CONNECTING ─► LINKED        (wanted, address, up)
  *
@@ -31,7 +31,7 @@ struct shuffle_peer_facts {
     uint64_t generation;
     bool speaks_weft; /* its newest generation publishes weft:protocol 1 */
     struct addr address; /* its shuffle:addr; ADDR_NONE if not published */
-    uint64_t key; /* fingerprint of a cluster key that both nodes have; 0 = none */
+    uint64_t key; /* the fingerprint of a cluster key that both nodes have, or 0 */
 };
 
 enum shuffle_peer_state {
@@ -49,7 +49,7 @@ enum {
 
 struct shuffle_peer {
     uint64_t id;
-    uint64_t generation; /* 0 = unknown */
+    uint64_t generation; /* 0 if unknown */
     bool is_member; /* known from gossip */
     bool speaks_weft;
     uint64_t key; /* see struct shuffle_peer_facts */
@@ -58,20 +58,20 @@ struct shuffle_peer {
     struct addr discovered; /* ADDR_NONE after a failed connection to it */
 
     enum shuffle_peer_state state;
-    uint32_t link; /* the outgoing one, in CONNECTING and LINKED */
+    uint32_t link; /* the outgoing link; valid in CONNECTING and LINKED */
     struct addr tried; /* the address of the latest attempt */
     struct addr failed; /* the address that made RESOLVE necessary */
     bool registered_failed; /* the registered address has failed in this round of attempts */
     bool is_port_closed; /* the system at `tried` has refused the connection */
     uint64_t up_ms; /* when the peer entered LINKED */
     bool was_short; /* the latest link was lost within `connect_timeout` */
-    uint64_t wanted_until_ms; /* keep trying to connect until then; 0 = no link is wanted */
+    uint64_t wanted_until_ms; /* connection attempts continue until then; 0 if no link is wanted */
     uint64_t deadline_ms; /* when RESOLVING or BACKOFF ends */
     uint64_t backoff_ms; /* the next back-off, before jitter */
     uint64_t ups; /* how often the outgoing link came up */
 
     struct outbox pending; /* frames that wait until the link is up */
-    /* The checkpoints of the barriers in `pending`. */
+    /* The cut ids of the barriers in `pending`. */
     uint64_t barriers[SHUFFLE_PEER_BARRIERS_MAX];
     size_t barriers_count;
     uint32_t accepted_count; /* links that the peer has opened */
@@ -81,7 +81,7 @@ struct shuffle_peer {
 };
 
 struct shuffle_peers {
-    struct shuffle_peer **items; /* ascending ids */
+    struct shuffle_peer **items; /* sorted by id */
     size_t count;
     size_t max;
 };
@@ -101,7 +101,8 @@ void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer
  * accepted. */
 bool shuffle_peer_is_known(const struct shuffle_peer *peer);
 
-/* The address to try next: registered, then discovered; NULL if there is none. */
+/* Returns the address to try next, preferring the registered address to the discovered one. Returns
+ * NULL if there is none. */
 const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer);
 
 /* Changes the state, and asserts that the diagram at the top of this file allows the transition. */

@@ -249,7 +249,7 @@ static int fail_full(uint64_t id, struct error *err)
     return error_set(err, ERR_FULL, "the queue for node %" PRIu64 " is full", id);
 }
 
-/* Sends over the peer's link, or queues until it is up. */
+/* Sends a frame on the link to the peer, or queues it until that link is up. */
 static int send_to(struct shuffle_pool *pool, struct shuffle_peer *peer,
         const struct outbox_frame *frame, struct error *err)
 {
@@ -269,7 +269,8 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_peer *peer,
     return 0;
 }
 
-/* The link of the latest frame, if it is still up and leads to this peer. */
+/* Returns the link that was used for the latest frame, if it is still up and leads to this peer.
+ * Otherwise returns NULL. */
 static struct shuffle_link *cached_link(const struct shuffle_pool *pool, uint64_t peer)
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
@@ -287,7 +288,7 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
     int code;
 
     pool->now_ms = now_ms;
-    if (link != NULL) { /* several frames in a row to one peer */
+    if (link != NULL) { /* This is the usual case of several frames in a row to one peer. */
         return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(id, err);
     }
     peer = shuffle_peers_find(&pool->peers, id);
@@ -301,8 +302,8 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
     return code;
 }
 
-/* Fast path for a small frame to the same peer as the latest one. False: nothing
- * was done, use the general path. */
+/* Fast path for a small frame to the same peer as the latest one. Returns false if it did nothing,
+ * in which case the caller must use the general path. */
 static inline bool append_vnode_data(
         struct shuffle_pool *pool, uint64_t peer, struct bytes head, struct bytes arrow)
 {
@@ -395,7 +396,7 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
     }
 }
 
-/* NULL if the peer is unknown or does not speak Weft's dialect. */
+/* Returns the peer, or NULL if it is unknown or does not speak Weft's dialect. */
 static const struct shuffle_peer *weft_peer(const struct shuffle_pool *pool, uint64_t id)
 {
     const struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
@@ -410,7 +411,7 @@ bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
     return link != NULL && link->secure != NULL && link->secure->is_ready;
 }
 
-/* True if frames for the peer are encrypted: on its link, or on the next one. */
+/* True if the present link to the peer is encrypted or, if there is none, the next link will be. */
 static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
 {
     return peer->state == SHUFFLE_PEER_LINKED ? shuffle_pool_is_encrypted(pool, peer->link)

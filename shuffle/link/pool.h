@@ -24,10 +24,9 @@
  * peer, to which nothing is ever written on this link. Each wait has a deadline
  * (docs/wire.md, "Greeting between Weft nodes").
  *
- * `shuffle_pool_next` returns what was received until it returns false. It replaces
- * both `receive` and `drain_available` of LaminarDB 0.21. That implementation keeps
- * stale addresses for ever, has no deadlines, and sends barriers one by one until
- * the first failure; this one differs on purpose.
+ * Call `shuffle_pool_next` until it returns false to collect what was received. It replaces both
+ * `receive` and `drain_available` of LaminarDB 0.21. Unlike that implementation, this pool forgets
+ * stale addresses, has deadlines, and does not stop sending barriers at the first failure.
  *
  * The pool is a core: it takes calls, returns actions and makes no system calls. The bytes
  * passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next` returns false. Until
@@ -84,24 +83,37 @@ struct shuffle_pool_options {
     uint64_t seed;
 };
 
-/* The default settings. The caller sets id, generation, cluster, vnodes, blocks and
- * seed. */
+/* Returns the default options. The caller must set `id`, `generation`, `cluster`, `vnodes`,
+ * `blocks` and `seed`. */
 struct shuffle_pool_options shuffle_pool_defaults(void);
 
 enum shuffle_pool_action_type {
-    SHUFFLE_POOL_CONNECT, /* link, address */
-    SHUFFLE_POOL_CLOSE, /* link: close it now; its number becomes invalid */
-    SHUFFLE_POOL_FINISH, /* link: close the sending side after the output; go on reading */
-    SHUFFLE_POOL_WRITE, /* link: there is output to write at the end of the turn */
-    SHUFFLE_POOL_READ, /* link, on: start or stop reading */
-    SHUFFLE_POOL_RESOLVE, /* peer: read shuffle:addr and report it with _peer */
-    SHUFFLE_POOL_UP, /* link, peer, outgoing, dialect */
-    SHUFFLE_POOL_DOWN, /* as UP, with reason and text; for an outgoing link to a LaminarDB peer also the number of lost frames */
-    SHUFFLE_POOL_UNREACHABLE, /* peer, code, text, is_port_closed */
-    SHUFFLE_POOL_FRAME, /* link, peer, tag, payload: 20 and 30 to 37 */
-    SHUFFLE_POOL_LAMINAR, /* link, peer, dialect, tag, payload: 02, 04, 05 */
-    SHUFFLE_POOL_BARRIER_SENT, /* peer, checkpoint, code, text */
-    SHUFFLE_POOL_REFUSED, /* address, key, code: a connection without the right key */
+    SHUFFLE_POOL_CONNECT, /* Open a connection to `address` for `link`. */
+    SHUFFLE_POOL_CLOSE, /* Close `link` now. Its number becomes invalid. */
+    /* Close the sending side of `link` after its output is written, and keep reading. */
+    SHUFFLE_POOL_FINISH,
+    SHUFFLE_POOL_WRITE, /* Write the output of `link` at the end of the turn. */
+    SHUFFLE_POOL_READ, /* Start (`on`) or stop reading from `link`. */
+    /* Read the gossip entry shuffle:addr of `peer`, and report it with shuffle_pool_peer. */
+    SHUFFLE_POOL_RESOLVE,
+    SHUFFLE_POOL_UP, /* `link` to `peer` is established. `outgoing` and `dialect` describe it. */
+    /* `link` has ended. This sets the same fields as UP, plus `reason` and `text`. For an outgoing
+     * link to a LaminarDB peer, it also sets `unsent_frames` and `unacked_frames`. */
+    SHUFFLE_POOL_DOWN,
+    /* An attempt to connect to `peer` has failed. `code`, `text` and `is_port_closed` say why. */
+    SHUFFLE_POOL_UNREACHABLE,
+    /* A CONTROL frame or a frame of a stream has arrived from `peer` on `link`, with `tag` and
+     * `payload`. */
+    SHUFFLE_POOL_FRAME,
+    /* A Barrier, Hello or VnodeData frame has arrived. This sets the same fields as FRAME, plus
+     * `dialect`. */
+    SHUFFLE_POOL_LAMINAR,
+    /* The barrier `cut_id` was queued for `peer` if `code` is 0. Otherwise `text` says why it was
+     * not. */
+    SHUFFLE_POOL_BARRIER_SENT,
+    /* A connection from `address` was refused, because it lacked the right key. `key` and `code`
+     * give the details. */
+    SHUFFLE_POOL_REFUSED,
 };
 
 /* An action for the adaptor or the owner. Only the fields listed next to its type are set.
@@ -117,8 +129,10 @@ struct shuffle_pool_action {
     bool is_port_closed; /* the peer's host refused the connection */
     enum shuffle_dialect dialect;
     enum shuffle_reason reason;
-    int code; /* 0, ERR_NOT_FOUND, ERR_IO, ERR_FULL or ERR_INVALID; REFUSED: an enum shuffle_drop */
-    uint64_t key; /* fingerprint of the key that was used; 0 = none */
+    /* 0, ERR_NOT_FOUND, ERR_IO, ERR_FULL or ERR_INVALID. For REFUSED, it is an enum shuffle_drop
+     * instead. */
+    int code;
+    uint64_t key; /* the fingerprint of the key that was used, or 0 */
     uint64_t cut_id;
     uint64_t unsent_frames; /* DOWN: at least this many were not sent */
     /* DOWN: at most this many did not arrive; UINT64_MAX = unknown. */
@@ -137,10 +151,10 @@ void shuffle_pool_close(struct shuffle_pool *pool);
 
 /* --- facts about peers, from gossip and from settings --- */
 
-/* Reports a member's current facts. Call it after each change and after RESOLVE. An
- * invalid address, or this node's own, counts as none. A new generation or address
- * ends a back-off and a rejection. ERR_FULL above `peers_max`; this node's own id
- * is ignored. */
+/* Reports a member's current facts. Call it after each change and after RESOLVE. An invalid
+ * address, or this node's own address, is treated as no address. A new generation or address ends a
+ * back-off, and allows a peer that rejected us to be tried again. Facts about this node itself are
+ * ignored. Returns ERR_FULL if there would be more than `peers_max` peers. */
 int shuffle_pool_peer(
         struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_peer_facts *facts);
 
@@ -154,15 +168,15 @@ int shuffle_pool_register(
 
 /* --- sending --- */
 
-/* Requests a link to the peer. UP follows unless it is up already, and UNREACHABLE
- * for every failed attempt. Attempts go on for three `connect_timeout`; another
- * call extends that, but does not shorten a back-off. */
+/* Requests a link to the peer. Unless a link is already up, the pool reports UNREACHABLE for every
+ * failed attempt and UP on success. It keeps trying for three times `connect_timeout`. Another call
+ * extends that time, but does not shorten a back-off. */
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
-/* The outgoing link to the peer if it is up, otherwise 0. */
+/* Returns the outgoing link to the peer if it is up, and otherwise 0. */
 uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t peer);
 
-/* A link by which the Weft peer has connected to this node, or 0. */
+/* Returns a link that the Weft peer has opened to this node, or 0. */
 uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
 
 /* Queues a CONTROL frame or a frame of a stream on an established Weft link, copying head and
@@ -174,9 +188,10 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
 int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint8_t tag,
         struct bytes head, struct bytes body);
 
-/* Queues a block that is one whole frame (`block_frame`), in order, and takes
- * ownership. ERR_NOT_FOUND: the link has ended, and the caller keeps the block. It
- * cannot fail otherwise: the block's memory was bounded when it was made. */
+/* Queues a block that holds one whole frame (`block_frame`) after the frames already queued, and
+ * takes ownership of it. Returns ERR_NOT_FOUND if the link has ended, in which case the caller
+ * keeps the block. There is no other error, because the block's memory was accounted for when it
+ * was allocated. */
 int shuffle_pool_block(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct block *block);
 
@@ -205,11 +220,11 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         const struct shuffle_wire_barrier *barrier);
 
-/* Sends a control message (docs/wire.md, "Checkpoints") to a Weft peer. If no link
- * is up, one is made and the message queued; it is lost if that attempt fails,
- * which UNREACHABLE reports. CONTROL, MARK and Barrier to one peer keep their
- * order. Keys are sent on encrypted links only. ERR_NOT_FOUND: no such Weft peer.
- * ERR_DENIED: the link would not be encrypted. ERR_IO: not reachable now. ERR_FULL. */
+/* Sends a control message (docs/wire.md, "Checkpoints") to a Weft peer. If no link is up, the pool
+ * queues the message and connects. If that attempt fails, the message is lost and UNREACHABLE is
+ * reported. CONTROL, MARK and Barrier frames to one peer keep their order. Keys are sent only on
+ * encrypted links. Returns ERR_NOT_FOUND if there is no such Weft peer, ERR_DENIED if keys would be
+ * sent unencrypted, ERR_IO while the peer is unreachable, or ERR_FULL if its queue is full. */
 int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         enum shuffle_control_kind kind, struct bytes text, struct error *err);
 
@@ -244,12 +259,12 @@ void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
  * allow. May be called while the link's frames are being returned. */
 void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
-/* This host's address has changed: ends all connections, since their packets would
- * not arrive. */
+/* Reports that this host's address has changed. Ends all connections, because their packets would
+ * no longer arrive. */
 void shuffle_pool_address_changed(struct shuffle_pool *pool, uint64_t now_ms);
 
-/* Sends Close "leaving" on all Weft links and closes them; no new link is made or
- * accepted. Complete when `links_count` is 0. */
+/* Sends Close "leaving" on all Weft links and closes them. No new link is opened or accepted
+ * afterwards. The pool has finished leaving when `links_count` is 0. */
 void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms);
 
 /* --- events of connections, from the adaptor --- */
@@ -261,8 +276,8 @@ int shuffle_pool_accepted(
 
 void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
-/* `why` is the system's error message. `is_port_closed`: the peer's system has refused the
- * connection. */
+/* Reports that a connection attempt has failed. `why` is the system's error message, and
+ * `is_port_closed` is true if the peer's host refused the connection. */
 void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link,
         bool is_port_closed, const char *why);
 
@@ -279,8 +294,8 @@ void shuffle_pool_received(
 void shuffle_pool_unsent(
         struct shuffle_pool *pool, uint32_t link, uint64_t unsent_bytes, uint64_t unacked_bytes);
 
-/* The connection has ended; `why` is NULL if the peer closed it normally. CLOSE
- * follows. */
+/* Reports that the connection has ended. `why` is NULL if the peer closed it normally. The pool
+ * responds with a CLOSE action. */
 void shuffle_pool_closed(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, const char *why);
 
@@ -299,7 +314,7 @@ bool shuffle_pool_has_output(const struct shuffle_pool *pool, uint32_t link);
 void shuffle_pool_tick(struct shuffle_pool *pool, uint64_t now_ms);
 bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *action);
 
-/* The unused part of `reserve_bytes`. */
+/* Returns the unused part of `reserve_bytes`. */
 size_t shuffle_pool_idle_bytes(const struct shuffle_pool *pool);
 
 /* Asserts the invariants. */
@@ -314,13 +329,13 @@ struct shuffle_pool {
     uint8_t *decrypted; /* SHUFFLE_SECURE_BUFFER_BYTES, or NULL */
     bool has_secret; /* `decrypted` is to be wiped */
     struct prng prng;
-    /* This node's own address, never connected to; set by the owner. */
+    /* This node's own address, which the owner sets. The pool never connects to it. */
     struct addr listening;
     struct shuffle_peers peers;
-    struct shuffle_link **links; /* by slot; NULL = free */
-    uint16_t *serials; /* by slot: serial number of the latest link there */
+    struct shuffle_link **links; /* indexed by slot; NULL if the slot is free */
+    uint16_t *serials; /* the serial number of the latest link in each slot */
     uint32_t latest; /* cache: the link that shuffle_pool_send used last, or 0 */
-    uint32_t links_count; /* accepted ones included */
+    uint32_t links_count; /* all links, outgoing and accepted */
     uint32_t accepted_count;
     struct shuffle_link *waiting; /* the first link that waits for memory */
     uint32_t reading; /* the link whose input is being returned, or 0 */
@@ -332,6 +347,6 @@ struct shuffle_pool {
     uint64_t deadline_ms; /* when the next tick is due, or DEADLINE_NEVER */
     struct shuffle_count count; /* totals */
     uint64_t drops[SHUFFLE_DROP_COUNT];
-    struct actions events; /* struct shuffle_pool_event: actions to return */
+    struct actions events; /* the queue of struct shuffle_pool_event to return */
     char text[SHUFFLE_TEXT_BYTES]; /* the text of the latest action */
 };

@@ -220,7 +220,8 @@ static void add_to_partial(struct shuffle_secure *s, size_t bytes)
     s->rest = bytes_skip(s->rest, bytes);
 }
 
-/* Completes the message that the last input has cut off. False if it needs more. */
+/* Completes the message that the previous input left unfinished. Returns false if still more input
+ * is needed. */
 static bool complete_partial(struct shuffle_secure *s)
 {
     while (s->partial->size < SHUFFLE_SECURE_LENGTH_BYTES && s->rest.size > 0) {
@@ -233,7 +234,8 @@ static bool complete_partial(struct shuffle_secure *s)
            s->partial->size == message_bytes(block_bytes(s->partial));
 }
 
-/* The next whole message without its length field; empty if there is none. */
+/* Returns the next complete message without its length field. The result is empty if there is
+ * none. */
 static struct bytes next_message(struct shuffle_secure *s)
 {
     struct bytes message = s->rest;
@@ -277,8 +279,8 @@ static enum shuffle_secure_status keep_rest(struct shuffle_secure *s, struct blo
     return SHUFFLE_SECURE_MORE;
 }
 
-/* Decrypts messages to `at` as long as they fit, and returns their size; SIZE_MAX if
- * one is invalid. */
+/* Decrypts messages into `at` for as long as they fit. Returns the size of the plaintext, or
+ * SIZE_MAX if a message is invalid. */
 static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
 {
     size_t size = 0;

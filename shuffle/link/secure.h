@@ -5,11 +5,10 @@
  *                              ◄──             second message
  *     then both: transport messages, whose content is the byte stream of frames
  *
- * The preamble is "WEFT", version 1, the key's fingerprint (8 bytes) and the cluster
- * tag (4). As the length of a frame it would be above every limit, so a node without
- * a key ends the connection at once. Preamble and cluster name are the prologue of
- * the Noise handshake (shuffle/link/noise.h). A message is preceded by its length,
- * u16 BE.
+ * The preamble is "WEFT", version 1, the key's fingerprint (8 bytes) and the cluster tag (4). Read
+ * as the length of a frame, it exceeds every limit, so a node without a key ends the connection at
+ * once. Preamble and cluster name are the prologue of the Noise handshake (shuffle/link/noise.h). A
+ * message is preceded by its length, u16 BE.
  *
  * Message boundaries are independent of frame boundaries. A message encrypts up to
  * SHUFFLE_SECURE_PLAIN_BYTES directly from the blocks of the outbox. Received messages are
@@ -29,8 +28,8 @@ enum {
     SHUFFLE_SECURE_LENGTH_BYTES = 2,
     SHUFFLE_SECURE_FIRST_BYTES = SHUFFLE_SECURE_PREAMBLE_BYTES + SHUFFLE_SECURE_LENGTH_BYTES +
                                  SHUFFLE_NOISE_HANDSHAKE_BYTES,
-    SHUFFLE_SECURE_PLAIN_BYTES = 32 * 1024, /* in one message */
-    SHUFFLE_SECURE_OUTPUT_BYTES = 256 * 1024, /* encrypted at a time */
+    SHUFFLE_SECURE_PLAIN_BYTES = 32 * 1024, /* the most plaintext in one message */
+    SHUFFLE_SECURE_OUTPUT_BYTES = 256 * 1024, /* the most output encrypted at a time */
     SHUFFLE_SECURE_INPUT_BYTES = 256 * 1024, /* the most received at a time */
     /* Room for the plaintext of one input, plus a message left incomplete by the previous input. */
     SHUFFLE_SECURE_BUFFER_BYTES = SHUFFLE_SECURE_INPUT_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
@@ -65,8 +64,8 @@ struct shuffle_secure {
 /* True if a connection that begins with this byte is encrypted. */
 bool shuffle_secure_is_preamble(uint8_t first);
 
-/* Starts a handshake as the connecting node, with a key of the ring. NULL if
- * `blocks` has no memory. */
+/* Starts a handshake as the connecting node, with a key of the ring. Returns NULL if `blocks` has
+ * no memory. */
 struct shuffle_secure *shuffle_secure_connect(
         const struct keyring *ring, const struct keyring_key *key, struct block_pool *blocks);
 
@@ -85,8 +84,9 @@ void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes);
 enum shuffle_secure_status shuffle_secure_next(
         struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
 
-/* The next bytes to write, encrypted from the outbox if necessary; empty if there
- * are none, or no memory. Valid until `shuffle_secure_advance`. */
+/* Returns the next bytes to write, and encrypts more from the outbox if necessary. The result is
+ * empty if there is no output or no memory, and is valid until `shuffle_secure_advance` is
+ * called. */
 struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
         struct block_pool *blocks, struct block_pool *reserved);
 
@@ -96,5 +96,5 @@ void shuffle_secure_advance(struct shuffle_secure *s, size_t bytes);
 /* True if `shuffle_secure_output` would return something. */
 bool shuffle_secure_has_output(const struct shuffle_secure *s, const struct outbox *out);
 
-/* Bytes of an incomplete message. */
+/* Returns how many bytes of an incomplete message are being held. */
 size_t shuffle_secure_held_bytes(const struct shuffle_secure *s);

@@ -32,7 +32,8 @@ struct shuffle_sent {
     bool has_kernel_counts; /* `unsent_bytes` and `unacked_bytes` are set */
 };
 
-/* Call it after each write with the totals; `frames` includes those still in `out`. */
+/* Records the link's totals after a write. `frames` includes the frames that are still queued in
+ * `out`. */
 void shuffle_sent_note(
         struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, const struct outbox *out);
 

@@ -13,7 +13,7 @@
 #include "base/addr_posix.h"
 
 enum {
-    PIECES_MAX = 64, /* in one write */
+    PIECES_MAX = 64, /* the most buffers in one write */
     HELD_MIN_BYTES = 4 << 10, /* smaller output is never held back */
     HELD_MAX_BYTES = 512 << 10,
     /* The limit on held-back output over all connections, chosen to fit in the CPU cache. */
@@ -28,17 +28,17 @@ struct shuffle_tcp_conn {
     uv_connect_t connecting;
     uv_write_t writing;
     uv_shutdown_t finishing;
-    size_t writing_bytes; /* size of the write that waits for room; 0 = none */
+    size_t writing_bytes; /* the size of the write that is waiting for room, or 0 */
     bool is_connected;
     bool is_read_stopped; /* paused by the pool */
     bool is_dirty; /* has output to write */
-    size_t held_bytes; /* output that is being held back; 0 = none */
+    size_t held_bytes; /* the size of the output that is being held back, or 0 */
     uint64_t held_ms; /* when holding back began */
     uint32_t held_turn; /* the latest turn in which the held-back output grew */
     bool is_throttled; /* has used up its share of this turn, and is not read until the next */
     uint32_t turn; /* the loop turn of `turn_bytes` */
     size_t turn_bytes;
-    bool is_pending; /* in the list of the adaptor */
+    bool is_pending; /* the connection is in the adaptor's `pending` list */
     struct shuffle_tcp_conn *next_pending;
 };
 
@@ -274,7 +274,7 @@ static unsigned gather(struct shuffle_tcp_conn *conn, uv_buf_t buffers[], size_t
 
     *bytes = 0;
     for (size_t i = 0; i < count; i++) {
-        /* libuv's buffers are not const, though writing does not change them */
+        /* libuv's buffers are not const, although writing does not change them. */
         union {
             const uint8_t *in;
             char *out;
@@ -389,8 +389,8 @@ static void write_some(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Writes once for each connection with output, and reads the paused ones again if a new
- * turn begins. */
+/* Writes once for each connection with output, and resumes reading the throttled connections if a
+ * new turn begins. */
 static void serve_pending(struct shuffle_tcp *self, bool is_new_turn)
 {
     struct shuffle_tcp_conn *conn = self->pending;
@@ -594,7 +594,7 @@ void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_act
         conn->is_read_stopped = !action->on;
         update_reading(conn);
         if (conn->is_read_stopped && conn->is_connected) {
-            /* a write detects the peer's end while reading is paused */
+            /* A write detects that the peer has closed, even while reading is paused. */
             mark_dirty(conn);
         }
         break;

@@ -53,15 +53,16 @@ struct shuffle_tcp {
     size_t turn_bytes; /* received in this turn */
     size_t held_bytes; /* output that is being held back, over all connections */
     struct shuffle_tcp_conn *conns[SHUFFLE_LINKS_MAX]; /* by link slot */
-    /* connections with output to write, or with reading to resume */
+    /* The list of connections that have output to write or must resume reading. */
     struct shuffle_tcp_conn *pending;
     uint8_t read_buffer[SHUFFLE_TCP_READ_BYTES];
 };
 
-/* `loop` and `pool` outlive the adaptor. */
+/* Initialises the adaptor. `loop` and `pool` must outlive it. */
 void shuffle_tcp_init(struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_pool *pool);
 
-/* Listens at `at` (port 0: any) and sets `bound` to the actual address. */
+/* Listens at `at`, and sets `bound` to the actual address. If the port is 0, the system chooses
+ * one. */
 int shuffle_tcp_listen(
         struct shuffle_tcp *self, const struct addr *at, struct addr *bound, struct error *err);
 

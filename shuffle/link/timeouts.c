@@ -1,4 +1,5 @@
-/* Timeouts of a connection. */
+/* Connection timeouts: handshake deadlines, stalled output, slow incoming frames, and
+ * keepalives. */
 #include "shuffle/link/internal.h"
 
 #include <inttypes.h>
@@ -16,10 +17,10 @@ static void end_timed_out(struct shuffle_pool *pool, struct shuffle_link *link,
     shuffle_link_end(pool, link, &ending);
 }
 
-/* What is missing when the deadline of a state has passed. */
+/* For each state, the counter to increment and the message to report when its deadline passes. */
 static const struct {
     enum shuffle_drop drop;
-    const char *what; /* NULL: the state has no deadline of its own */
+    const char *what; /* NULL if the state has no deadline of its own */
 } late[] = {
         [SHUFFLE_LINK_CONNECTING] = {SHUFFLE_DROP_CONNECT, "no connection"},
         [SHUFFLE_LINK_GREETING] = {SHUFFLE_DROP_GREET_LATE, "no WELCOME"},
@@ -49,7 +50,7 @@ static bool is_drained(const struct shuffle_pool *pool, const struct shuffle_lin
     return link->is_superseded && pool->now_ms - link->received_ms >= SHUFFLE_SUPERSEDED_QUIET_MS;
 }
 
-/* True if a newer link has waited too long for this older one. */
+/* True if a newer link of the same peer has waited too long for the `older` link to drain. */
 static bool is_held_too_long(const struct shuffle_pool *pool, const struct shuffle_link *older)
 {
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {

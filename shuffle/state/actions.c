@@ -37,7 +37,8 @@ void shuffle_actions_push_text(
     shuffle_actions_push(q, action, bytes_of(text, strlen(text) + 1));
 }
 
-/* Points the action at what was copied for it: the field that its type has. */
+/* Points all variable-length fields of the action into the copied data. Only the fields that belong
+ * to the action's type are meaningful. */
 static void point_at_copy(struct shuffle_streams_action *action, struct bytes copied)
 {
     action->payload = copied;

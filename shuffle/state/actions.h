@@ -1,5 +1,5 @@
-/* Actions of the streams: what their node must do, queued as data
- * (base/actions.h). */
+/* The action queue of the streams. The streams perform no I/O, so they describe each piece of work
+ * as an action, which the node removes from the queue (base/actions.h) and carries out. */
 #pragma once
 
 #include "base/actions.h"
@@ -7,34 +7,53 @@
 #include "shuffle/state/cut.h"
 #include "shuffle/wire/wire.h"
 
-/* The comment on each type lists the fields of the action that it sets. */
+/* The comment on each type says what the node must do, and names the fields that are set. */
 enum shuffle_streams_action_type {
-    SHUFFLE_STREAMS_WANT, /* peer: connect; answer LINK_UP or UNREACHABLE */
-    SHUFFLE_STREAMS_FRAME, /* link, tag, payload */
-    SHUFFLE_STREAMS_BLOCK, /* link, block: one whole frame; the node owns it */
-    SHUFFLE_STREAMS_LINK_USED, /* link, is_used: a stream starts or stops using the link */
-    SHUFFLE_STREAMS_CLIENT_FRAME, /* client, tag, payload */
-    SHUFFLE_STREAMS_CLIENT_BLOCK, /* client, block: as BLOCK */
-    SHUFFLE_STREAMS_CLIENT_READ, /* client, should_read: start or stop reading */
-    SHUFFLE_STREAMS_CLIENT_SUMMARY, /* client, rows: RESULT with id 0 */
-    SHUFFLE_STREAMS_CLIENT_CLOSE, /* client: close after what is queued */
-    SHUFFLE_STREAMS_PUBLISH_SINKS, /* `weft:sinks` has changed */
-    SHUFFLE_STREAMS_PUBLISH_PLACE, /* stage, has_placement, sinks */
-    SHUFFLE_STREAMS_PLACE, /* stage, count: the sinks that the source waits for; answer
-            with shuffle_streams_placed */
-    SHUFFLE_STREAMS_LAMINAR, /* client, peer, vnode, block: the body of a frame
-            05; the pool takes the block, or it stays as it is */
-    SHUFFLE_STREAMS_LAMINAR_FLUSH, /* client, peer: report when its output is written */
-    SHUFFLE_STREAMS_LAMINAR_PAUSE, /* is_paused: pause or resume LaminarDB peers */
-    SHUFFLE_STREAMS_LINK_HOLD, /* link, is_paused: pause or resume reading the link */
-    SHUFFLE_STREAMS_BARRIER, /* peer, barrier: the frame 02 */
-    SHUFFLE_STREAMS_COMMIT_WRITTEN, /* barrier, stream_checksum, is_written: if the cut has
-            failed, the list of blocked stages has the reasons */
-    SHUFFLE_STREAMS_COMMIT_WANTED, /* stage, has_lost_sink: if set, `sinks` holds that sink */
-    SHUFFLE_STREAMS_NAME_WANTED, /* stage, name, count: the number of its source; answer
-            with shuffle_streams_named, or _name_waits */
-    SHUFFLE_STREAMS_COMMIT_BLOCKED, /* the list has changed, or is repeated */
-    SHUFFLE_STREAMS_CUT, /* event, barrier, peer, text: progress of a cut */
+    /* Connect to `peer`, and report the result with shuffle_streams_link_up or
+     * shuffle_streams_unreachable. */
+    SHUFFLE_STREAMS_WANT,
+    SHUFFLE_STREAMS_FRAME, /* Send a frame with `tag` and `payload` on `link`. */
+    SHUFFLE_STREAMS_BLOCK, /* Send `block`, which holds one whole frame, on `link`. */
+    /* Note that a stream has started (`is_used`) or stopped using `link`. */
+    SHUFFLE_STREAMS_LINK_USED,
+    SHUFFLE_STREAMS_CLIENT_FRAME, /* Send a frame with `tag` and `payload` to `client`. */
+    SHUFFLE_STREAMS_CLIENT_BLOCK, /* Send `block`, which holds one whole frame, to `client`. */
+    SHUFFLE_STREAMS_CLIENT_READ, /* Start (`should_read`) or stop reading from `client`. */
+    /* Send the summary in `rows` to `client`, as a RESULT frame with id 0. */
+    SHUFFLE_STREAMS_CLIENT_SUMMARY,
+    /* Close the connection to `client` once its queued output is written. */
+    SHUFFLE_STREAMS_CLIENT_CLOSE,
+    /* Publish the gossip entry `weft:sinks` again, because the local sinks have changed. */
+    SHUFFLE_STREAMS_PUBLISH_SINKS,
+    /* Publish `sinks` as the placement of `stage`, or delete the published placement if
+     * `has_placement` is false. */
+    SHUFFLE_STREAMS_PUBLISH_PLACE,
+    /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
+     * shuffle_streams_placed. */
+    SHUFFLE_STREAMS_PLACE,
+    /* Offer `block`, a record of `client`, to the connection pool as VnodeData for `peer` and
+     * `vnode`. The block is left unchanged unless the pool accepts it. */
+    SHUFFLE_STREAMS_LAMINAR,
+    /* Report to the source `client` when the output for `peer` has been written. */
+    SHUFFLE_STREAMS_LAMINAR_FLUSH,
+    /* Pause (`is_paused`) or resume reading from all LaminarDB peers. */
+    SHUFFLE_STREAMS_LAMINAR_PAUSE,
+    SHUFFLE_STREAMS_LINK_HOLD, /* Pause (`is_paused`) or resume reading from `link`. */
+    SHUFFLE_STREAMS_BARRIER, /* Send `barrier` to `peer` in a Barrier frame. */
+    /* Answer the cut in `barrier` with `stream_checksum`. If `is_written` is false, the cut has
+     * failed, and the list of blocked stages contains the reasons. */
+    SHUFFLE_STREAMS_COMMIT_WRITTEN,
+    /* Ask the leader for an epoch. If `has_lost_sink` is set, also report that `stage` has lost the
+     * sink in `sinks`. */
+    SHUFFLE_STREAMS_COMMIT_WANTED,
+    /* Request `name` in `stage` for the source whose number is `count`, and answer with
+     * shuffle_streams_named or shuffle_streams_name_waits. */
+    SHUFFLE_STREAMS_NAME_WANTED,
+    /* Report the list of blocked stages, which has changed or is due to be repeated. */
+    SHUFFLE_STREAMS_COMMIT_BLOCKED,
+    /* Handle the `event` of the checkpoint in `barrier`. After a failure, `text` is the reason and
+     * `peer` is the node that caused it. */
+    SHUFFLE_STREAMS_CUT,
 };
 
 /* How one stream of a source ended. */
@@ -42,10 +61,11 @@ struct shuffle_summary_row {
     uint64_t node; /* the sink's node */
     uint64_t records; /* records routed to the sink */
     uint64_t confirmed; /* records that the sink has confirmed */
-    uint64_t bytes; /* bodies alone, as the client counts them */
+    uint64_t bytes; /* the size of the record bodies, without their headers */
 };
 
-/* The node takes over `block`. Everything else is borrowed until the next call into the streams. */
+/* One action. The node takes ownership of `block`. All other pointers are borrowed until the next
+ * call into the streams. */
 struct shuffle_streams_action {
     enum shuffle_streams_action_type type;
     uint32_t link;
@@ -61,10 +81,10 @@ struct shuffle_streams_action {
         bool is_written; /* COMMIT_WRITTEN */
         bool has_lost_sink; /* COMMIT_WANTED */
     };
-    bool has_placement; /* false: delete the key */
+    bool has_placement; /* PUBLISH_PLACE */
     struct bytes payload;
     struct bytes stage;
-    struct bytes name; /* of a source */
+    struct bytes name; /* the name of a source */
     struct shuffle_wire_sinks sinks;
     const struct shuffle_summary_row *rows;
     size_t rows_count;
@@ -72,7 +92,7 @@ struct shuffle_streams_action {
     struct shuffle_wire_barrier barrier;
     enum shuffle_cut_event event;
     uint64_t stream_checksum;
-    struct bytes text; /* a NUL follows it */
+    struct bytes text; /* NUL-terminated; the size excludes the NUL */
 };
 
 void shuffle_actions_init(struct actions *q);
@@ -80,8 +100,9 @@ void shuffle_actions_init(struct actions *q);
 /* Frees the blocks of actions that were not popped. */
 void shuffle_actions_close(struct actions *q);
 
-/* Queues `action`, and copies what its payload, stage, sinks or rows point
- * at. */
+/* Queues `action` with a copy of `copied`, which holds its variable-length data: the payload, the
+ * rows, or the stage followed by a name or by sinks. When the action is popped, these fields point
+ * into the copy. */
 void shuffle_actions_push(
         struct actions *q, const struct shuffle_streams_action *action, struct bytes copied);
 

@@ -1,8 +1,9 @@
-/* Aligned barrier snapshot: what one checkpoint asks of the streams of a node.
- * (Chandy and Lamport, 1985; in-band and aligned as in Carbone et al., 2015.
- * docs/wire.md, "Checkpoints", has the messages.)
+/* Aligned barrier snapshots: the checkpoint protocol as the streams of one node see it. A *cut*
+ * divides the records of every stream into two parts, before and after the checkpoint. The method
+ * is from Chandy and Lamport (1985), with in-band, aligned barriers as in Carbone et al. (2015).
+ * docs/wire.md, "Checkpoints", describes the messages.
  *
- * The leader's Prepare reaches every participant, and each cuts its streams:
+ * The leader sends Prepare to every participant, which then cuts its streams:
  *
  *   (none) ──begin──► ALIGNING ──► WRITING ──► WRITTEN ──outcome──► (none)
  *                         └────────────┴── failed, cancelled ───────►
@@ -23,31 +24,29 @@
  *             not repeated after a local source has failed: its records may be
  *             missing, and the Barrier would claim that none are.
  *
- * One cut is announced at a time; another `begin` ends the one before it. MARKs
- * and Barriers may arrive before their Prepare. They are kept for
- * `align_timeout` at most, and until the same member sends those of another cut.
- * MARKs and Barriers of a cut that is finished or was discarded are ignored.
+ * Only one cut is announced at a time, so beginning a cut ends the previous one. MARKs and Barriers
+ * may arrive before their Prepare. They are kept for at most `align_timeout`, or until the same
+ * member sends a MARK or Barrier of another cut. MARKs and Barriers of a finished or discarded cut
+ * are ignored.
  *
- * Nodes that take no part. An OPEN from such a node is deferred until the
- * outcome. An open stream from one is lost; a source with an open stream to one
- * fails, unless all records of that stream are acked. The leader excludes
- * suspended members only. If `is_exact` is set, a linked peer with a stream
- * that is neither listed nor excluded fails the attempt before anything is
- * marked, and loses nothing.
+ * Some nodes may take no part in a checkpoint. An OPEN from such a node is deferred until the
+ * outcome is known, and an open stream from it is treated as lost. A source with an open stream to
+ * it fails, unless all records of that stream are acknowledged. The leader excludes only suspended
+ * members. If `is_exact` is set and a connected peer that is neither listed nor excluded has a
+ * stream here, the attempt fails before anything is marked, and no records are lost.
  *
- * Rotation changes the placement of the stages that `begin` names. Their
- * sources are held between the mark and the outcome. A commit brings the new
- * placements: streams to nodes that are no longer in one end with MARK DRAIN,
- * new ones are opened, the others continue. A sink that is no longer in one ends
- * its run when all its streams have drained. After `aborted` or `unknown` the
- * old placement stays in force. If the commit of an `unknown` checkpoint
- * becomes known later, the sources of these stages fail here (FAIL 3), so that
- * no key moves anywhere but at the cut.
+ * A checkpoint can also *rotate* stages, which means that it gives them a new placement. The
+ * sources of these stages hold back their records from the mark until the outcome. A commit
+ * supplies the new placements. Streams to dropped sinks then end with MARK DRAIN, streams to new
+ * sinks are opened, and the other streams continue. A dropped sink ends its run when all its
+ * streams have drained. If the outcome is `aborted` or `unknown`, the old placement stays in force.
+ * If an `unknown` checkpoint later turns out to be committed, the local sources of these stages
+ * fail (FAIL 3), because keys may only move exactly at a cut.
  *
- * LaminarDB members send no MARK. The node waits for the Barrier of such a
- * member only if an open link has brought VnodeData; the link stays unread
- * after the Barrier until the node is aligned or the attempt ends. The stage
- * `laminar` is cut like any other. */
+ * LaminarDB members send no MARK. The node waits for the Barrier of such a member only if it has
+ * received VnodeData on an open link from that member. After the Barrier, the link is not read
+ * until the node is aligned or the attempt ends. The stage `laminar` is cut like any other
+ * stage. */
 #pragma once
 
 #include "shuffle/wire/wire.h"
@@ -62,21 +61,23 @@ struct shuffle_cut_member {
     bool speaks_weft;
 };
 
-/* What Prepare asks of the streams. Everything is copied. */
+/* The parameters of a checkpoint's cut, taken from the leader's Prepare. The streams copy
+ * everything that they keep. */
 struct shuffle_cut_order {
     uint64_t cut_id; /* identifies this attempt in MARK and in Weft's Barrier frame */
     uint64_t announced; /* the number in the Barrier frames of LaminarDB members */
     uint64_t epoch;
-    const struct shuffle_cut_member *members; /* all others; ascending ids */
+    const struct shuffle_cut_member *members; /* the other participants, sorted by id */
     size_t members_count;
-    const uint64_t *excluded; /* ascending ids of suspended members */
+    const uint64_t *excluded; /* the ids of the suspended members, in ascending order */
     size_t excluded_count;
-    bool is_exact; /* fail if any other node has a stream here */
-    const struct bytes *rotate; /* names of stages */
+    /* If set, the cut fails if a node that is neither listed nor excluded has a stream here. */
+    bool is_exact;
+    const struct bytes *rotate; /* the names of the stages that get a new placement */
     size_t rotate_count;
 };
 
-/* The new placement of a stage, from Commit. */
+/* The new placement of a stage, taken from the leader's Commit message. */
 struct shuffle_cut_placement {
     struct bytes stage;
     struct shuffle_wire_sinks sinks;
@@ -86,24 +87,28 @@ struct shuffle_cut_outcome {
     uint64_t cut_id;
     uint64_t epoch;
     enum shuffle_outcome_code code;
-    const char *text; /* for clients: why it was aborted; or empty. With its NUL
-            at most SHUFFLE_REASON_BYTES, which is asserted */
+    /* The reason for an abort, which is passed to the clients, or an empty string. It must fit into
+     * SHUFFLE_REASON_BYTES, including its NUL. */
+    const char *text;
     const struct shuffle_cut_placement *places;
     size_t places_count;
 };
 
-/* Progress of a cut. The node gets each event once, in this order. */
+/* The progress of a cut. The node receives each event at most once, in this order. */
 enum shuffle_cut_event {
-    SHUFFLE_CUT_MARKED, /* our MARKs are sent, our Barriers queued */
-    SHUFFLE_CUT_ALIGNED, /* every MARK and Barrier has arrived */
-    SHUFFLE_CUT_WRITTEN, /* all local sinks have echoed: ack the checkpoint */
-    SHUFFLE_CUT_FAILED, /* reject it; text: the reason; peer: its cause */
+    SHUFFLE_CUT_MARKED, /* Our MARKs are sent and our Barriers are queued. */
+    SHUFFLE_CUT_ALIGNED, /* Every MARK and Barrier has arrived. */
+    /* All local sinks have echoed the MARK, so the node may acknowledge the checkpoint. */
+    SHUFFLE_CUT_WRITTEN,
+    /* The node must reject the checkpoint. The action's `text` is the reason, and its `peer` is the
+     * node that caused the failure. */
+    SHUFFLE_CUT_FAILED,
 };
 
-/* What the announced cut waits for: "barrier of node 3; stage words, 41 KiB
- * unread". */
+/* A description of what the announced cut is waiting for, such as "barrier of node 3; stage words,
+ * 41 KiB unread". */
 struct shuffle_cut_blockers {
-    char text[SHUFFLE_CUT_TEXT_BYTES]; /* empty: nothing */
+    char text[SHUFFLE_CUT_TEXT_BYTES]; /* empty if the cut is not waiting for anything */
     const uint64_t *nodes; /* the nodes whose Barrier or MARK is missing; borrowed */
     size_t nodes_count;
 };

@@ -19,9 +19,9 @@ enum {
 };
 
 struct shuffle_mark {
-    uint64_t cut_id; /* 0: the stream has none */
+    uint64_t cut_id; /* identifies the cut; 0 if the stream has no mark */
     uint64_t epoch;
-    uint64_t next; /* records before the cut */
+    uint64_t next; /* the number of the stream's records before the cut */
     bool is_final; /* the stream has no records after this mark */
 };
 
@@ -30,11 +30,12 @@ struct shuffle_pending_outcomes {
     size_t count;
 };
 
-/* Drops the oldest if there is no room. */
+/* Notes that the client is owed the outcome of the cut. If the table is full, its oldest entry is
+ * dropped. */
 void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t cut_id);
 
-/* True if the checkpoint's outcome is pending. A final outcome removes it;
- * `unknown` is followed by another one. */
+/* Returns true if the client is owed the outcome of the cut. If `is_final` is set, also removes the
+ * cut from the table. The outcome `unknown` is not final, because the real outcome follows it. */
 bool shuffle_pending_outcomes_match(
         struct shuffle_pending_outcomes *pending, uint64_t cut_id, bool is_final);
 
@@ -47,6 +48,7 @@ bool shuffle_pending_echoes_is_full(const struct shuffle_pending_echoes *pending
 void shuffle_pending_echoes_add(
         struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark);
 
-/* Removes the first mark if `mark` equals it; false if it does not. */
+/* If `mark` equals the oldest pending mark, removes it and returns true. Otherwise returns
+ * false. */
 bool shuffle_pending_echoes_match(
         struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark);

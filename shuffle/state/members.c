@@ -26,7 +26,7 @@ void shuffle_members_close(struct shuffle_members *m)
     *m = (struct shuffle_members){0};
 }
 
-/* The position of the id, or where it belongs. */
+/* Returns the index of the member with that id, or the index at which it would be inserted. */
 static size_t position(const struct shuffle_members *m, uint64_t id)
 {
     return sort_position(&id, m->items, m->count, sizeof(*m->items), sort_compare_id);
@@ -80,7 +80,7 @@ static struct bytes copy_bytes(struct writer *w, struct bytes b)
     return bytes_of(w->data + at, b.size);
 }
 
-/* Copies the arrays and what they point at into one piece of memory. */
+/* Makes a deep copy of the facts, with all arrays and strings in a single allocation. */
 static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
 {
     size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);

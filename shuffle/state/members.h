@@ -1,9 +1,9 @@
-/* Table of the other nodes, as the streams see them: sinks, published
- * placements, and our own link to each.
+/* The membership table of the streams. For each other node, it holds that node's sinks, its
+ * published placements, and our link to it.
  *
- * The node copies the facts here from the gossip KV, and the links from the
- * connection pool. A member that gossip removes stays in the table without
- * facts while a link to it is up. Entries ascend by id. */
+ * The node copies the *facts* about each member from the gossip KV store, and reports links from
+ * the connection pool. When gossip removes a member, its entry stays in the table without facts for
+ * as long as a link to it is up. The entries are sorted by id. */
 #pragma once
 
 #include "shuffle/wire/wire.h"
@@ -14,14 +14,14 @@ struct shuffle_member_sink {
     bool commits; /* it is an exactly-once sink */
 };
 
-/* `weft:place:STAGE` as a member publishes it. */
+/* The placement that a member publishes in its gossip entry `weft:place:STAGE`. */
 struct shuffle_member_placement {
     struct bytes stage;
     struct shuffle_wire_sinks sinks;
 };
 
-/* `weft:epochs`: what a node that commits knows of the epochs (node/commit/commit.h).
- * Version 0.2 of Weft does not publish it. */
+/* The commit state that a member publishes in its gossip entry `weft:epochs`
+ * (node/commit/commit.h). Weft 0.2 does not publish this entry. */
 struct shuffle_member_epochs {
     bool is_known;
     /* The node whose disk holds the only copy of the decisions, or 0 if a majority holds them. */
@@ -29,19 +29,19 @@ struct shuffle_member_epochs {
     uint64_t epoch; /* a decided epoch at which `keeper` was valid */
     bool can_lead; /* its disk works, and it reaches other nodes */
     bool is_waiting; /* it needs an epoch, and the leader does not answer */
-    /* It can remove source names. Weft 0.3 cannot. */
+    /* True if the member can remove source names, which Weft 0.3 cannot. */
     bool can_forget;
     bool is_disk_failing;
-    /* Its disk id (node/commit/roster.h). Weft 0.3 publishes none. */
+    /* The id of the member's disk (node/commit/roster.h). Weft 0.3 publishes none. */
     uint64_t disk;
-    /* The history that it belongs to, or 0 if it can still join any. */
+    /* The commit history that the member belongs to, or 0 if it can still join any history. */
     uint64_t history;
 };
 
 struct shuffle_member {
     uint64_t id;
     uint64_t generation; /* the generation of the member's process, or 0 if not yet known */
-    bool live; /* according to the failure detector */
+    bool live; /* the failure detector considers the member alive */
     bool active; /* the member has published that it is active */
     bool draining; /* the member has published that it is leaving */
     bool speaks_weft;
@@ -55,12 +55,12 @@ struct shuffle_member {
 };
 
 struct shuffle_member_entry {
-    struct shuffle_member facts; /* arrays and texts are our copy */
+    struct shuffle_member facts; /* our own copy, whose arrays and strings are in `memory` */
     bool is_member;
     uint32_t link; /* the established outgoing link, or 0 */
     uint64_t claimed_generation; /* the highest generation in an OPEN on a current link */
     uint32_t claimed_link;
-    uint64_t last_live_generation; /* the latest that the failure detector found live */
+    uint64_t last_live_generation; /* the latest generation that was seen alive */
     uint64_t dead_generation; /* the latest generation that was declared dead */
     uint64_t received_ms; /* when data last arrived on any of its links */
     uint8_t *memory; /* holds the arrays and texts of `facts` */
@@ -82,22 +82,24 @@ struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *
 /* Finds the member's entry, or adds one without facts. */
 struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, uint64_t id);
 
-/* Replaces the facts. Everything is copied. */
+/* Replaces the facts about a member with a deep copy of `member`. */
 void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member);
 
-/* Drops the facts, and the entry unless a link is up. */
+/* Drops the facts about a member. Its entry is removed too, unless a link to it is up. */
 void shuffle_members_remove(struct shuffle_members *m, uint64_t id);
 
-/* Records the generation of a source of the peer, for as long as the link is
- * up: any process can connect and claim one, and only gossip confirms it. True
- * if it is newer than the published generation. */
+/* Records the generation that the peer has claimed in an OPEN. The claim lasts only while the link
+ * is up, because any process can connect and claim a generation, and only gossip confirms it.
+ * Returns true if the claim is newer than the published generation. */
 bool shuffle_members_note_claim(
         struct shuffle_member_entry *entry, uint32_t link, uint64_t generation);
 
-/* Drops the claim. Returns the member whose outgoing link this was, or NULL. */
+/* Handles the end of a link, and drops any generation that was claimed on it. Returns the member
+ * whose outgoing link this was, or NULL. */
 struct shuffle_member_entry *shuffle_members_link_down(struct shuffle_members *m, uint32_t link);
 
-/* True if a newer generation is published, or has sent OPEN. */
+/* True if the member has published a generation newer than `generation`, or has claimed one in an
+ * OPEN. */
 bool shuffle_members_has_restarted(
         const struct shuffle_members *m, uint64_t id, uint64_t generation);
 
@@ -110,7 +112,7 @@ bool shuffle_members_is_old_release(const struct shuffle_members *m, uint64_t id
 /* True if the member's sinks and placements may be used. */
 bool shuffle_members_is_usable(const struct shuffle_member_entry *entry);
 
-/* True if this node saw that generation live, and then declared it dead, even if it was
- * found live again since. */
+/* True if this node saw that generation alive and then declared it dead, even if it has been seen
+ * alive again since. */
 bool shuffle_members_was_declared_dead(
         const struct shuffle_members *m, uint64_t id, uint64_t generation);

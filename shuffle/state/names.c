@@ -64,7 +64,7 @@ static void free_bytes(const struct shuffle_name *name)
     free((void *)(uintptr_t)name->stage.data);
 }
 
-/* The list grows at each power of two. */
+/* Appends an item. The array is reallocated whenever its length reaches a power of two. */
 static struct shuffle_name *append_name(struct shuffle_names *names)
 {
     if ((names->count & (names->count - 1)) == 0) {

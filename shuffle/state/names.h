@@ -26,7 +26,7 @@ struct shuffle_name {
 
 /* A list in which each pair of stage and name appears at most once. A zeroed struct is empty. */
 struct shuffle_names {
-    struct shuffle_name *items; /* their bytes are owned */
+    struct shuffle_name *items; /* the list owns the bytes that its items point to */
     size_t count;
 };
 
@@ -40,7 +40,7 @@ bool shuffle_name_is_generated(const struct shuffle_name *name);
 const struct shuffle_name *shuffle_names_find(
         const struct shuffle_names *names, struct bytes stage, struct bytes name);
 
-/* Adds a copy, or replaces the entry of the same stage and name. */
+/* Stores a copy of `name`, which replaces any entry with the same stage and name. */
 void shuffle_names_set(struct shuffle_names *names, const struct shuffle_name *name);
 void shuffle_names_remove(struct shuffle_names *names, size_t index);
 void shuffle_names_clear(struct shuffle_names *names);

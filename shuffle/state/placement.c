@@ -47,7 +47,8 @@ static uint64_t score(uint64_t vnode, uint64_t node)
     return hash_xxh3(writer_bytes(&w));
 }
 
-/* Ids ascend, so the larger id wins a tie. */
+/* Returns the index of the sink that owns the vnode. The sinks are sorted by node id, so the larger
+ * id wins a tie. */
 static uint16_t owner_of(const struct shuffle_wire_sinks *sinks, uint32_t vnode)
 {
     uint64_t best = 0;

@@ -33,6 +33,6 @@ struct shuffle_positions {
 bool shuffle_positions_add(struct shuffle_positions *positions,
         const struct shuffle_wire_position *position, uint64_t routed);
 
-/* The newest position with at most `records` records before it, or NULL. */
+/* Returns the newest position with at most `records` records before it, or NULL. */
 const struct shuffle_position *shuffle_positions_find(
         const struct shuffle_positions *positions, uint64_t records);

@@ -14,7 +14,7 @@ enum {
     FIRST_SLOTS = 16,
 };
 
-/* The slot of the stage, or the free one where it belongs. */
+/* Returns the stage's slot in the hash table, or the free slot in which it would be stored. */
 static uint32_t *slot_of(const struct shuffle_waits *waits, struct bytes stage)
 {
     size_t at = (size_t)hash_xxh3(stage) % waits->slots_count;

@@ -1,10 +1,11 @@
-/* A set of stages, each with the reason why it is waiting. */
+/* A set of stage names, each with the reason why the stage is waiting. It also serves as a plain
+ * set of stage names, in which case the reasons are empty. */
 #pragma once
 
 #include "base/bytes.h"
 
 enum {
-    SHUFFLE_WAIT_BYTES = 192, /* with the NUL */
+    SHUFFLE_WAIT_BYTES = 192, /* the size of a reason, including its NUL */
 };
 
 struct shuffle_wait {
@@ -16,10 +17,11 @@ struct shuffle_wait {
 
 /* A list in which each stage appears at most once. A zeroed struct is an empty list. */
 struct shuffle_waits {
-    struct shuffle_wait *items; /* their bytes are owned */
+    struct shuffle_wait *items; /* the list owns the bytes that its items point to */
     size_t count;
-    uint32_t *slots; /* hash table of positions in `items`, plus 1; 0 = free */
-    size_t slots_count; /* a power of two, at least twice `count`; or 0 */
+    /* A hash table. Each slot holds an index into `items` plus 1, or 0 if it is free. */
+    uint32_t *slots;
+    size_t slots_count; /* 0, or a power of two that is at least twice `count` */
 };
 
 /* Adds copies of the stage's name and the formatted reason, unless the stage is already listed. */

@@ -88,13 +88,14 @@ static void add_sink(const struct shuffle_sink *sink, struct shuffle_stage_info 
     }
 }
 
-/* The programs that read the stage here. */
+/* Returns the number of programs that read the stage on this node. */
 static size_t count_sinks(const struct shuffle_stage *stage)
 {
     return stage->sink == NULL ? 0 : stage->sink->workers == NULL ? 1 : stage->sink->workers->count;
 }
 
-/* False if the stage has never been used. */
+/* Adds the figures of the stage `laminar` to `info`. Returns false if the stage has never been
+ * used. */
 static bool add_laminar(const struct shuffle_laminar *l, struct shuffle_stage_info *info)
 {
     info->sources = l->sources_count;

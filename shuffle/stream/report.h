@@ -32,7 +32,7 @@ struct shuffle_stage_info {
  * with `info->stage` set to NULL. Returns false after the last stage. */
 bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle_stage_info *info);
 
-/* Records that present local sources have sent to the peer. */
+/* Counts of the records that the current local sources have sent to one peer. */
 struct shuffle_flow {
     uint64_t acked_records;
     uint64_t unacked_records;

@@ -36,14 +36,14 @@ static void add_wait(const struct shuffle_streams *st, struct shuffle_waits *fou
 
 /* ---- sources ---- */
 
-/* True if the source waits for this stream: it has no credit, or is ending. */
+/* True if the source is waiting for this stream, because the stream has no credit or is ending. */
 static bool is_awaited(const struct shuffle_outstream *out)
 {
     return out->state != SHUFFLE_OUT_DONE &&
            (out->full != NULL || out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING);
 }
 
-/* The first stream whose records do not move, or NULL. */
+/* Returns the first stream whose records are making no progress, or NULL. */
 static const struct shuffle_outstream *find_stalled_stream(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
@@ -157,7 +157,7 @@ static bool has_credit(const struct shuffle_instream *in)
     return in->credit_limit - in->received_bytes >= SHUFFLE_DATA_FRAME_MAX;
 }
 
-/* True if records, or the end of a source, wait for the program of the sink. */
+/* True if the sink's program has yet to handle some records or the end of a source. */
 static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {

@@ -34,7 +34,7 @@
 enum {
     /* Enough for a placement of SHUFFLE_SINKS_MAX sinks, as a summary or as an OPEN frame. */
     SCRATCH_BYTES = 256 << 10,
-    KEPT_BYTES = 4 << 20, /* of free blocks, which the pool of windows keeps for reuse */
+    KEPT_BYTES = 4 << 20, /* how much free memory the pool of windows keeps for reuse */
     RECORD_SHARE = 8, /* one record may use the budget divided by this */
 };
 

@@ -108,7 +108,7 @@ void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint
 void shuffle_streams_connecting(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to);
 
-/* An attempt to connect to the peer has failed; `text` is the reason. */
+/* Reports that an attempt to connect to the peer has failed. `text` is the reason. */
 void shuffle_streams_unreachable(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text);
 
@@ -117,7 +117,7 @@ void shuffle_streams_unreachable(
 bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, uint8_t tag, struct bytes payload);
 
-/* Our link to a LaminarDB peer has ended, or could not be made. */
+/* Reports that our link to a LaminarDB peer has ended, or could not be established. */
 void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text);
 
@@ -132,8 +132,8 @@ void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct 
  * node dead, so nothing is delivered to its sinks while it is fenced. */
 void shuffle_streams_fence(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced);
 
-/* This node was declared dead: fails every source and sink with exact counts.
- * No client may attach afterwards. `fate` completes "node 7 …", as in "was
+/* Reports that this node was declared dead, and fails every source and sink with exact record
+ * counts. No client may attach afterwards. `fate` completes the sentence "node 7 …", as in "was
  * taken for dead". */
 void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate);
 
@@ -162,8 +162,8 @@ void shuffle_streams_set_ended_sources(
 bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own);
 
-/* The client's socket has closed. Call it for every client that attached, after
- * CLIENT_CLOSE too; unknown clients are ignored. */
+/* Reports that the client's socket has closed. Call it for every client that attached, even after
+ * CLIENT_CLOSE. Unknown clients are ignored. */
 void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
 
 /* --- turns, time, actions --- */
@@ -172,11 +172,11 @@ void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, ui
  * arrived. */
 void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms);
 
-/* The node is leaving: refuses new clients, and lets the others finish until
- * `until_ms`, usually SHUFFLE_DRAIN_MS after the signal. */
+/* Starts a graceful shutdown. New clients are refused, and attached clients may finish until
+ * `until_ms`, which is usually SHUFFLE_DRAIN_MS after the signal. */
 void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms);
 
-/* True when no client is attached: a draining node may exit. */
+/* True if no client is attached, so that a draining node may exit. */
 bool shuffle_streams_is_idle(const struct shuffle_streams *st);
 
 /* Handles the timeouts that have expired by `now_ms`. */

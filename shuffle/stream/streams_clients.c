@@ -1,4 +1,5 @@
-/* Local clients: which may attach, and where their frames go. */
+/* Local clients: decides whether a client may attach, and dispatches its frames to its source, sink
+ * or worker. */
 #include <assert.h>
 #include <stdio.h>
 

@@ -1,4 +1,5 @@
-/* What the node reports of members and links, and its effect on the streams. */
+/* Membership and link events: applies the changes that the node reports to the sources, sinks and
+ * streams. */
 #include <assert.h>
 
 #include "shuffle/cut/barriers.h"
@@ -99,7 +100,7 @@ static void streams_down(struct shuffle_streams *st, uint32_t link)
     }
 }
 
-/* Our link to the member has ended, or is replaced. */
+/* Handles the end or replacement of our link to the member. */
 static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *entry)
 {
     uint32_t link = entry->link;
@@ -126,7 +127,7 @@ void shuffle_streams_link_up(
         streams_up(st, peer);
     }
     entry = shuffle_members_find(&st->members, peer);
-    if (entry != NULL) { /* else gossip does not know the node yet */
+    if (entry != NULL) { /* Gossip may not know the node yet. */
         entry->received_ms = now_ms;
     }
 }

@@ -85,7 +85,7 @@ static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_pr
                    : is_sink_at_rest(st, program->sink);
 }
 
-/* Programs that can only wait for a frame stop being due. */
+/* Removes the programs that can only wait for a frame from the list of due programs. */
 static void unschedule_idle_programs(struct shuffle_streams *st)
 {
     struct shuffle_program *next;

@@ -28,7 +28,7 @@ const char *shuffle_reason_word(enum shuffle_reason reason)
     return reasons[reason].word;
 }
 
-/* The text up to the first colon, or all of it. */
+/* Returns the text before the first colon, or the whole text if it has no colon. */
 static struct bytes first_word(struct bytes text)
 {
     const uint8_t *colon = text.size == 0 ? NULL : memchr(text.data, ':', text.size);

@@ -47,7 +47,7 @@ void shuffle_record_put_hashed(struct writer *w, uint64_t hash, struct bytes bod
     shuffle_record_put_whole(w, body);
 }
 
-/* A hash, then a record of format 1. */
+/* Reads a record of format 4, which is a hash followed by a record of format 1. */
 static bool next_hashed(struct shuffle_records *r, struct shuffle_record *record)
 {
     struct reader in = reader_of(bytes_of(r->at, (size_t)(r->end - r->at)));

@@ -12,11 +12,10 @@
  * memory for it before it is sent. A record of format 3 is limited by `max_frame`, like the
  * VNODE_DATA frame that carries it.
  *
- * In format 1 the key excludes a trailing carriage return and a leading byte-order
- * mark. Format 4 is for keys whose normalised text is not part of the record. Local
- * sources use it: their node routes by the hash and forwards the rest as a record of
- * format 1. Only committing sinks get the hash too, since their records may have to be
- * routed again.
+ * In format 1 the key excludes a trailing carriage return and a leading byte-order mark. Format 4
+ * is for keys whose normalised text is not part of the record. Local sources use it: their node
+ * routes by the hash and forwards the rest as a record of format 1. Only exactly-once sinks receive
+ * the hash too, since their records may have to be routed again.
  *
  * The reader checks bounds and is inline, because each record passes it twice on
  * its way through a node: once for routing and once for counting. */
@@ -28,8 +27,8 @@
 enum {
     /* The largest body of a record in format 1, 2 or 4. */
     SHUFFLE_BODY_MAX = 16 << 20,
-    SHUFFLE_RECORD_MAX = SHUFFLE_BODY_MAX + 12, /* with the longest header */
-    SHUFFLE_RECORD_COMMON_MAX = 256 << 10, /* above it, a record is large */
+    SHUFFLE_RECORD_MAX = SHUFFLE_BODY_MAX + 12, /* including the longest header */
+    SHUFFLE_RECORD_COMMON_MAX = 256 << 10, /* a record above this size is called large */
 };
 
 enum shuffle_format {
@@ -48,7 +47,7 @@ enum {
 
 bool shuffle_record_is_format(uint8_t format);
 
-/* Size of the header of a record in this format. */
+/* Returns the size of a record's header in this format. */
 size_t shuffle_record_head_bytes(uint8_t format);
 
 /* These functions write one record each. For format 3, the caller appends the body. */
@@ -60,16 +59,16 @@ void shuffle_record_put_hashed(struct writer *w, uint64_t hash, struct bytes bod
 struct shuffle_record {
     struct bytes whole; /* with its header, as it is forwarded */
     struct bytes body;
-    struct bytes key; /* formats 1 and 2; in format 4 the hash, 8 bytes */
+    struct bytes key; /* the key in formats 1 and 2, or its 8-byte hash in format 4 */
     uint64_t peer; /* format 3 only */
     uint32_t vnode; /* format 3 only */
 };
 
-/* Position of the reader, initialised by `shuffle_records_of`. */
+/* A reader over a sequence of records. `shuffle_records_of` initialises it. */
 struct shuffle_records {
     const uint8_t *at;
     const uint8_t *end;
-    size_t record_max; /* with the header */
+    size_t record_max; /* the size limit for a record, including its header */
     uint8_t format;
     bool failed; /* a record was truncated, too long, or had its key outside of it */
 };
@@ -132,8 +131,8 @@ __attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
 /* Reads the next record of any format. Returns false at the end or at a malformed record. */
 bool shuffle_records_next(struct shuffle_records *r, struct shuffle_record *record);
 
-/* Skips at most `records_max` records that together fit in `bytes_max`, and returns their
- * number. Stops before a malformed one, and sets `failed`. */
+/* Skips at most `records_max` records that together fit in `bytes_max`, and returns their number.
+ * If it finds a malformed record, it stops there and sets `failed`. */
 uint32_t shuffle_records_skip(struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max);
 
 /* Returns the size of the longest prefix of well-formed records that stays within `records_max`
@@ -141,5 +140,5 @@ uint32_t shuffle_records_skip(struct shuffle_records *r, uint64_t records_max, u
 size_t shuffle_records_prefix(struct bytes records, uint8_t format, uint64_t records_max,
         uint64_t bytes_max, uint32_t *count);
 
-/* Counts the records; false if one is malformed. */
+/* Counts the records. Returns false if one of them is malformed. */
 bool shuffle_records_count(struct bytes records, uint8_t format, size_t record_max, size_t *count);

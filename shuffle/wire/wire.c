@@ -181,7 +181,8 @@ static void put_sinks(struct writer *w, const struct shuffle_wire_sinks *sinks)
     writer_put(w, sinks->packed);
 }
 
-/* A placement has at least one sink, no duplicates, and no node id 0. */
+/* True if the placement is valid: it has at least one sink, and its node ids are ascending,
+ * distinct and not 0. */
 static bool are_ascending(const struct shuffle_wire_sinks *sinks)
 {
     uint64_t previous = 0;
@@ -351,7 +352,7 @@ void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
     }
 }
 
-/* Reads one field; false if its value is impossible. */
+/* Reads one field. Returns false if its value is invalid. */
 static bool get_item(struct reader *r, const struct item *item, void *value)
 {
     uint8_t *code = value;

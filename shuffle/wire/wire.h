@@ -1,11 +1,11 @@
 /* Wire codec: the tags, payloads and size limits of the frames on TCP connections and on the
  * local socket.
  *
- * The frames 02, 04, 05 and FF are those of LaminarDB, byte for byte. 10 to 3F are
- * used between Weft nodes after the greeting. 40 to 4F, and 30 to 36 with stream 0,
- * are used between a node and its local programs (docs/wire.md, "Frames"
- * and "Streams"; docs/local.md). The frame header is in base/frames/frame.h, the records
- * of a DATA frame in shuffle/wire/record.h.
+ * The frames with the hexadecimal tags 02, 04, 05 and FF are identical to LaminarDB's. Tags 10 to
+ * 3F are used between Weft nodes after the greeting. Tags 40 to 4F, and 30 to 36 with stream 0, are
+ * used between a node and its local programs (docs/wire.md, "Frames" and "Streams"; docs/local.md).
+ * base/frames/frame.h defines the frame header, and shuffle/wire/record.h defines the records in a
+ * DATA frame.
  *
  * `shuffle_wire_encode` and `shuffle_wire_decode` convert the payload of every frame
  * that has a struct below: SHUFFLE_TAG_OPEN with struct shuffle_wire_open, and so on.
@@ -52,14 +52,14 @@ enum {
     /* The largest length field of any frame except VNODE_DATA and DATA. */
     SHUFFLE_FRAME_MAX = 1 << 20,
     SHUFFLE_DATA_FRAME_MAX = 64 << 10, /* limit for a DATA frame with several records */
-    SHUFFLE_CLIENT_READ_MAX = 256 << 10, /* read at once from a local program */
+    SHUFFLE_CLIENT_READ_MAX = 256 << 10, /* the largest single read from a local program */
     /* Allowance above `max_frame` for the headers around a VNODE_DATA body. */
     SHUFFLE_MAX_FRAME_EXTRA = 64,
-    SHUFFLE_SINKS_MAX = 4096, /* in one placement */
-    SHUFFLE_STAGE_MAX = 64, /* bytes of a stage name */
+    SHUFFLE_SINKS_MAX = 4096, /* the most sinks in one placement */
+    SHUFFLE_STAGE_MAX = 64, /* the longest stage name, in bytes */
     /* Hexadecimal digits of the source names that pipes and `send --from` generate. */
     SHUFFLE_GENERATED_NAME_BYTES = 32,
-    SHUFFLE_POSITION_MAX = 64, /* bytes of a source's position */
+    SHUFFLE_POSITION_MAX = 64, /* the longest position of a source, in bytes */
     SHUFFLE_VERSION = 1, /* the protocol version that GREET announces */
     SHUFFLE_HASH_XXH3 = 1,
 
@@ -92,13 +92,15 @@ size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes);
  * record of format 3 with the body of an entire VNODE_DATA frame. */
 size_t shuffle_wire_local_payload_max(uint8_t tag, size_t max_frame_bytes);
 
-/* True for 80 to BF: unknown tags in this range are skipped and counted. */
+/* True for the tags 80 to BF. Unknown frames in this range are skipped and counted. */
 bool shuffle_wire_is_skippable(uint8_t tag);
 
-/* True for 1 to 64 characters of A-Z a-z 0-9 . _ - */
+/* True for a valid stage name, which consists of 1 to 64 ASCII letters, digits, dots, underscores
+ * and hyphens. */
 bool shuffle_wire_is_stage(struct bytes name);
 
-/* Writes a payload without its header; if it did not fit, the writer's `failed` is set. */
+/* Writes a payload without its frame header. Sets the writer's `failed` if the payload does not
+ * fit. */
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame);
 
 /* Decodes a payload into `frame`, which then borrows from the payload. Returns false if fields
@@ -124,7 +126,7 @@ struct shuffle_wire_vnode_data {
     struct bytes body; /* an Arrow IPC stream, not decoded here */
 };
 
-/* Separate from shuffle_wire_decode, because it runs for every frame of records. */
+/* Decodes VnodeData. This is separate from shuffle_wire_decode because it is on the hot path. */
 bool shuffle_wire_decode_vnode_data(struct bytes payload, struct shuffle_wire_vnode_data *data);
 
 /* Payload of GREET and WELCOME. */
@@ -134,7 +136,7 @@ struct shuffle_wire_greet {
     uint64_t own_id;
     uint64_t own_generation;
     uint64_t peer_id;
-    uint64_t peer_generation; /* as known from gossip; 0 = unknown */
+    uint64_t peer_generation; /* as known from gossip, or 0 if unknown */
     uint16_t hash;
     uint32_t vnodes;
     struct bytes cluster; /* up to 255 bytes */
@@ -145,7 +147,7 @@ enum shuffle_control_kind {
     SHUFFLE_CONTROL_ACK = 2,
     SHUFFLE_CONTROL_REQUEST = 3,
     SHUFFLE_CONTROL_KEYS = 4, /* on encrypted connections only */
-    SHUFFLE_CONTROL_COMMIT = 5, /* between nodes with committing stages */
+    SHUFFLE_CONTROL_COMMIT = 5, /* between nodes with exactly-once stages */
     SHUFFLE_CONTROL_ASK_INFO = 6,
     SHUFFLE_CONTROL_INFO = 7,
     SHUFFLE_CONTROL_PLACING = 8, /* placement of at-most-once stages */
@@ -177,7 +179,7 @@ struct shuffle_sink_id {
     uint64_t number; /* counts the sinks of this node since its start */
 };
 
-/* The sinks of a placement as encoded, 24 bytes each. */
+/* The sinks of a placement in their wire encoding, which takes 24 bytes for each sink. */
 struct shuffle_wire_sinks {
     uint64_t epoch;
     struct bytes packed; /* up to SHUFFLE_SINKS_MAX, by ascending node id */
@@ -218,7 +220,7 @@ struct shuffle_wire_opened {
 struct shuffle_wire_data {
     uint32_t stream;
     uint64_t first; /* number of the first record */
-    struct bytes records; /* not checked here: see shuffle/wire/record.h */
+    struct bytes records; /* not validated by decoding; see shuffle/wire/record.h */
 };
 
 void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t first);
@@ -318,7 +320,7 @@ struct shuffle_wire_attach {
     /* The number of sinks that a source waits for, or of sources that a sink waits for. A sink
      * that passes 0 never reaches the end of its input. */
     uint32_t want;
-    struct bytes stage; /* not checked: the error message quotes it */
+    struct bytes stage; /* not validated by decoding, so that an error message can quote it */
     /* The meaning depends on the role, and the field may be empty. A source passes the name
      * under which it resumes. An at-most-once sink passes the number of workers. For an
      * exactly-once sink, see struct shuffle_attach_parts. */
@@ -376,7 +378,7 @@ struct shuffle_wire_outcome {
     struct bytes text; /* UTF-8 */
 };
 
-/* "committed", "aborted" or "unknown". */
+/* Returns "committed", "aborted" or "unknown". */
 const char *shuffle_outcome_name(enum shuffle_outcome_code outcome);
 
 struct shuffle_wire_header {
@@ -384,7 +386,7 @@ struct shuffle_wire_header {
 };
 
 struct shuffle_wire_worker {
-    uint32_t number; /* from 1 on */
+    uint32_t number; /* starts at 1 */
 };
 
 /* A place in the input of a named source, in a form that only its program understands.
