@@ -1,3 +1,5 @@
+/* The cut of a checkpoint: beginning it, exchanging Barriers with the other participants, and
+ * applying its outcome. barriers.h and shuffle/state/cut.h describe the protocol. */
 #include "shuffle/cut/barriers.h"
 
 #include <assert.h>
@@ -56,6 +58,7 @@ bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)
 
 /* ---- events and failures ---- */
 
+/* Reports the progress of the cut to the node. */
 static void emit(
         struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t peer, const char *text)
 {
@@ -96,6 +99,7 @@ void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shu
 
 /* ---- the end ---- */
 
+/* Ends the cut, and releases the records that it has parked at the sinks. */
 static void end_cut(struct shuffle_streams *st, bool is_committed)
 {
     shuffle_cut_end(st, &st->barriers->cut, is_committed);
@@ -104,6 +108,7 @@ static void end_cut(struct shuffle_streams *st, bool is_committed)
     st->barriers->peers_count = 0;
 }
 
+/* Resumes the sources and the OPENs that were waiting for the cut to end. */
 static void release_cut(struct shuffle_streams *st)
 {
     shuffle_cut_release_sources(st, &st->barriers->cut);
@@ -271,6 +276,7 @@ static void send_barriers(struct shuffle_streams *st)
 
 /* ---- the beginning ---- */
 
+/* Sets up the cut and its list of peers from the leader's order. */
 static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_order *order)
 {
     b->cut.cut_id = order->cut_id;
@@ -416,6 +422,7 @@ void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
 
 /* ---- from phase to phase ---- */
 
+/* True if all Barriers have arrived, and every incoming stream that needs a MARK has one. */
 static bool is_aligned(const struct shuffle_streams *st)
 {
     const struct shuffle_barriers *b = st->barriers;
@@ -530,6 +537,7 @@ void shuffle_streams_outcome(
 
 /* ---- invariants ---- */
 
+/* Asserts that the stream's mark belongs to a known cut, and that only a mark parks records. */
 static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     const struct shuffle_barriers *b = st->barriers;

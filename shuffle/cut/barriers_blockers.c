@@ -20,6 +20,7 @@
 #include "shuffle/state/members.h"
 #include "shuffle/wire/record.h"
 
+/* The description that is being built. */
 struct list {
     struct shuffle_streams *st;
     struct shuffle_cut_blockers *blockers;
@@ -63,6 +64,7 @@ static void add_node(struct list *a, uint64_t node)
     }
 }
 
+/* Adds the peers whose Barrier has not arrived. */
 static void add_barriers(struct list *a)
 {
     const struct shuffle_barriers *b = a->st->barriers;
@@ -93,6 +95,7 @@ static void add_due(struct list *a)
     }
 }
 
+/* Adds the incoming streams whose MARK has not arrived. */
 static void add_marks(struct list *a)
 {
     const struct shuffle_cut *cut = &a->st->barriers->cut;
@@ -113,6 +116,7 @@ struct rest {
     uint64_t bytes; /* the size of the records that have arrived */
 };
 
+/* Adds the stream's undelivered records before the cut to `rest`. */
 static void count_stream(
         const struct shuffle_streams *st, const struct shuffle_instream *in, struct rest *rest)
 {

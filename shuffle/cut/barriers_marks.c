@@ -30,6 +30,7 @@ void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id)
     b->early_count = kept;
 }
 
+/* Gives up an early cut. Its parked records are released, and its later marks are ignored. */
 static void discard(struct shuffle_streams *st, uint64_t cut_id)
 {
     struct shuffle_barriers *b = st->barriers;
@@ -40,6 +41,7 @@ static void discard(struct shuffle_streams *st, uint64_t cut_id)
     b->discarded++;
 }
 
+/* Returns when the oldest early cut expires, or UINT64_MAX if there is none. */
 static uint64_t expires_ms(const struct shuffle_streams *st)
 {
     return st->barriers->early_count == 0
@@ -95,9 +97,9 @@ static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t peer,
 
 /* ---- marks ---- */
 
-/* Fails the cut and the stream, because the two ends disagree about the number of records. `what`
- * completes the message "source 3 of node 7 marks 5 of its records on stage words, and 7 …". Always
- * returns false. */
+/* Fails the cut and the stream, because the mark counts `next` records whereas this node counts
+ * `found`. `what` follows `found` in the message, as in "7 have already arrived". Always returns
+ * false. */
 static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in, uint64_t cut_id,
         uint64_t next, uint64_t found, const char *what)
 {

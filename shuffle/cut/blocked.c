@@ -1,3 +1,4 @@
+/* Finds and reports the exactly-once stages that cannot be cut at present. See blocked.h. */
 #include "shuffle/cut/blocked.h"
 
 #include "shuffle/cut/commit.h"
@@ -54,6 +55,7 @@ static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *s
 
 /* ---- sources ---- */
 
+/* Blocks the source's stage if a sink is lost or unreachable, or if records must be resent. */
 static void check_source(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -78,6 +80,7 @@ static void add_sink(struct shuffle_streams *st, const struct shuffle_sink *sink
     shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
 }
 
+/* Blocks the sink's stage if the sink is slow, or if one of its streams cannot carry a mark. */
 static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (shuffle_pace_blocks(st, sink)) {

@@ -1,3 +1,5 @@
+/* The streams' part in committing an epoch: cutting the exactly-once stages, recovering from lost
+ * sources and sinks, and applying the outcome. commit.h describes the protocol and its terms. */
 #include "shuffle/cut/commit.h"
 
 #include <assert.h>
@@ -126,6 +128,7 @@ static void list_names(struct shuffle_streams *st)
     }
 }
 
+/* Replaces the list of nodes that take part in cuts with a copy of `members`. */
 static void set_members(struct shuffle_commit *commit, const uint64_t *members, size_t count)
 {
     free(commit->members);
@@ -159,6 +162,7 @@ static void skip_unplaced(struct shuffle_streams *st)
     }
 }
 
+/* Sets up the node's cut from the leader's order, and resets the checksum. */
 static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_order *order)
 {
     struct shuffle_commit *commit = st->commit;
@@ -213,7 +217,7 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
             mark->epoch <= in->sink->placement.epoch || in->mark.cut_id == mark->cut_id ||
             mark->next < in->received_records) {
         /* The mark is late or repeated, or later records have overtaken it. In the last case the
-         * checksum will not match, so the cut fails. */
+         * cut will fail. */
         return;
     }
     shuffle_cut_park(in, mark);
@@ -285,6 +289,7 @@ static bool must_roll_back(const struct shuffle_sink *sink)
     return in != NULL;
 }
 
+/* Rolls back each sink that holds records of a lost source which can never be committed. */
 static void roll_back_sinks(struct shuffle_streams *st)
 {
     struct shuffle_sink *next;
@@ -410,6 +415,7 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
 }
 
+/* Stores a stage's new placement, and switches its local sources and its sink to it. */
 static void install_placement(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
@@ -441,6 +447,8 @@ static void withdraw(struct shuffle_streams *st, struct shuffle_outstream *out)
     shuffle_outstream_finish(st, out);
 }
 
+/* If the epoch was committed, frees the source's copies of the records before the cut, and ends the
+ * source if this was its final cut. In either case, tells the client the outcome. */
 static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_outcome *outcome)
 {
@@ -467,6 +475,8 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
     }
 }
 
+/* If the epoch was committed, counts the sink's records before the cut as committed, and ends the
+ * streams whose mark was final. In either case, tells the client the outcome. */
 static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_outcome *outcome)
 {
@@ -487,6 +497,7 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
     shuffle_cut_notify_sink(st, sink, outcome, false);
 }
 
+/* Applies the outcome to all sources and sinks that the cut includes, and ends the cut. */
 static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
     const struct shuffle_wire_outcome wire = {

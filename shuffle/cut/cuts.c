@@ -1,3 +1,5 @@
+/* The steps that checkpoints and epochs share: marking the streams of sources, parking the records
+ * after a mark, and collecting the echoes of sinks. See cuts.h. */
 #include "shuffle/cut/cuts.h"
 
 #include <assert.h>
@@ -117,6 +119,8 @@ static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *ou
     }
 }
 
+/* If the cut moves the source's stage, holds back the records after `offset` in its spill until the
+ * outcome is known. */
 static void hold(struct shuffle_streams *st, struct shuffle_source *source, size_t offset)
 {
     const struct shuffle_cut *cut = source->mode->cut(st);
@@ -284,6 +288,7 @@ static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_ins
                    : in->state != SHUFFLE_IN_OPEN && in->waiting.head == NULL;
 }
 
+/* True if the sink has been sent all records before the cut, from all its streams. */
 static bool are_delivered(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_cut *cut = sink->mode->cut(st);

@@ -1,3 +1,4 @@
+/* Decides when this node asks the leader for an epoch, and reports lost sinks. See demand.h. */
 #include "shuffle/cut/demand.h"
 
 #include "shuffle/cut/commit.h"
@@ -16,6 +17,7 @@ enum {
     WANT_MIN_MS = 50, /* the delay before an urgent request is first repeated */
 };
 
+/* How urgently an epoch is needed, in ascending order. */
 enum need {
     NONE,
     SOON, /* some records are not committed */
@@ -28,6 +30,7 @@ static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_st
     return shuffle_waits_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
 }
 
+/* Returns a stream of the source whose sink is lost, or NULL. */
 static const struct shuffle_outstream *find_lost(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -38,6 +41,7 @@ static const struct shuffle_outstream *find_lost(const struct shuffle_source *so
     return NULL;
 }
 
+/* Returns how urgently the source needs an epoch. It needs none while its stage cannot be cut. */
 static enum need need_of_source(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
@@ -83,8 +87,8 @@ static enum need more_urgent(enum need a, enum need b)
     return a > b ? a : b;
 }
 
-/* The next cut would probably leave the stage out again, so its need is not urgent. The leader
- * begins an epoch by itself as soon as the stage can be cut. */
+/* The next cut would probably leave the stage out again, so a request for a stage that was skipped
+ * is not urgent. The leader begins an epoch by itself as soon as the stage can be cut. */
 static enum need unless_skipped(
         const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
 {
@@ -111,6 +115,8 @@ static enum need find_need(struct shuffle_streams *st)
     return need;
 }
 
+/* Asks the node for an epoch. Unless `lost` is NULL, also reports that the stage has lost that
+ * sink. */
 static void want(struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
 {
     uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
@@ -157,6 +163,7 @@ static void report_lost(struct shuffle_streams *st)
     }
 }
 
+/* Requests an epoch if one is needed and the interval since the previous request has passed. */
 static void ask_for_epoch(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = st->commit;

@@ -1,3 +1,4 @@
+/* Aligns checkpoints on the links of LaminarDB peers. See laminar_cut.h. */
 #include "shuffle/cut/laminar_cut.h"
 
 #include "shuffle/cut/barriers.h"
@@ -28,6 +29,7 @@ static void requeue_held(struct shuffle_laminar *l, struct shuffle_laminar_link 
     block_list_move(shuffle_laminar_open_queue(l), &link->after_cut);
 }
 
+/* Stops (`on`) or resumes reading the link. */
 static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
 {
     const struct shuffle_streams_action action = {
@@ -46,6 +48,7 @@ static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link
     requeue_held(st->laminar, link);
 }
 
+/* True if the link is held because the Barrier of this cut has arrived on it. */
 static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct shuffle_cut *cut)
 {
     return link->has_barrier && link->cut_id == cut->announced && link->epoch == cut->epoch;
@@ -73,9 +76,9 @@ void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 
 /* ---- barriers ---- */
 
-/* True if the barrier's cut is finished. A LaminarDB leader may reuse the
- * announced number of an aborted attempt, unless it is the attempt's own
- * number. */
+/* True if the barrier belongs to a finished cut. An aborted cut usually does not count, because a
+ * LaminarDB leader may announce the same number again. It does count if it was announced under its
+ * own cut id, which is never reused. */
 static bool is_finished(
         const struct shuffle_streams *st, const struct shuffle_wire_barrier *barrier)
 {
@@ -101,7 +104,7 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t
     struct shuffle_laminar_link *from;
 
     if (is_finished(st, barrier) || (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
-        return; /* The barrier belongs to a cut that has already finished. */
+        return; /* The barrier is too late, because its cut is aligned or finished. */
     }
     from = shuffle_laminar_link_of(st->laminar, link, peer);
     if (from->has_barrier) {

@@ -1,3 +1,4 @@
+/* The state machine that throttles slow exactly-once sinks. pace.h lists its states. */
 #include "shuffle/cut/pace.h"
 
 #include "shuffle/cut/commit.h"
@@ -17,6 +18,8 @@ enum {
     TURN_SHARE = 4,
 };
 
+/* Changes the sink's state. If that pauses or resumes its sources, schedules a GRANT to tell
+ * them. */
 static void enter(
         struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace_state pace)
 {
@@ -109,6 +112,8 @@ void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* --- time --- */
 
+/* Leaves FILLING once the sink has received records for as long as its previous backlog took to
+ * write, and for at least SHUFFLE_COMMIT_MS. */
 static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t for_ms =
@@ -124,6 +129,7 @@ static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
+/* Enters SYNCING once the sources have had time to pause and the sink has written its backlog. */
 static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (st->now_ms < sink->pace.paused_ms + PAUSE_MS) {

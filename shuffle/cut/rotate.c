@@ -1,3 +1,5 @@
+/* Moves at-most-once stages to new placements, and finds the placements that are stale. See
+ * rotate.h. */
 #include "shuffle/cut/rotate.h"
 
 #include "base/hash.h"
@@ -20,6 +22,7 @@ static bool is_at_cut(const struct shuffle_source *source)
     return source->spill.is_held && source->spill.routed_bytes == shuffle_route_end(source);
 }
 
+/* Fails a source that was not held at the cut which moved its stage. */
 static void fail_missed(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_source_fail(st, source,
@@ -27,6 +30,8 @@ static void fail_missed(struct shuffle_streams *st, struct shuffle_source *sourc
             "records to the old ones");
 }
 
+/* Switches the source to the new placement. A source that is still opening starts again, and a
+ * running source fails unless it was held exactly at the cut. */
 static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks, bool is_in_time)
 {
@@ -100,6 +105,7 @@ enum {
     CURRENT_MAX = 64,
 };
 
+/* The state of one search for stale placements. */
 struct search {
     const struct shuffle_streams *st;
     const struct shuffle_excluded *excluded;
@@ -113,6 +119,7 @@ struct search {
     size_t current_count;
 };
 
+/* True if the stage is already listed as stale, or this placement is known to be current. */
 static bool is_checked(
         const struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {
@@ -153,6 +160,7 @@ static bool is_due(const struct shuffle_streams *st, const struct shuffle_wire_s
     return has_more;
 }
 
+/* Lists the stage as stale if the placement differs from its present sinks. */
 static void check_placement(
         struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {

@@ -1,3 +1,4 @@
+/* Exchanges records with LaminarDB peers through the stage `laminar`. See laminar.h. */
 #include "shuffle/endpoint/laminar.h"
 
 #include <assert.h>
@@ -334,6 +335,8 @@ static uint64_t min_own_frames(const struct shuffle_laminar *l,
     return frames > others ? frames - others : 0;
 }
 
+/* Fails a source whose connection has ended, with bounds on the number of frames that it has
+ * lost. */
 static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_laminar_loss *loss, const char *text)
 {

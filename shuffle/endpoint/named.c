@@ -1,3 +1,4 @@
+/* Requests names for sources, and tracks what is committed under each name. See named.h. */
 #include "shuffle/endpoint/named.h"
 
 #include <assert.h>
@@ -128,6 +129,7 @@ void shuffle_named_fail(struct shuffle_streams *st)
 
 /* --- for the node --- */
 
+/* Grants the source its name, tells its program where to resume, and starts opening its streams. */
 static void continue_source(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
@@ -145,6 +147,7 @@ static void continue_source(
     }
 }
 
+/* Fails a source whose name has been released or has passed to another source. */
 static void end_former(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {

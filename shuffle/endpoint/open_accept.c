@@ -1,3 +1,4 @@
+/* Answers, refuses or defers the OPEN frames of sources. See open_accept.h. */
 #include "shuffle/endpoint/open_accept.h"
 
 #include <assert.h>
@@ -28,6 +29,7 @@ void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred)
     *deferred = (struct shuffle_deferred_opens){0};
 }
 
+/* Keeps a copy of an OPEN for later. Returns false if the list is full or there is no memory. */
 static bool add_deferred(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
         struct bytes payload)
 {
@@ -173,6 +175,7 @@ static struct shuffle_sink *find_target_sink(
     return shuffle_sink_is_in(st, sink, &open->sinks) ? stage->sink : NULL;
 }
 
+/* Creates the stream that an OPEN requests, or refuses the OPEN with the reason. */
 static void accept_stream(
         struct shuffle_streams *st, uint32_t link, const struct shuffle_wire_open *open)
 {
@@ -229,6 +232,7 @@ static void resume_stream(struct shuffle_streams *st, uint32_t link,
     accept_stream(st, link, open);
 }
 
+/* Defers an OPEN, or refuses it if it cannot be kept. */
 static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
         struct bytes payload)
 {
@@ -237,6 +241,8 @@ static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint
     }
 }
 
+/* Dispatches an OPEN. It is deferred, resumes an existing stream, is answered with the result of a
+ * stream that has ended, or starts a new stream. */
 static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_open *open, struct bytes payload)
 {

@@ -1,3 +1,4 @@
+/* Chooses a placement for a source, and opens a stream to each of its sinks. See open_send.h. */
 #include "shuffle/endpoint/open_send.h"
 
 #include <assert.h>
@@ -51,6 +52,7 @@ void shuffle_open_send_notify(
     shuffle_streams_arm(st, source->opening.next_status_ms);
 }
 
+/* Tells the client that its stage has too few sinks. `live` lists the present ones. */
 static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *live)
 {
@@ -81,6 +83,7 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
     shuffle_open_send_notify(st, source, text);
 }
 
+/* Tells the client that the source is waiting for its sinks to answer OPEN. */
 static void notify_opening(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
@@ -117,6 +120,7 @@ static uint64_t sink_of(const struct shuffle_member_entry *entry, struct bytes s
     return 0;
 }
 
+/* Writes the id of the stage's local sink, if that is a running at-most-once sink. */
 static void put_own_sink(const struct shuffle_streams *st, struct bytes name, struct writer *w)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
@@ -223,6 +227,7 @@ void shuffle_open_send_latest(const struct shuffle_streams *st, const struct shu
     }
 }
 
+/* Stores a copy of the placement that a refusal has suggested, for the next attempt. */
 static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
 {
     uint8_t *copy = xmalloc(sinks->packed.size);
@@ -567,6 +572,7 @@ void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source 
     }
 }
 
+/* Starts the source's run, once all its sinks have accepted their streams. */
 static void establish(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_source_enter(source, SHUFFLE_SOURCE_RUNNING);

@@ -1,3 +1,4 @@
+/* Divides a shared sink's records between its workers by key. See shares.h. */
 #include "shuffle/endpoint/shares.h"
 
 #include <assert.h>

@@ -1,3 +1,4 @@
+/* Attaches sinks, tells them why they are waiting, and ends their runs. See sink.h. */
 #include "shuffle/endpoint/sink.h"
 
 #include <assert.h>
@@ -27,6 +28,7 @@ enum {
     REATTACH_MS = 60000, /* an evicted sink continues its run if it attaches within this time */
 };
 
+/* Asks the node to publish its list of sinks again. The sink of `laminar` is never published. */
 static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PUBLISH_SINKS};
@@ -254,6 +256,7 @@ void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
     detach_sink(st, sink);
 }
 
+/* Sends FAIL to the client and to all sources, and frees the sink. */
 static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_fail_code code, const char *text)
 {
@@ -413,6 +416,7 @@ bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
     return (is_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
 }
 
+/* Advances a sink whose run is over to ENDING, and sends it MARK DRAIN after its last record. */
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&

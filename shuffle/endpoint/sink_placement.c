@@ -13,6 +13,7 @@
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
 
+/* Returns a stream of the sink that is not lost, or NULL. */
 static const struct shuffle_instream *any_open(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;

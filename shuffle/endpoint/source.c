@@ -1,3 +1,4 @@
+/* Attaches sources, handles the frames and failures of their sinks, and ends them. See source.h. */
 #include "shuffle/endpoint/source.h"
 
 #include <assert.h>
@@ -199,6 +200,7 @@ void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_out
     fail_source(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason, out->records_before_cut);
 }
 
+/* Handles a sink that has exited. The source fails unless its delivery mode survives that. */
 static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
@@ -211,8 +213,8 @@ static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream 
     fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason, out->routed_records);
 }
 
-/* Fails the source because of the stream's node. `how` completes the sentence "node 2, with a sink
- * of words, …". */
+/* Fails the source because of the stream's node. `how` completes the sentence "node 2, which has a
+ * sink of words, …". */
 static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
         enum shuffle_fail_code code, const char *how)
 {
@@ -337,6 +339,8 @@ static bool has_restarted(const struct shuffle_streams *st, const struct shuffle
     return shuffle_members_has_restarted(&st->members, out->sink.node, out->sink.generation);
 }
 
+/* True if the stream has waited too long for a link. Otherwise arms its deadline, if it is
+ * waiting. */
 static bool has_timed_out(struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     if (out->state != SHUFFLE_OUT_WANTED) {
@@ -349,6 +353,7 @@ static bool has_timed_out(struct shuffle_streams *st, const struct shuffle_outst
     return false;
 }
 
+/* True if the source is draining and all its streams are done. */
 static bool has_ended(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {

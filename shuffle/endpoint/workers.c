@@ -1,3 +1,5 @@
+/* Lets several programs share one sink: repeats the sink's frames for each worker, and combines
+ * their answers. See workers.h. */
 #include "shuffle/endpoint/workers.h"
 
 #include <assert.h>
@@ -185,6 +187,8 @@ static void greet(
     }
 }
 
+/* Makes all streams of the sink store the keys of their records, so that the records can be divided
+ * between workers. */
 static void keep_keys(struct shuffle_sink *sink)
 {
     sink->workers->needs_keys = true;
@@ -267,6 +271,7 @@ static void notify_mark(struct shuffle_streams *st, struct shuffle_worker *worke
     shuffle_notify(st, worker->program.client, SHUFFLE_TAG_MARK, &own);
 }
 
+/* Sends FAIL to one worker. Unless it reports a lost source, it carries this worker's own count. */
 static void notify_fail(struct shuffle_streams *st, const struct shuffle_worker *worker,
         const struct shuffle_wire_fail *fail)
 {

@@ -1,3 +1,5 @@
+/* The receiving end of a stream: accepts records, grants credit, and remembers how the stream
+ * ended. See instream.h. */
 #include "shuffle/flow/instream.h"
 
 #include <assert.h>
@@ -135,6 +137,7 @@ void shuffle_instream_settle(struct shuffle_instream *in)
     }
 }
 
+/* True if the stream is open and its remaining credit covers `bytes`. */
 static bool is_allowed(const struct shuffle_instream *in, size_t bytes)
 {
     return in->state == SHUFFLE_IN_OPEN && bytes <= in->credit_limit - in->received_bytes;
@@ -220,6 +223,7 @@ void shuffle_instream_report(
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
 }
 
+/* Extends the source's credit to one window beyond the acknowledged bytes, and sends GRANT. */
 static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     uint64_t limit;
@@ -371,8 +375,8 @@ void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instr
     shuffle_streams_arm(st, in->expires_ms);
 }
 
-/* Returns how long an ended stream must be remembered. The source may take `peer_timeout` to notice
- * that the connection has ended, and only then tries to reconnect. */
+/* Returns the time until which an ended stream must be remembered. The source may take
+ * `peer_timeout` to notice that the connection has ended, and only then tries to reconnect. */
 static uint64_t remember_until(const struct shuffle_streams *st)
 {
     return st->now_ms + st->options.peer_timeout_ms + 3 * st->options.connect_timeout_ms + 1000;

@@ -1,3 +1,5 @@
+/* The sending end of a stream: packs records into frames, sends them within the credit, and keeps
+ * them for resending. See outstream.h. */
 #include "shuffle/flow/outstream.h"
 
 #include <assert.h>
@@ -109,6 +111,8 @@ static void remove_unsent(struct shuffle_outstream *out)
 
 /* ---- blocks that are kept until they are acked, or committed ---- */
 
+/* Keeps a reference to a sent block, so that it can be resent. `first` is the number of its first
+ * record. */
 static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
         struct block *block, uint64_t first)
 {
@@ -355,6 +359,7 @@ bool shuffle_outstream_acked(
     return true;
 }
 
+/* Returns how much memory the kept blocks of all stages may use together. */
 static size_t kept_max(const struct shuffle_streams *st)
 {
     const struct budget *budget = st->options.budget;
@@ -423,6 +428,7 @@ bool shuffle_outstream_lacks_memory(
     return has_credit(st, out, bytes) && !may_keep(st, out);
 }
 
+/* Sends a block of records as DATA, and keeps it if it may have to be resent. */
 static void send_records(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
 {

@@ -1,3 +1,5 @@
+/* Routes a source's records to the streams of their sinks, and spills those that find no room. See
+ * route.h. */
 #include "shuffle/flow/route.h"
 
 #include <assert.h>
@@ -27,6 +29,7 @@ static inline bool reserve_in_frame(
     return bytes <= (size_t)(out->end - out->at) || shuffle_outstream_make_room(st, out, bytes);
 }
 
+/* Appends `count` records to the stream's current frame, which must have room for them. */
 static inline void forward(struct shuffle_outstream *out, struct bytes records, uint32_t count)
 {
     memcpy(out->at, records.data, records.size);
@@ -118,6 +121,8 @@ bool shuffle_route_header(
     return true;
 }
 
+/* Routes records until they run out or a stream has no room. Afterwards, `records` points at the
+ * first unrouted record. */
 static void route(
         struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_records *records)
 {
@@ -212,6 +217,7 @@ static bool is_held(const struct shuffle_source *source)
     return source->spill.is_held || source->opening.unanswered > 0;
 }
 
+/* True if the sink of any open stream has asked the source to pause. */
 static bool find_paused(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -341,6 +347,8 @@ static bool route_large(struct shuffle_streams *st, struct shuffle_source *sourc
     return true;
 }
 
+/* Routes as many of the spilled records as the streams accept, and frees the spill once it is
+ * empty. */
 static void route_spill(struct shuffle_streams *st, struct shuffle_source *source)
 {
     do {

@@ -44,9 +44,9 @@ size_t shuffle_route_spilled_bytes(const struct shuffle_source *source);
  * moves the stage must wait, and all must wait until the sinks of a new placement have answered. */
 size_t shuffle_route_end(const struct shuffle_source *source);
 
-/* Sets `records_before_cut` of each stream to the number of its records before a cut that is taken now, and
- * returns their sum. The cut includes the routed records and, if the mode says so, those in the
- * spill that are not held back for a new placement. */
+/* Sets `records_before_cut` of each stream to the number of its records before a cut that is taken
+ * now, and returns their sum. The cut includes the routed records and, if the mode says so, those
+ * in the spill that are not held back for a new placement. */
 uint64_t shuffle_route_cut(struct shuffle_source *source);
 
 /* True if a full frame waits for credit, or for memory. */

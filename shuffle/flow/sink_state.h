@@ -173,7 +173,8 @@ static inline bool shuffle_sink_is_ending(const struct shuffle_sink *sink)
     return sink->state == SHUFFLE_SINK_ENDING || sink->state == SHUFFLE_SINK_END_SENT;
 }
 
-/* True if no delivered record is waiting for a commit. An at-most-once sink is always clean. */
+/* True if no delivered record is waiting for a commit. This is always true for an at-most-once
+ * sink. */
 static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *sink)
 {
     return !sink->mode->retains_records ||

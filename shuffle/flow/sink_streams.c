@@ -19,6 +19,7 @@ static struct shuffle_delivery *latest_of(struct shuffle_sink *sink)
     return delivery_at(sink, sink->deliveries.count - 1);
 }
 
+/* True if the stream's next delivery can be merged into the sink's latest delivery. */
 static bool joins(struct shuffle_sink *sink, const struct shuffle_instream *in)
 {
     return sink->deliveries.count > 0 && latest_of(sink)->in == in &&

@@ -1,3 +1,4 @@
+/* Reserves the memory of receive windows, and stores arriving records in them. See window.h. */
 #include "shuffle/flow/window.h"
 
 #include <assert.h>
@@ -46,6 +47,7 @@ static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
     return limit > usual ? (size_t)(limit - usual) : 0;
 }
 
+/* Releases the memory that was reserved for large records, except for `left` bytes. */
 static void return_extra(struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
 {
     if (in->extra_bytes > left) {

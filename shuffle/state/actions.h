@@ -1,5 +1,6 @@
-/* The action queue of the streams. The streams perform no I/O, so they describe each piece of work
- * as an action, which the node removes from the queue (base/actions.h) and carries out. */
+/* The action queue of the record streams (shuffle/stream/streams.h). The streams perform no I/O, so
+ * they describe each piece of work as an action, which the node removes from the queue
+ * (base/actions.h) and carries out. */
 #pragma once
 
 #include "base/actions.h"

@@ -57,6 +57,7 @@ struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, ui
     return &m->items[at];
 }
 
+/* Returns the total size of the stage names and placements that the member's arrays point to. */
 static size_t texts_bytes(const struct shuffle_member *member)
 {
     size_t bytes = 0;

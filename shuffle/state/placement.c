@@ -16,6 +16,7 @@ enum {
     HEAD_BYTES = NAME_BYTES + 2 + 4 + 8 + 8,
 };
 
+/* Writes the fixed part of the input from which the placement id is hashed. */
 static void put_head(struct writer *w, uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
 {
     writer_put(w, bytes_text("weft-place-1"));
@@ -37,6 +38,8 @@ uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *
     return hash_xxh3(writer_bytes(&w));
 }
 
+/* Returns the rendezvous hash of a vnode and a node. The node with the highest score owns the
+ * vnode. */
 static uint64_t score(uint64_t vnode, uint64_t node)
 {
     uint8_t text[16];

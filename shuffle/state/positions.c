@@ -14,6 +14,8 @@ const struct shuffle_position *shuffle_positions_find(
     return NULL;
 }
 
+/* Drops the positions before the newest one that `routed` has reached. No later cut can select
+ * them. */
 static void drop_superseded(struct shuffle_positions *positions, uint64_t routed)
 {
     const struct shuffle_position *needed = shuffle_positions_find(positions, routed);

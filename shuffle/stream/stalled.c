@@ -1,3 +1,4 @@
+/* Finds the stages whose records are not moving, and tells their programs why. See stalled.h. */
 #include "shuffle/stream/stalled.h"
 
 #include "shuffle/endpoint/laminar.h"
@@ -108,6 +109,8 @@ static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle
     return true;
 }
 
+/* Ends the stall of a source whose records move again. If the stall was reported, they must first
+ * keep moving for END_MS. */
 static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->stall.is_reported && st->now_ms < source->stall.found_ms + END_MS) {
@@ -120,6 +123,8 @@ static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
     source->stall.since_ms = 0;
 }
 
+/* If the source is waiting, adds its stage to `found`, and tells its program once the stall has
+ * lasted long enough. */
 static void update_source(
         struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_waits *found)
 {

@@ -1,3 +1,5 @@
+/* The entry points of the streams: set-up, frames from peers, timeouts and the action queue. See
+ * streams.h. */
 #include "shuffle/stream/streams.h"
 
 #include <assert.h>
@@ -381,6 +383,7 @@ uint64_t shuffle_streams_deadline_ms(const struct shuffle_streams *st)
     return st->deadline_ms;
 }
 
+/* True if the action sends a frame from this node to itself. */
 static bool is_own(const struct shuffle_streams_action *action)
 {
     return (action->type == SHUFFLE_STREAMS_FRAME || action->type == SHUFFLE_STREAMS_BLOCK) &&

@@ -47,6 +47,8 @@ static bool is_empty_or_number(struct bytes digits)
     return digits.size == 0 || bytes_to_u64(digits, &number);
 }
 
+/* Validates the name field of ATTACH, whose meaning depends on the role. Returns an error message,
+ * or NULL if the field is valid. */
 static const char *find_attach_name_error(
         const struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
 {

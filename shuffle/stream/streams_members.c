@@ -78,6 +78,7 @@ void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct 
     }
 }
 
+/* Tells the outgoing streams to the peer that a link is up. */
 static void streams_up(struct shuffle_streams *st, uint64_t peer)
 {
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
@@ -89,6 +90,7 @@ static void streams_up(struct shuffle_streams *st, uint64_t peer)
     }
 }
 
+/* Tells the outgoing streams on the link that it has ended. */
 static void streams_down(struct shuffle_streams *st, uint32_t link)
 {
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {

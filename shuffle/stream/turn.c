@@ -1,3 +1,4 @@
+/* Runs a turn, and decides which programs stay due for the next one. See turn.h. */
 #include "shuffle/stream/turn.h"
 
 #include <assert.h>
@@ -78,6 +79,7 @@ static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuff
                    shuffle_sink_is_fully_committed(sink));
 }
 
+/* True if the program has nothing to do until another frame or event arrives. */
 static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_program *program)
 {
     return program->source != NULL
