@@ -475,7 +475,7 @@ void shuffle_barriers_finish(struct shuffle_streams *st)
 static void notify_clients(
         struct shuffle_streams *st, const struct shuffle_wire_outcome *outcome, bool is_for_all)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
 
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
@@ -487,9 +487,9 @@ static void notify_clients(
             s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
         shuffle_cut_notify_sink(st, s, outcome, is_for_all);
     }
-    for (size_t i = 0; i < l->sources_count; i++) {
+    for (size_t i = 0; i < laminar->sources_count; i++) {
         (void)shuffle_notify_outcome(
-                st, l->sources[i].client, &l->sources[i].outcomes, outcome, is_for_all);
+                st, laminar->sources[i].client, &laminar->sources[i].outcomes, outcome, is_for_all);
     }
 }
 

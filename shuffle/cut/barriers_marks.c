@@ -31,7 +31,7 @@ void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id)
 }
 
 /* Gives up an early cut. Its parked records are released, and its later marks are ignored. */
-static void discard(struct shuffle_streams *st, uint64_t cut_id)
+static void discard_early_cut(struct shuffle_streams *st, uint64_t cut_id)
 {
     struct shuffle_barriers *b = st->barriers;
 
@@ -52,7 +52,7 @@ static uint64_t expires_ms(const struct shuffle_streams *st)
 void shuffle_barriers_expire(struct shuffle_streams *st)
 {
     while (st->now_ms >= expires_ms(st)) {
-        discard(st, st->barriers->early[0].cut_id);
+        discard_early_cut(st, st->barriers->early[0].cut_id);
     }
     shuffle_streams_arm(st, expires_ms(st));
 }
@@ -70,7 +70,7 @@ struct shuffle_barriers_early *shuffle_barriers_early(
         return &b->early[at];
     }
     if (at < b->early_count) {
-        discard(st, b->early[at].cut_id);
+        discard_early_cut(st, b->early[at].cut_id);
     }
     b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
     b->early[b->early_count++] =
@@ -155,7 +155,7 @@ void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream
         shuffle_barriers_fail(st, in->source.node,
                 "node %" PRIu64 " has started another checkpoint", in->source.node);
     } else if (in->park_at != UINT64_MAX) {
-        discard(st, in->mark.cut_id);
+        discard_early_cut(st, in->mark.cut_id);
     }
     shuffle_cut_park(in, mark);
 }

@@ -75,7 +75,7 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
 
 /* ---- sinks ---- */
 
-static void add_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
+static void block_slow_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
 }
@@ -84,7 +84,7 @@ static void add_sink(struct shuffle_streams *st, const struct shuffle_sink *sink
 static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (shuffle_pace_blocks(st, sink)) {
-        add_sink(st, sink);
+        block_slow_sink(st, sink);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
@@ -119,7 +119,7 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
             continue;
         }
         shuffle_pace_late(st, sink);
-        add_sink(st, sink);
+        block_slow_sink(st, sink);
     }
 }
 

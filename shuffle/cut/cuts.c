@@ -121,7 +121,7 @@ static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *ou
 
 /* If the cut moves the source's stage, holds back the records after `offset` in its spill until the
  * outcome is known. */
-static void hold(struct shuffle_streams *st, struct shuffle_source *source, size_t offset)
+static void hold_source(struct shuffle_streams *st, struct shuffle_source *source, size_t offset)
 {
     const struct shuffle_cut *cut = source->mode->cut(st);
 
@@ -147,7 +147,7 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
         }
     }
     if (shuffle_source_is_established(source)) {
-        hold(st, source,
+        hold_source(st, source,
                 source->mode->cut_includes_spill ? shuffle_route_end(source)
                                                  : source->spill.routed_bytes);
         shuffle_notify_mark(st, source->program.client,
@@ -198,7 +198,7 @@ void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_sour
 
 void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    hold(st, source, 0);
+    hold_source(st, source, 0);
 }
 
 /* ---- at the sinks ---- */

@@ -31,7 +31,7 @@ static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_st
 }
 
 /* Returns a stream of the source whose sink is lost, or NULL. */
-static const struct shuffle_outstream *find_lost(const struct shuffle_source *source)
+static const struct shuffle_outstream *find_lost_stream(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
@@ -48,7 +48,7 @@ static enum need need_of_source(
     enum need need = NONE;
 
     if (!source->mode->is_exactly_once || shuffle_source_is_lingering(source) ||
-            source->spill.replay.head != NULL || find_lost(source) != NULL ||
+            source->spill.replay.head != NULL || find_lost_stream(source) != NULL ||
             is_blocked(st, source->stage)) {
         return NONE;
     }
@@ -89,7 +89,7 @@ static enum need more_urgent(enum need a, enum need b)
 
 /* The next cut would probably leave the stage out again, so a request for a stage that was skipped
  * is not urgent. The leader begins an epoch by itself as soon as the stage can be cut. */
-static enum need unless_skipped(
+static enum need demote_if_skipped(
         const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
 {
     return need == NOW && shuffle_waits_find(
@@ -107,9 +107,10 @@ static enum need find_need(struct shuffle_streams *st)
     for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         if (p->source != NULL) {
             need = more_urgent(
-                    need, unless_skipped(st, p->source->stage, need_of_source(st, p->source)));
+                    need, demote_if_skipped(st, p->source->stage, need_of_source(st, p->source)));
         } else if (p->sink->mode->is_exactly_once) {
-            need = more_urgent(need, unless_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
+            need = more_urgent(
+                    need, demote_if_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
         }
     }
     return need;
@@ -117,7 +118,8 @@ static enum need find_need(struct shuffle_streams *st)
 
 /* Asks the node for an epoch. Unless `lost` is NULL, also reports that the stage has lost that
  * sink. */
-static void want(struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
+static void push_request(
+        struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
 {
     uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(copied, sizeof(copied));
@@ -135,7 +137,7 @@ static bool has_lost_sink(struct shuffle_streams *st)
 {
     const struct shuffle_program *p = shuffle_programs_due(st);
 
-    while (p != NULL && (p->source == NULL || find_lost(p->source) == NULL)) {
+    while (p != NULL && (p->source == NULL || find_lost_stream(p->source) == NULL)) {
         p = p->next_due;
     }
     return p != NULL;
@@ -157,7 +159,7 @@ static void report_lost(struct shuffle_streams *st)
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
-                want(st, bytes_text(s->stage->name), &s->streams[i]->sink);
+                push_request(st, bytes_text(s->stage->name), &s->streams[i]->sink);
             }
         }
     }
@@ -181,7 +183,7 @@ static void ask_for_epoch(struct shuffle_streams *st)
     commit->repeat_ms = commit->repeat_ms == 0                  ? WANT_MIN_MS
                         : commit->repeat_ms < SHUFFLE_COMMIT_MS ? 2 * commit->repeat_ms
                                                                 : SHUFFLE_COMMIT_MS;
-    want(st, bytes_text(""), NULL);
+    push_request(st, bytes_text(""), NULL);
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
 

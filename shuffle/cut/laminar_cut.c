@@ -23,10 +23,10 @@ static uint64_t bytes_in(const struct block_list *list)
 }
 
 /* Moves the records that arrived after the link's barrier to the common queue. */
-static void requeue_held(struct shuffle_laminar *l, struct shuffle_laminar_link *link)
+static void requeue_held(struct shuffle_laminar *laminar, struct shuffle_laminar_link *link)
 {
-    l->held_bytes -= bytes_in(&link->after_cut);
-    block_list_move(shuffle_laminar_open_queue(l), &link->after_cut);
+    laminar->held_bytes -= bytes_in(&link->after_cut);
+    block_list_move(shuffle_laminar_open_queue(laminar), &link->after_cut);
 }
 
 /* Stops (`on`) or resumes reading the link. */
@@ -59,8 +59,8 @@ static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct
 void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    struct shuffle_laminar *l = st->laminar;
-    struct shuffle_laminar_link *gone = shuffle_laminar_find_link(l, link);
+    struct shuffle_laminar *laminar = st->laminar;
+    struct shuffle_laminar_link *gone = shuffle_laminar_find_link(laminar, link);
 
     if (gone == NULL) {
         return;
@@ -70,8 +70,8 @@ void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
         gone->has_data = false;
         return;
     }
-    requeue_held(l, gone);
-    *gone = l->links[--l->links_count];
+    requeue_held(laminar, gone);
+    *gone = laminar->links[--laminar->links_count];
 }
 
 /* ---- barriers ---- */
@@ -120,10 +120,10 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t
 
 void shuffle_laminar_expire(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
 
-    for (size_t i = 0; i < l->links_count; i++) {
-        struct shuffle_laminar_link *link = &l->links[i];
+    for (size_t i = 0; i < laminar->links_count; i++) {
+        struct shuffle_laminar_link *link = &laminar->links[i];
         uint64_t at_ms = link->since_ms + st->options.align_timeout_ms;
 
         if (!link->has_barrier || (st->barriers->cut.phase != SHUFFLE_PHASE_NONE &&
@@ -142,28 +142,28 @@ void shuffle_laminar_expire(struct shuffle_streams *st)
 
 void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool others)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
     size_t kept = 0;
 
-    for (size_t i = 0; i < l->links_count; i++) {
-        struct shuffle_laminar_link *link = &l->links[i];
+    for (size_t i = 0; i < laminar->links_count; i++) {
+        struct shuffle_laminar_link *link = &laminar->links[i];
 
         if (link->has_barrier && (has_barrier_of(link, &st->barriers->cut) ? announced : others)) {
             release_link(st, link);
         }
         if (link->link != 0 || link->has_barrier) {
-            l->links[kept++] = *link;
+            laminar->links[kept++] = *link;
         }
     }
-    l->links_count = kept;
+    laminar->links_count = kept;
 }
 
 void shuffle_laminar_cut_mark(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
 
-    for (size_t i = 0; i < l->sources_count; i++) {
-        struct shuffle_laminar_source *source = &l->sources[i];
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        struct shuffle_laminar_source *source = &laminar->sources[i];
 
         shuffle_notify_mark(st, source->client,
                 shuffle_cut_mark(&st->barriers->cut, source->sent_records), &source->outcomes);
@@ -173,11 +173,11 @@ void shuffle_laminar_cut_mark(struct shuffle_streams *st)
 const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
         const struct shuffle_streams *st, const struct shuffle_laminar_link *after)
 {
-    const struct shuffle_laminar *l = st->laminar;
-    size_t i = after == NULL ? 0 : (size_t)(after - l->links) + 1;
+    const struct shuffle_laminar *laminar = st->laminar;
+    size_t i = after == NULL ? 0 : (size_t)(after - laminar->links) + 1;
 
-    for (; i < l->links_count; i++) {
-        const struct shuffle_laminar_link *link = &l->links[i];
+    for (; i < laminar->links_count; i++) {
+        const struct shuffle_laminar_link *link = &laminar->links[i];
         const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, link->peer);
 
         if (peer != NULL && !peer->speaks_weft && link->has_data &&
@@ -188,9 +188,9 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
     return NULL;
 }
 
-void shuffle_laminar_unpark(struct shuffle_laminar *l)
+void shuffle_laminar_unpark(struct shuffle_laminar *laminar)
 {
-    block_list_move(&l->waiting, &l->after_cut);
+    block_list_move(&laminar->waiting, &laminar->after_cut);
 }
 
 uint64_t shuffle_laminar_parked(const struct shuffle_streams *st)

@@ -36,7 +36,7 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
 
 /* Allows the records after the cut to be delivered, because the sink has its MARK or will get
  * none. */
-void shuffle_laminar_unpark(struct shuffle_laminar *l);
+void shuffle_laminar_unpark(struct shuffle_laminar *laminar);
 
 /* Releases links that were held for `align_timeout`. */
 void shuffle_laminar_expire(struct shuffle_streams *st);

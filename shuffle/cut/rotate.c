@@ -139,10 +139,10 @@ static bool is_checked(
 
 /* True if some present sink is missing from the placement, and no sink of the placement is on a
  * dead node. */
-static bool is_due(const struct shuffle_streams *st, const struct shuffle_wire_sinks *placed,
-        const struct shuffle_wire_sinks *present)
+static bool has_unplaced_sink(const struct shuffle_streams *st,
+        const struct shuffle_wire_sinks *placed, const struct shuffle_wire_sinks *present)
 {
-    bool has_more = false;
+    bool is_missing = false;
 
     for (size_t i = 0; i < shuffle_wire_sinks_count(placed); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(placed, i);
@@ -155,9 +155,9 @@ static bool is_due(const struct shuffle_streams *st, const struct shuffle_wire_s
     for (size_t i = 0; i < shuffle_wire_sinks_count(present); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(present, i);
 
-        has_more |= !shuffle_wire_has_sink(placed, &id);
+        is_missing |= !shuffle_wire_has_sink(placed, &id);
     }
-    return has_more;
+    return is_missing;
 }
 
 /* Lists the stage as stale if the placement differs from its present sinks. */
@@ -172,7 +172,7 @@ static void check_placement(
     present = shuffle_open_send_present_sinks(s->st, stage, s->excluded);
     if (!bytes_equal(present.packed, sinks->packed)) {
         s->stages[s->count++] = stage;
-        if (is_due(s->st, sinks, &present)) {
+        if (has_unplaced_sink(s->st, sinks, &present)) {
             s->due += hash_xxh3(stage) ^ hash_xxh3(present.packed);
         }
     } else if (s->current_count < CURRENT_MAX) {

@@ -57,14 +57,14 @@ struct shuffle_laminar_source *shuffle_laminar_find(
 
 void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
 
-    if (l->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
+    if (laminar->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
         shuffle_notify_refused(
                 st, client, "this node is at its limit of 64 sources for the stage laminar");
         return;
     }
-    l->sources[l->sources_count++] =
+    laminar->sources[laminar->sources_count++] =
             (struct shuffle_laminar_source){.client = client, .is_reading = true};
     shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
     shuffle_notify_read(st, client, true);
@@ -73,61 +73,62 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
 /* ---- receiving: from LaminarDB peers to the sink ---- */
 
 struct shuffle_laminar_link *shuffle_laminar_find_link(
-        const struct shuffle_laminar *l, uint32_t link)
+        const struct shuffle_laminar *laminar, uint32_t link)
 {
-    for (size_t i = 0; i < l->links_count; i++) {
-        if (l->links[i].link == link) {
-            return &l->links[i];
+    for (size_t i = 0; i < laminar->links_count; i++) {
+        if (laminar->links[i].link == link) {
+            return &laminar->links[i];
         }
     }
     return NULL;
 }
 
 struct shuffle_laminar_link *shuffle_laminar_link_of(
-        struct shuffle_laminar *l, uint32_t link, uint64_t peer)
+        struct shuffle_laminar *laminar, uint32_t link, uint64_t peer)
 {
-    struct shuffle_laminar_link *known = shuffle_laminar_find_link(l, link);
+    struct shuffle_laminar_link *known = shuffle_laminar_find_link(laminar, link);
 
     if (known != NULL) {
         return known;
     }
-    l->links = array_grow(l->links, l->links_count, sizeof(*l->links));
-    l->links[l->links_count] = (struct shuffle_laminar_link){.link = link, .peer = peer};
-    return &l->links[l->links_count++];
+    laminar->links = array_grow(laminar->links, laminar->links_count, sizeof(*laminar->links));
+    laminar->links[laminar->links_count] =
+            (struct shuffle_laminar_link){.link = link, .peer = peer};
+    return &laminar->links[laminar->links_count++];
 }
 
-struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *l)
+struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *laminar)
 {
-    const struct shuffle_sink *sink = l->stage.sink;
+    const struct shuffle_sink *sink = laminar->stage.sink;
 
-    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &l->after_cut
-                                                                       : &l->waiting;
+    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &laminar->after_cut
+                                                                       : &laminar->waiting;
 }
 
 /* Queues a record from the link, before or after the cut. */
 static void queue_record(
         struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)
 {
-    struct shuffle_laminar *l = st->laminar;
-    struct shuffle_laminar_link *from = shuffle_laminar_link_of(l, link, peer);
+    struct shuffle_laminar *laminar = st->laminar;
+    struct shuffle_laminar_link *from = shuffle_laminar_link_of(laminar, link, peer);
 
     from->has_data = true;
-    l->waiting_bytes += record->size;
+    laminar->waiting_bytes += record->size;
     if (from->has_barrier) {
-        l->held_bytes += record->size;
+        laminar->held_bytes += record->size;
         block_list_push(&from->after_cut, record);
     } else {
-        block_list_push(shuffle_laminar_open_queue(l), record);
+        block_list_push(shuffle_laminar_open_queue(laminar), record);
     }
 }
 
-static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *l, bool paused)
+static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *laminar, bool paused)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_LAMINAR_PAUSE, .is_paused = paused};
 
-    if (l->is_paused != paused) {
-        l->is_paused = paused;
+    if (laminar->is_paused != paused) {
+        laminar->is_paused = paused;
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
     }
 }
@@ -153,37 +154,37 @@ static struct block *body_block(struct shuffle_streams *st, struct bytes body, s
 bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
     struct block *block = body_block(st, data->body, own);
     uint8_t head[SHUFFLE_LAMINAR_HEAD_BYTES];
     struct writer w = writer_of(head, sizeof(head));
 
     st->now_ms = now_ms;
-    if (l->stage.sink != NULL) {
-        shuffle_programs_wake_sink(st, l->stage.sink);
+    if (laminar->stage.sink != NULL) {
+        shuffle_programs_wake_sink(st, laminar->stage.sink);
     }
     if (block == NULL) {
-        l->is_out_of_memory = true;
-        set_paused(st, l, true);
+        laminar->is_out_of_memory = true;
+        set_paused(st, laminar, true);
         return false;
     }
     shuffle_record_put_laminar_head(&w, peer, data->vnode, data->body.size);
     block_prepend(block, writer_bytes(&w));
     block->records = 1;
     queue_record(st, link, peer, block);
-    if (l->waiting_bytes - l->held_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
-        set_paused(st, l, true);
+    if (laminar->waiting_bytes - laminar->held_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
+        set_paused(st, laminar, true);
     }
     return true;
 }
 
 /* Resumes reading once there is memory for everything that may arrive before the next pause. */
-static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *l)
+static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *laminar)
 {
     const struct budget *budget = st->options.budget;
 
     if (budget->max_bytes - budget->used_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
-        l->is_out_of_memory = false;
+        laminar->is_out_of_memory = false;
     } else {
         shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
     }
@@ -191,10 +192,10 @@ static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *l)
 
 /* ---- sending: from sources to LaminarDB peers ---- */
 
-static void remove_source(struct shuffle_laminar *l, struct shuffle_laminar_source *source)
+static void remove_source(struct shuffle_laminar *laminar, struct shuffle_laminar_source *source)
 {
     free_source(source);
-    *source = l->sources[--l->sources_count];
+    *source = laminar->sources[--laminar->sources_count];
 }
 
 static void fail_source(struct shuffle_streams *st, struct shuffle_laminar_source *source,
@@ -260,9 +261,10 @@ static void offer_record(struct shuffle_streams *st, struct shuffle_laminar_sour
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
-bool shuffle_laminar_fill_offer(struct shuffle_laminar *l, struct shuffle_streams_action *action)
+bool shuffle_laminar_fill_offer(
+        struct shuffle_laminar *laminar, struct shuffle_streams_action *action)
 {
-    const struct shuffle_laminar_source *source = shuffle_laminar_find(l, action->client);
+    const struct shuffle_laminar_source *source = shuffle_laminar_find(laminar, action->client);
 
     if (source == NULL) {
         return false;
@@ -306,29 +308,29 @@ static bool advance_source(struct shuffle_streams *st, struct shuffle_laminar_so
 /* Counts the offered record as sent. The pool now owns its block. */
 static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
 
     if (source->peer != source->offered_peer) {
         source->peer = source->offered_peer;
         source->peer_records = 0;
-        source->peer_since = l->stage.records_in;
+        source->peer_since = laminar->stage.records_in;
     }
     source->is_written = false;
     source->peer_records++;
     source->sent_records++;
     source->progress_ms = st->now_ms;
-    l->stage.records_in++;
-    l->stage.bytes_in += source->offered_bytes;
+    laminar->stage.records_in++;
+    laminar->stage.bytes_in += source->offered_bytes;
     source->offered_bytes = 0;
     source->offered = NULL;
 }
 
 /* Returns how many of the last `frames` frames on the link certainly came from this source. Any
  * frame that other sources have sent since its first one may be among them. */
-static uint64_t min_own_frames(const struct shuffle_laminar *l,
+static uint64_t min_own_frames(const struct shuffle_laminar *laminar,
         const struct shuffle_laminar_source *source, uint64_t frames)
 {
-    uint64_t since = l->stage.records_in - source->peer_since;
+    uint64_t since = laminar->stage.records_in - source->peer_since;
     uint64_t others = since - source->peer_records;
 
     frames = frames < since ? frames : since;
@@ -361,12 +363,12 @@ static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source 
 void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
     size_t i = 0;
 
-    while (i < l->sources_count) {
-        if (l->sources[i].peer == peer && l->sources[i].peer_records > 0) {
-            fail_lost(st, &l->sources[i], loss, text);
+    while (i < laminar->sources_count) {
+        if (laminar->sources[i].peer == peer && laminar->sources[i].peer_records > 0) {
+            fail_lost(st, &laminar->sources[i], loss, text);
         } else {
             i++;
         }
@@ -552,29 +554,29 @@ bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms
 
 void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_laminar *l = st->laminar;
-    struct shuffle_laminar_source *source = shuffle_laminar_find(l, client);
+    struct shuffle_laminar *laminar = st->laminar;
+    struct shuffle_laminar_source *source = shuffle_laminar_find(laminar, client);
 
     if (source != NULL) {
         st->at_most_once->laminar_source_lost(st, "a source of laminar on this node has left");
-        remove_source(l, source);
+        remove_source(laminar, source);
     }
 }
 
 void shuffle_laminar_flush(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
     size_t i = 0;
 
-    if (l->is_out_of_memory) {
-        check_memory(st, l);
+    if (laminar->is_out_of_memory) {
+        check_memory(st, laminar);
     }
-    if (l->waiting_bytes - l->held_bytes <= SHUFFLE_LAMINAR_WAITING_BYTES / 2 &&
-            !l->is_out_of_memory) {
-        set_paused(st, l, false);
+    if (laminar->waiting_bytes - laminar->held_bytes <= SHUFFLE_LAMINAR_WAITING_BYTES / 2 &&
+            !laminar->is_out_of_memory) {
+        set_paused(st, laminar, false);
     }
-    while (i < l->sources_count) {
-        if (!advance_source(st, &l->sources[i])) {
+    while (i < laminar->sources_count) {
+        if (!advance_source(st, &laminar->sources[i])) {
             i++;
         }
     }
@@ -582,9 +584,9 @@ void shuffle_laminar_flush(struct shuffle_streams *st)
 
 void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text)
 {
-    struct shuffle_laminar *l = st->laminar;
+    struct shuffle_laminar *laminar = st->laminar;
 
-    while (l->sources_count > 0) {
-        fail_source(st, &l->sources[0], code, text);
+    while (laminar->sources_count > 0) {
+        fail_source(st, &laminar->sources[0], code, text);
     }
 }

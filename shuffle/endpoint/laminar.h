@@ -105,7 +105,8 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client);
 
 /* Fills in a LAMINAR action with the record that its source offers. Returns false if the source is
  * gone. */
-bool shuffle_laminar_fill_offer(struct shuffle_laminar *l, struct shuffle_streams_action *action);
+bool shuffle_laminar_fill_offer(
+        struct shuffle_laminar *laminar, struct shuffle_streams_action *action);
 
 /* Resumes reading from peers if possible, and offers the sources' records again. Called in each
  * turn. */
@@ -120,15 +121,15 @@ void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
 
 /* Returns the entry of an incoming link, or NULL if it has none. */
 struct shuffle_laminar_link *shuffle_laminar_find_link(
-        const struct shuffle_laminar *l, uint32_t link);
+        const struct shuffle_laminar *laminar, uint32_t link);
 
 /* Returns the entry of an incoming link, and creates it if necessary. */
 struct shuffle_laminar_link *shuffle_laminar_link_of(
-        struct shuffle_laminar *l, uint32_t link, uint64_t peer);
+        struct shuffle_laminar *laminar, uint32_t link, uint64_t peer);
 
 /* Returns the queue for records that no link holds back. While the sink is still due its MARK, that
  * is the queue of records after the cut. */
-struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *l);
+struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *laminar);
 
 /* --- for the node --- */
 

@@ -130,7 +130,7 @@ void shuffle_named_fail(struct shuffle_streams *st)
 /* --- for the node --- */
 
 /* Grants the source its name, tells its program where to resume, and starts opening its streams. */
-static void continue_source(
+static void grant_name(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
     if (!source->name.is_granted) {
@@ -148,7 +148,7 @@ static void continue_source(
 }
 
 /* Fails a source whose name has been released or has passed to another source. */
-static void end_former(
+static void fail_former_holder(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
@@ -188,9 +188,9 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
             continue;
         }
         if (shuffle_name_has_same_source(&own, name)) {
-            continue_source(st, s, name);
+            grant_name(st, s, name);
         } else if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
-            end_former(st, s, name);
+            fail_former_holder(st, s, name);
         }
     }
     if (former->node != 0) {

@@ -233,7 +233,7 @@ static void resume_stream(struct shuffle_streams *st, uint32_t link,
 }
 
 /* Defers an OPEN, or refuses it if it cannot be kept. */
-static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
+static void defer_open(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
         struct bytes payload)
 {
     if (!add_deferred(st, link, peer, stream, payload)) {
@@ -243,7 +243,7 @@ static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint
 
 /* Dispatches an OPEN. It is deferred, resumes an existing stream, is answered with the result of a
  * stream that has ended, or starts a new stream. */
-static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+static void handle_open(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_open *open, struct bytes payload)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, open->stage);
@@ -252,7 +252,7 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
     struct shuffle_instream *in = find_resumed(st, open);
 
     if (mode->defers_open(st, peer, open)) {
-        defer(st, link, peer, open->stream, payload);
+        defer_open(st, link, peer, open->stream, payload);
         return;
     }
     if (in != NULL && in->sink != NULL) {
@@ -268,7 +268,7 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         }
         shuffle_instream_report_end(st, in, link);
     } else if (stage != NULL && mode->defers_new_stream(st, stage)) {
-        defer(st, link, peer, open->stream, payload);
+        defer_open(st, link, peer, open->stream, payload);
     } else {
         accept_stream(st, link, open);
     }
@@ -302,7 +302,7 @@ bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint
         return false;
     }
     shuffle_open_accept_note_generation(st, link, peer, open->source.generation);
-    handle(st, link, peer, open, payload);
+    handle_open(st, link, peer, open, payload);
     return true;
 }
 
@@ -318,7 +318,7 @@ void shuffle_open_accept_resume(struct shuffle_streams *st)
 
         assert(is_ok); /* The frame was validated when it arrived. */
         (void)is_ok;
-        handle(st, kept->link, kept->peer, &open, block_bytes(kept->payload));
+        handle_open(st, kept->link, kept->peer, &open, block_bytes(kept->payload));
     }
     shuffle_open_accept_close(&before);
 }

@@ -305,14 +305,14 @@ void shuffle_sink_declared_dead(
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
-void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over)
+void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_grace_over)
 {
     bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
                    sink->output.acked_records == sink->output.delivered_records &&
                    sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
                    shuffle_sink_is_fully_committed(sink);
 
-    if (is_over || is_idle) {
+    if (is_grace_over || is_idle) {
         fail_for_leaving(st, sink);
     }
 }
@@ -345,7 +345,7 @@ void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink
 }
 
 void shuffle_sink_fail_streams(
-        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_for_open)
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool fails_open_streams)
 {
     struct shuffle_instream *next;
 
@@ -354,7 +354,7 @@ void shuffle_sink_fail_streams(
         bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
 
         next = in->next;
-        if (in->acked_records == in->delivered_records && !(is_for_open && has_more)) {
+        if (in->acked_records == in->delivered_records && !(fails_open_streams && has_more)) {
             continue;
         }
         if (in->link != 0) {

@@ -50,10 +50,10 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a worker of an at-most-once sink has exited. Fails the streams with unacknowledged
- * records, which may have gone to that worker. If `is_for_open` is set, also fails the streams that
- * may bring more records. The sink keeps running. */
+ * records, which may have gone to that worker. If `fails_open_streams` is set, it also fails the
+ * streams that may bring more records. The sink keeps running. */
 void shuffle_sink_fail_streams(
-        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_for_open);
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool fails_open_streams);
 
 /* Returns the sink to GATHERING, unless its run is over. The sink must have no open stream. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink);
@@ -113,9 +113,8 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink);
  * time has passed. */
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Called while the node is leaving. Fails the sink if it is idle, or if `is_over` says that the
- * grace period has passed. */
-void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over);
+/* Called while the node is leaving. Fails the sink if it is idle, or if `is_grace_over` is set. */
+void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_grace_over);
 
 /* Frees the sink and its streams. Sends nothing. */
 void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink);

@@ -14,7 +14,7 @@
 #include "shuffle/state/placement.h"
 
 /* Returns a stream of the sink that is not lost, or NULL. */
-static const struct shuffle_instream *any_open(const struct shuffle_sink *sink)
+static const struct shuffle_instream *find_live_stream(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
@@ -59,7 +59,7 @@ static bool is_without_dead_sinks(const struct shuffle_streams *st, const struct
 
 struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink)
 {
-    return any_open(sink) != NULL || sink->placement.adopted_epoch != 0
+    return find_live_stream(sink) != NULL || sink->placement.adopted_epoch != 0
                    ? shuffle_sink_placement(sink)
                    : (struct shuffle_wire_sinks){0};
 }
@@ -68,7 +68,7 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
         const struct shuffle_wire_open *open)
 {
     assert(!sink->mode->is_placed_by_epochs);
-    if (any_open(sink) != NULL) {
+    if (find_live_stream(sink) != NULL) {
         if (sink->placement.id == open->placement_id) {
             return true;
         }

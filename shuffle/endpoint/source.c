@@ -119,7 +119,7 @@ static void notify_summary(struct shuffle_streams *st, const struct shuffle_sour
     shuffle_actions_push(&st->actions, &action, bytes_of(rows, action.rows_count * sizeof(*rows)));
 }
 
-static uint64_t acked_records(const struct shuffle_source *source)
+static uint64_t total_confirmed_records(const struct shuffle_source *source)
 {
     uint64_t acked = 0;
 
@@ -144,9 +144,9 @@ static void end_failed(struct shuffle_streams *st, struct shuffle_source *source
             shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
         }
     }
-    source->stage->lost_records += source->input.records - acked_records(source);
+    source->stage->lost_records += source->input.records - total_confirmed_records(source);
     notify_summary(st, source);
-    shuffle_notify_fail(st, source->program.client, acked_records(source), code, text);
+    shuffle_notify_fail(st, source->program.client, total_confirmed_records(source), code, text);
     shuffle_notify_close(st, source->program.client);
     detach_source(st, source);
 }
@@ -167,7 +167,7 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
         uint64_t records)
 {
     bool is_all = culprit == NULL;
-    uint64_t acked = is_all ? acked_records(source) : confirmed_records(culprit);
+    uint64_t acked = is_all ? total_confirmed_records(source) : confirmed_records(culprit);
     char lost[SHUFFLE_COUNT_BYTES];
     char all[SHUFFLE_COUNT_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
@@ -295,7 +295,8 @@ void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *so
     shuffle_source_abandon(st, source);
 }
 
-void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *source, bool is_over)
+void shuffle_source_drain(
+        struct shuffle_streams *st, struct shuffle_source *source, bool is_grace_over)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
@@ -304,7 +305,7 @@ void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *sou
         shuffle_source_abandon(st, source);
         return;
     }
-    if (is_over) {
+    if (is_grace_over) {
         (void)snprintf(reason, sizeof(reason), "node %llu is shutting down",
                 (unsigned long long)st->options.id);
         fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason, source->input.records);

@@ -63,9 +63,10 @@ bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_sourc
  * have published them, or after a timeout. If its input was abandoned, it fails at once. */
 void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Called while the node is leaving. A source that is not established is refused at once, and any
- * other fails when `is_over` says that the grace period has passed. */
-void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *source, bool is_over);
+/* Called while the node is leaving. A source that is not established is refused at once, and an
+ * established source fails once `is_grace_over` is set. */
+void shuffle_source_drain(
+        struct shuffle_streams *st, struct shuffle_source *source, bool is_grace_over);
 
 /* Frees the source. Sends nothing. */
 void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source);

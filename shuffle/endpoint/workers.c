@@ -91,14 +91,14 @@ void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink
     sink->workers = NULL;
 }
 
-static size_t expected_of(const struct shuffle_sink *sink)
+static size_t expected_workers(const struct shuffle_sink *sink)
 {
     return sink->workers == NULL ? 1 : sink->workers->expected;
 }
 
 static size_t count_max(const struct shuffle_sink *sink)
 {
-    return expected_of(sink) > 1 ? expected_of(sink) : SHUFFLE_WORKERS_MAX;
+    return expected_workers(sink) > 1 ? expected_workers(sink) : SHUFFLE_WORKERS_MAX;
 }
 
 const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
@@ -119,7 +119,7 @@ const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
         (void)snprintf(text, text_bytes,
                 "node %llu already has a sink of %s, which is writing its last records", node,
                 stage);
-    } else if (shuffle_attach_workers(attach) != expected_of(sink)) {
+    } else if (shuffle_attach_workers(attach) != expected_workers(sink)) {
         (void)snprintf(text, text_bytes,
                 "the other sinks of %s on node %llu expect a different number of workers; use the "
                 "same for all",
@@ -339,7 +339,7 @@ void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client)
 /* ---- frames from the workers ---- */
 
 /* Records an acknowledgement. Returns false if it exceeds what the worker was sent. */
-static bool acked(struct shuffle_worker *worker, uint64_t records)
+static bool note_ack(struct shuffle_worker *worker, uint64_t records)
 {
     if (records > worker->delivered_records) {
         return false;
@@ -350,13 +350,13 @@ static bool acked(struct shuffle_worker *worker, uint64_t records)
     return true;
 }
 
-static bool granted(struct shuffle_streams *st, struct shuffle_worker *worker,
+static bool handle_grant(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_grant *grant)
 {
     if (grant->limit > worker->credit_limit) {
         worker->credit_limit = grant->limit;
     }
-    if (!acked(worker, grant->taken)) {
+    if (!note_ack(worker, grant->taken)) {
         return false;
     }
     worker->record_max = grant->record_max;
@@ -365,7 +365,7 @@ static bool granted(struct shuffle_streams *st, struct shuffle_worker *worker,
 }
 
 /* True if every worker has echoed the oldest mark that the sink is waiting for. */
-static bool is_mark_returned(const struct shuffle_sink *sink)
+static bool is_mark_echoed_by_all(const struct shuffle_sink *sink)
 {
     const struct shuffle_workers *all = sink->workers;
 
@@ -380,17 +380,17 @@ static bool is_mark_returned(const struct shuffle_sink *sink)
 /* Reports to the sink the marks that all workers have echoed. */
 static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    while (is_mark_returned(sink)) {
+    while (is_mark_echoed_by_all(sink)) {
         const struct shuffle_wire_mark first = sink->cut.echoes.marks[0];
 
         (void)shuffle_sink_echoed(st, sink, &first);
     }
 }
 
-static bool echoed(struct shuffle_streams *st, struct shuffle_worker *worker,
+static bool handle_echo(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_pending_echoes_match(&worker->echoes, mark) || !acked(worker, mark->next)) {
+    if (!shuffle_pending_echoes_match(&worker->echoes, mark) || !note_ack(worker, mark->next)) {
         return false;
     }
     shuffle_shares_grant(st, worker->sink);
@@ -414,7 +414,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
     struct shuffle_sink *sink = worker->sink;
     size_t shares = sink->workers->active_count - (worker->is_active ? 1 : 0);
     bool has_unacked = worker->acked_records < worker->delivered_records;
-    bool is_fixed = expected_of(sink) > 1 && sink->state != SHUFFLE_SINK_END_SENT;
+    bool is_fixed = expected_workers(sink) > 1 && sink->state != SHUFFLE_SINK_END_SENT;
 
     free_worker(st, worker);
     if (!sink->mode->retains_records && (has_unacked || is_fixed)) {
@@ -433,7 +433,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
     st->must_recheck = true;
 }
 
-static bool done(struct shuffle_streams *st, struct shuffle_worker *worker,
+static bool handle_done(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_done *frame)
 {
     if (worker->sink->state != SHUFFLE_SINK_END_SENT || frame->taken != worker->delivered_records) {
@@ -454,11 +454,11 @@ bool shuffle_worker_receive(struct shuffle_streams *st, struct shuffle_worker *w
     shuffle_programs_wake_sink(st, worker->sink);
     switch (tag) {
     case SHUFFLE_TAG_GRANT:
-        return granted(st, worker, &frame->grant);
+        return handle_grant(st, worker, &frame->grant);
     case SHUFFLE_TAG_MARK:
-        return echoed(st, worker, &frame->mark);
+        return handle_echo(st, worker, &frame->mark);
     case SHUFFLE_TAG_DONE:
-        return done(st, worker, &frame->done);
+        return handle_done(st, worker, &frame->done);
     case SHUFFLE_TAG_FAIL:
         shuffle_worker_gone(st, worker);
         shuffle_notify_close(st, client);

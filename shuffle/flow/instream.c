@@ -138,7 +138,7 @@ void shuffle_instream_settle(struct shuffle_instream *in)
 }
 
 /* True if the stream is open and its remaining credit covers `bytes`. */
-static bool is_allowed(const struct shuffle_instream *in, size_t bytes)
+static bool fits_credit(const struct shuffle_instream *in, size_t bytes)
 {
     return in->state == SHUFFLE_IN_OPEN && bytes <= in->credit_limit - in->received_bytes;
 }
@@ -146,20 +146,20 @@ static bool is_allowed(const struct shuffle_instream *in, size_t bytes)
 bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_data *data)
 {
-    struct shuffle_window_intake t;
+    struct shuffle_window_intake intake;
     size_t length = data->records.size + SHUFFLE_DATA_HEAD_BYTES + 1;
 
     if (data->first != in->received_records || data->records.size == 0 ||
-            !is_allowed(in, data->records.size)) {
+            !fits_credit(in, data->records.size)) {
         return false;
     }
     if (in->received_records == 0) {
         in->sink->mode->first_records(st, in);
     }
-    shuffle_window_copy(st, in, data->records, &t);
+    shuffle_window_copy(st, in, data->records, &intake);
     /* The records before a malformed one are accepted. */
-    in->received_records += t.count;
-    in->received_bytes += t.bytes;
+    in->received_records += intake.count;
+    in->received_bytes += intake.bytes;
     in->got_data = true;
     if (in->has_end && in->received_records > in->total_records) {
         in->has_end = false; /* MARK DRAIN had counted fewer records */
@@ -167,8 +167,8 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
         return false;
     }
     shuffle_instream_settle(in);
-    return !t.records.failed && !t.is_out_of_memory &&
-           (t.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
+    return !intake.records.failed && !intake.is_out_of_memory &&
+           (intake.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
 }
 
 void shuffle_instream_block(
@@ -185,7 +185,7 @@ void shuffle_instream_block(
         block_free(block);
         return;
     }
-    assert(is_allowed(in, block->size));
+    assert(fits_credit(in, block->size));
     in->received_records += block->records;
     in->received_bytes += block->size;
     in->waiting_bytes += block->size;

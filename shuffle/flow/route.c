@@ -30,7 +30,8 @@ static inline bool reserve_in_frame(
 }
 
 /* Appends `count` records to the stream's current frame, which must have room for them. */
-static inline void forward(struct shuffle_outstream *out, struct bytes records, uint32_t count)
+static inline void append_to_frame(
+        struct shuffle_outstream *out, struct bytes records, uint32_t count)
 {
     memcpy(out->at, records.data, records.size);
     out->at += records.size;
@@ -54,7 +55,7 @@ static void route_to_one(
         uint32_t count = shuffle_records_skip(records, UINT64_MAX, (size_t)(out->end - out->at));
         struct bytes run = bytes_of(start, (size_t)(records->at - start));
 
-        forward(out, run, count);
+        append_to_frame(out, run, count);
         source->stage->records_in += count;
         source->stage->bytes_in += run.size;
         next = *records;
@@ -94,7 +95,7 @@ __attribute__((always_inline)) static inline void route_all(struct shuffle_strea
             records->at = at; /* Step back, so that this record is read again later. */
             break;
         }
-        forward(out, onward, 1);
+        append_to_frame(out, onward, 1);
         routed++;
         bytes += record.whole.size;
         at = records->at;
@@ -218,7 +219,7 @@ static bool is_held(const struct shuffle_source *source)
 }
 
 /* True if the sink of any open stream has asked the source to pause. */
-static bool find_paused(const struct shuffle_source *source)
+static bool has_paused_stream(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i]->is_paused && source->streams[i]->state == SHUFFLE_OUT_OPEN) {
@@ -413,7 +414,7 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
             return;
         }
     }
-    source->input.is_paused = source->input.is_paused && find_paused(source);
+    source->input.is_paused = source->input.is_paused && has_paused_stream(source);
     if (!source->input.is_paused && source->spill.routed_bytes < shuffle_route_end(source)) {
         route_spill(st, source);
     }
@@ -455,8 +456,8 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
 
 /* Routes the records of a frame or adds them to the spill, and counts them as read. Returns false
  * if a record is malformed. */
-static bool accept(struct shuffle_streams *st, struct shuffle_source *source, struct bytes bytes,
-        struct block **own)
+static bool accept_records(struct shuffle_streams *st, struct shuffle_source *source,
+        struct bytes bytes, struct block **own)
 {
     struct shuffle_records records = records_of(source, bytes);
     uint64_t before = source->stage->records_in;
@@ -481,7 +482,7 @@ bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *sourc
     uint64_t before = source->input.records;
 
     if (data->first != before || data->records.size == 0 || shuffle_source_has_read_all(source) ||
-            !accept(st, source, data->records, own)) {
+            !accept_records(st, source, data->records, own)) {
         return false;
     }
     source->input.has_more = is_full(data->records.size, source->input.records - before);

@@ -165,7 +165,7 @@ void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t a
 
 /* No budget counts the unused part of a block, so a small amount of data is copied into a smaller
  * block. */
-static struct block *right_size(struct block_pool *pool, struct block *block)
+static struct block *shrink_if_sparse(struct block_pool *pool, struct block *block)
 {
     return block->capacity <= BLOCK_CLASS_MIN_BYTES
                    ? block
@@ -179,7 +179,7 @@ void shuffle_notify_records(
     struct writer w = writer_of(head, sizeof(head));
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_BLOCK, .client = client};
 
-    block = right_size(&st->windows, block);
+    block = shrink_if_sparse(&st->windows, block);
     shuffle_wire_encode_data_head(&w, 0, first);
     block_prepend(block, writer_bytes(&w));
     block_frame(block, SHUFFLE_TAG_DATA);
@@ -256,9 +256,9 @@ const char *shuffle_nodes_text(
     size_t at = (size_t)snprintf(text, SHUFFLE_MESSAGE_BYTES, "node%s ", count == 1 ? "" : "s");
 
     for (size_t i = 0; i < named; i++) {
-        const char *glue = i == 0 ? "" : i + 1 == named && named == count ? " and " : ", ";
+        const char *separator = i == 0 ? "" : i + 1 == named && named == count ? " and " : ", ";
 
-        at += (size_t)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, "%s%llu", glue,
+        at += (size_t)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, "%s%llu", separator,
                 (unsigned long long)shuffle_wire_sink_at(sinks, i).node);
     }
     if (named < count) {

@@ -14,16 +14,16 @@ static struct shuffle_delivery *delivery_at(struct shuffle_sink *sink, size_t in
     return &sink->deliveries.items[(sink->deliveries.head + index) % SHUFFLE_DELIVERIES_MAX];
 }
 
-static struct shuffle_delivery *latest_of(struct shuffle_sink *sink)
+static struct shuffle_delivery *latest_delivery(struct shuffle_sink *sink)
 {
     return delivery_at(sink, sink->deliveries.count - 1);
 }
 
 /* True if the stream's next delivery can be merged into the sink's latest delivery. */
-static bool joins(struct shuffle_sink *sink, const struct shuffle_instream *in)
+static bool can_merge_delivery(struct shuffle_sink *sink, const struct shuffle_instream *in)
 {
-    return sink->deliveries.count > 0 && latest_of(sink)->in == in &&
-           latest_of(sink)->bytes < SHUFFLE_DELIVERY_BYTES;
+    return sink->deliveries.count > 0 && latest_delivery(sink)->in == in &&
+           latest_delivery(sink)->bytes < SHUFFLE_DELIVERY_BYTES;
 }
 
 void shuffle_sink_add(
@@ -99,20 +99,20 @@ void shuffle_sink_set_turn(struct shuffle_sink *sink, struct shuffle_instream *i
 
 bool shuffle_sink_can_deliver(struct shuffle_sink *sink, const struct shuffle_instream *in)
 {
-    return sink->deliveries.count < SHUFFLE_DELIVERIES_MAX || joins(sink, in);
+    return sink->deliveries.count < SHUFFLE_DELIVERIES_MAX || can_merge_delivery(sink, in);
 }
 
 void shuffle_sink_add_delivery(
         struct shuffle_sink *sink, struct shuffle_instream *in, uint64_t records, size_t bytes)
 {
-    if (!joins(sink, in)) {
+    if (!can_merge_delivery(sink, in)) {
         assert(sink->deliveries.count < SHUFFLE_DELIVERIES_MAX);
         sink->deliveries.count++;
-        *latest_of(sink) = (struct shuffle_delivery){.in = in};
+        *latest_delivery(sink) = (struct shuffle_delivery){.in = in};
     }
     in->delivered_records += records;
-    latest_of(sink)->records += records;
-    latest_of(sink)->bytes += bytes;
+    latest_delivery(sink)->records += records;
+    latest_delivery(sink)->bytes += bytes;
 }
 
 void shuffle_sink_ack_deliveries(

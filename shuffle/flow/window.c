@@ -48,7 +48,7 @@ static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
 }
 
 /* Releases the memory that was reserved for large records, except for `left` bytes. */
-static void return_extra(struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
+static void release_extra(struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
 {
     if (in->extra_bytes > left) {
         budget_release(in->extra_budget, in->extra_bytes - left);
@@ -94,7 +94,7 @@ void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *
 
 void shuffle_window_shrink(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    return_extra(st, in, extra_for(in, in->credit_limit));
+    release_extra(st, in, extra_for(in, in->credit_limit));
 }
 
 void shuffle_window_drop(struct shuffle_instream *in)
@@ -106,7 +106,7 @@ void shuffle_window_drop(struct shuffle_instream *in)
 
 void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    return_extra(st, in, 0);
+    release_extra(st, in, 0);
     budget_release(in->budget, in->reserved_bytes);
     in->reserved_bytes = 0;
     block_list_free(&in->waiting);
@@ -203,14 +203,14 @@ static struct block *tail_with_room(
 }
 
 /* Copies the records unchanged, as many at a time as fit the block. */
-static void copy_as_is(
-        struct shuffle_streams *st, struct shuffle_instream *in, struct shuffle_window_intake *t)
+static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct shuffle_window_intake *intake)
 {
-    struct shuffle_records next = t->records;
+    struct shuffle_records next = intake->records;
     struct shuffle_record record;
 
     while (shuffle_records_next(&next, &record)) {
-        const uint8_t *start = t->records.at;
+        const uint8_t *start = intake->records.at;
         size_t size = (size_t)(next.at - start);
         size_t rest = (size_t)(next.end - start);
         struct block *tail = tail_with_room(st, in, size, rest);
@@ -218,37 +218,37 @@ static void copy_as_is(
         struct bytes run;
 
         if (tail == NULL) {
-            t->is_out_of_memory = true;
+            intake->is_out_of_memory = true;
             return;
         }
         count = shuffle_records_skip(
-                &t->records, UINT64_MAX, size > room_in(tail) ? size : room_in(tail));
-        run = bytes_of(start, (size_t)(t->records.at - start));
+                &intake->records, UINT64_MAX, size > room_in(tail) ? size : room_in(tail));
+        run = bytes_of(start, (size_t)(intake->records.at - start));
         block_append(tail, run);
         tail->records += count;
         in->waiting_bytes += run.size;
-        t->count += count;
-        t->bytes += run.size;
-        next = t->records;
+        intake->count += count;
+        intake->bytes += run.size;
+        next = intake->records;
     }
-    t->records.failed = next.failed;
+    intake->records.failed = next.failed;
 }
 
 /* Copies records of format 2 or 4 as records of format 1. */
-static void copy_without_keys(
-        struct shuffle_streams *st, struct shuffle_instream *in, struct shuffle_window_intake *t)
+static void copy_without_keys(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct shuffle_window_intake *intake)
 {
     size_t head_bytes = shuffle_record_head_bytes(in->format);
     struct shuffle_record record;
 
-    while (shuffle_records_next(&t->records, &record)) {
+    while (shuffle_records_next(&intake->records, &record)) {
         size_t size = SHUFFLE_WHOLE_HEAD_BYTES + record.body.size;
-        size_t rest = size + (size_t)(t->records.end - t->records.at);
+        size_t rest = size + (size_t)(intake->records.end - intake->records.at);
         struct block *tail = tail_with_room(st, in, size, rest);
         struct writer w;
 
         if (tail == NULL) {
-            t->is_out_of_memory = true;
+            intake->is_out_of_memory = true;
             return;
         }
         w = writer_of(block_end(tail), block_room(tail));
@@ -257,12 +257,12 @@ static void copy_without_keys(
         block_grow(tail, w.size);
         tail->records++;
         in->waiting_bytes += size;
-        t->count++;
-        t->bytes += head_bytes + record.body.size;
+        intake->count++;
+        intake->bytes += head_bytes + record.body.size;
     }
 }
 
-static size_t largest(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static size_t largest_record(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     uint32_t large = shuffle_window_record_max(st, sink);
 
@@ -270,14 +270,14 @@ static size_t largest(const struct shuffle_streams *st, const struct shuffle_sin
 }
 
 void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in,
-        struct bytes records, struct shuffle_window_intake *t)
+        struct bytes records, struct shuffle_window_intake *intake)
 {
-    *t = (struct shuffle_window_intake){
-            .records = shuffle_records_of(records, in->format, largest(st, in->sink))};
+    *intake = (struct shuffle_window_intake){
+            .records = shuffle_records_of(records, in->format, largest_record(st, in->sink))};
     if (in->format == shuffle_window_format(in)) {
-        copy_as_is(st, in, t);
+        copy_as_is(st, in, intake);
     } else {
-        copy_without_keys(st, in, t);
+        copy_without_keys(st, in, intake);
     }
 }
 

@@ -62,7 +62,7 @@ struct shuffle_window_intake {
 
 /* Copies records into the window, and stops at the first malformed one. */
 void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in,
-        struct bytes records, struct shuffle_window_intake *t);
+        struct bytes records, struct shuffle_window_intake *intake);
 
 /* From now on the window keeps records as the source has sent them, with their keys. */
 void shuffle_window_keep_keys(struct shuffle_instream *in);

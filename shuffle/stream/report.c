@@ -96,10 +96,10 @@ static size_t count_sinks(const struct shuffle_stage *stage)
 
 /* Adds the figures of the stage `laminar` to `info`. Returns false if the stage has never been
  * used. */
-static bool add_laminar(const struct shuffle_laminar *l, struct shuffle_stage_info *info)
+static bool add_laminar(const struct shuffle_laminar *laminar, struct shuffle_stage_info *info)
 {
-    info->sources = l->sources_count;
-    info->waiting_bytes = l->waiting_bytes;
+    info->sources = laminar->sources_count;
+    info->waiting_bytes = laminar->waiting_bytes;
     return info->sources > 0 || info->sinks > 0 || info->records_in > 0 || info->records_out > 0 ||
            info->waiting_bytes > 0;
 }

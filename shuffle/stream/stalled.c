@@ -199,18 +199,18 @@ static void update_sink(
 
 static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *found)
 {
-    const struct shuffle_laminar *l = st->laminar;
+    const struct shuffle_laminar *laminar = st->laminar;
 
-    if (l->is_paused && l->stage.sink == NULL) {
-        add_wait(st, found, &l->stage,
+    if (laminar->is_paused && laminar->stage.sink == NULL) {
+        add_wait(st, found, &laminar->stage,
                 (struct shuffle_wait_reason){SHUFFLE_WAIT_BUFFER_FULL, st->options.id});
     }
-    for (size_t i = 0; i < l->sources_count; i++) {
-        const struct shuffle_laminar_source *source = &l->sources[i];
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        const struct shuffle_laminar_source *source = &laminar->sources[i];
         bool is_offering = source->offered_bytes > 0;
 
         if ((is_offering || source->is_drained) && is_stalled_since(st, source->progress_ms)) {
-            add_wait(st, found, &l->stage,
+            add_wait(st, found, &laminar->stage,
                     (struct shuffle_wait_reason){SHUFFLE_WAIT_PEER_NOT_ACCEPTING,
                             is_offering ? source->offered_peer : source->peer});
         }

@@ -278,18 +278,18 @@ static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_str
 
 /* ---- turns and time ---- */
 
-static void drain_clients(struct shuffle_streams *st, bool is_over)
+static void drain_clients(struct shuffle_streams *st, bool is_grace_over)
 {
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;
-        shuffle_source_drain(st, s, is_over);
+        shuffle_source_drain(st, s, is_grace_over);
     }
     for (struct shuffle_sink *s = st->sinks; s != NULL; s = next) {
         next = s->next;
-        shuffle_sink_drain(st, s, is_over);
+        shuffle_sink_drain(st, s, is_grace_over);
     }
 }
 
@@ -384,7 +384,7 @@ uint64_t shuffle_streams_deadline_ms(const struct shuffle_streams *st)
 }
 
 /* True if the action sends a frame from this node to itself. */
-static bool is_own(const struct shuffle_streams_action *action)
+static bool is_to_self(const struct shuffle_streams_action *action)
 {
     return (action->type == SHUFFLE_STREAMS_FRAME || action->type == SHUFFLE_STREAMS_BLOCK) &&
            action->link >= SHUFFLE_LINK_SELF_BACK;
@@ -394,7 +394,7 @@ bool shuffle_streams_next(struct shuffle_streams *st, struct shuffle_streams_act
 {
     for (;;) {
         if (shuffle_actions_pop(&st->actions, action)) {
-            if (is_own(action)) {
+            if (is_to_self(action)) {
                 deliver_to_self(st, action);
             } else if (action->type != SHUFFLE_STREAMS_LAMINAR ||
                        shuffle_laminar_fill_offer(st->laminar, action)) {

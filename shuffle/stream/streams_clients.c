@@ -20,7 +20,7 @@
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 
-static size_t count_committing(const struct shuffle_streams *st)
+static size_t count_exactly_once_sinks(const struct shuffle_streams *st)
 {
     size_t count = 0;
 
@@ -106,7 +106,8 @@ static const char *refusal_reason(const struct shuffle_streams *st,
             attach->format != SHUFFLE_FORMAT_WHOLE) {
         return "a sink that shares its stage with other workers must use record format 1";
     }
-    if (adds_exactly_once_sink(st, attach) && count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
+    if (adds_exactly_once_sink(st, attach) &&
+            count_exactly_once_sinks(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
                 "this node is at its limit of %d exactly-once sinks; stop one first, or use "
                 "another node",
