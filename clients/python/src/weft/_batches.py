@@ -1,4 +1,5 @@
-"""Batches of a stage, and the thread that writes them."""
+"""Exactly-once delivery in batches: the iterator that the program uses, and the background thread
+that writes the batch files."""
 
 from __future__ import annotations
 
@@ -22,46 +23,46 @@ from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
                         WeftError)
 
-PAUSE_S = 0.1  # between two attempts
-SETTLE_S = 0.5  # between two requests for the same outcome
-ANSWER_S = 0.2  # for an answer, while the sink waits
-BEGIN_S = 2.0  # for the first answer
-JOIN_S = 10.0  # for a node that does not know the latest epoch
-REFUSED_S = 10.0  # until a refusal is an error: the node may be ending
-LOCK_S = 5.0  # for a program that is ending
-FULL_S = 1.0  # the first pause for a full disk
+PAUSE_S = 0.1  # The pause before an operation is retried.
+SETTLE_S = 0.5  # The pause between two requests for the same outcome.
+ANSWER_S = 0.2  # The timeout of a request during which the sink reads no records.
+BEGIN_S = 2.0  # The timeout of the requests that are made before a sink attaches.
+JOIN_S = 10.0  # How long to wait for the node to learn the latest epoch.
+REFUSED_S = 10.0  # How long to retry after a refusal, because the node may be shutting down.
+LOCK_S = 5.0  # How long to wait for an exiting program to unlock the directory.
+FULL_S = 1.0  # The first pause after the disk was found to be full.
 FULL_MAX_S = 30.0
-MAX_BYTES = 4 << 30  # of the directory, by default
+MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
 
 
 class Batch:
-    """The records of one committed epoch, which is its `number`.
+    """The records of one committed epoch. `number` is the number of that epoch.
 
-    It can be read several times, until the loop asks for the next one."""
+    A batch can be read any number of times until the program requests the next batch."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
         self._paths = paths
 
     def __iter__(self) -> Iterator[bytes]:
-        """The records, as they were sent."""
+        """Yields the records exactly as they were sent."""
         for path in self._paths:
             parts = read_parts(path)
             next(parts)
             yield from parts
 
     def text(self, encoding: str = "utf-8") -> Iterator[str]:
-        """The records as text, for `csv.reader`."""
+        """Yields the records as text, which suits `csv.reader`."""
         return (record.decode(encoding) for record in self)
 
     def table(self, encoding: str = "utf-8") -> Iterator[str]:
-        """The same behind the header of CSV records, for `csv.DictReader`."""
+        """Yields the CSV header and then the records as text, which suits `csv.DictReader`."""
         yield self.header.decode(encoding)
         yield from self.text(encoding)
 
     @property
     def header(self) -> bytes:
-        """Of the CSV records that `weft send --csv` has sent; otherwise empty."""
+        """The CSV header that `weft send --csv` has sent, or empty bytes if there is none."""
         header = next(read_parts(self._paths[0]))
         return header[len(BOM_UTF8):] if header.startswith(BOM_UTF8) else header
 
@@ -76,11 +77,12 @@ class _AtLimit(Exception):
 
 class _Steps(_steps.SinkSteps):
     def check_lost(self) -> None:
-        """The program learns it after the last batch."""
+        """Does nothing, because BatchSink reports lost sources after the last batch."""
 
 
 class _Status:
-    """A text that `weft info` shows until it is closed. It is only a report: nothing fails."""
+    """A status text that `weft info` shows until this object is closed. The text is only
+    informative, so errors are ignored."""
 
     def __init__(self, path: str, stage: str, text: str) -> None:
         self._path = path
@@ -98,11 +100,11 @@ class _Status:
         return {}
 
     def ended(self) -> int:
-        """The sources that the next sink of the stage must not wait for."""
+        """Returns the number of ended sources, for which the next sink must not wait."""
         return int(self._answer(BEGIN_S).get("ended", 0))
 
     def keep(self) -> None:
-        """A node that has restarted gets the text again."""
+        """Sends the text again if the node has restarted."""
         self._answer(0)
 
     def close(self) -> None:
@@ -112,26 +114,27 @@ class _Status:
 
 
 class BatchSink:
-    """A thread with a committing sink, which writes the directory of batches.
+    """A background thread that runs a committing sink and writes the batch directory.
 
-    It waits for a node that restarts, and attaches again if the node leaves out the sink. What
-    it cannot repair ends it; the program reads the batches that are there before it learns of
-    that. `on_change` is called in the thread when there is a new batch, or no further one.
+    The thread waits for a node that restarts, and attaches again if the node leaves out the sink.
+    After an unrecoverable error it exits, and the program reads the existing batches before it sees
+    the error. The thread calls `on_change` when there is a new batch, and when it exits.
 
     At `max_bytes` the sink detaches until the program has removed half of the batches. On a full
-    disk it does the same, and also tries again after growing pauses."""
+    disk it does the same, and also retries after growing pauses."""
 
     def __init__(self, path: str, stage: str, directory: str, after: int, sources: int,
                  max_bytes: int) -> None:
-        SinkStream(stage, sources, None, None)  # checks them
+        SinkStream(stage, sources, None, None)  # This only validates the arguments.
         for name, value, least in (("after", after, 0), ("max_bytes", max_bytes, 1)):
             if not isinstance(value, int):
                 raise TypeError(f"{name} is {value!r}, and must be an int")
             if value < least:
                 raise ValueError(f"{name} is {value}, and must be {least} or more")
         self._max_bytes = max_bytes
-        self._full_s = 0.0  # the latest pause for a full disk; 0 = none since a batch
-        self._may_be_over = False  # a commit is being handled, with which the input may end
+        self._full_s = 0.0  # The latest pause for a full disk. A new batch resets it to 0.
+        # True while the thread handles a commit, which may be the last commit of the input.
+        self._may_be_over = False
         self.lost: list[str] = []
         self.on_change: Callable[[], None] = lambda: None
         self.has_ended = False  # the program has read all batches
@@ -140,13 +143,13 @@ class BatchSink:
         self._error: Optional[BaseException] = None
         self._waits_for = "reading the batch directory"
         self._taken = after  # the number of the latest batch that the program has
-        self._records = 0  # that are in files, in all
+        self._records = 0  # The total number of records written to files.
         self._path = path
         self._stage = stage
         self._directory_path = os.path.abspath(directory)
         self._sources = sources
-        self._ended = 0  # of them, without a name, when the sink last detached
-        self._can_share = False  # the node takes several such programs
+        self._ended = 0  # The number of unnamed sources that had ended when the sink last detached.
+        self._can_share = False  # The node lets several programs share a committing sink.
         self._directory: Optional[Directory] = None
         self._writer: Optional[Writer] = None
         self._known: list[File] = []  # committed files that the program has not opened
@@ -155,7 +158,7 @@ class BatchSink:
         self._columns = ""
         self._steps: Optional[_Steps] = None
         self._refused_since: Optional[float] = None
-        self._since: Optional[int] = None  # the epoch behind which the run began
+        self._since: Optional[int] = None  # The epoch after which the run began.
         self._closing = threading.Event()
         left_to_parent.add(self)
         self._thread = threading.Thread(target=self._run, name="weft-batches", daemon=True)
@@ -171,15 +174,16 @@ class BatchSink:
             raise WeftError("these batches are closed")
 
     def count(self) -> None:
-        """The batch before is counted."""
+        """Removes the previous batch, which the program has finished processing."""
         if self._in_hand and self._directory is not None:
             self._directory.remove(self._in_hand)
             self._in_hand = []
 
     def next(self) -> Optional[Batch]:
-        """The next batch. None if there is none yet, or `has_ended` is true. Raises what has ended
-        the thread, or the loss of a source."""
-        is_over = self._is_over  # no batch follows
+        """Returns the next batch, or None if there is none yet or the input has ended, in which
+        case `has_ended` is set. After the last batch, raises StreamError if the thread has failed
+        or a source was lost."""
+        is_over = self._is_over  # Read this first, so that the thread's last batch is not missed.
         self.check()
         batch = self._take()
         if batch is None and is_over:
@@ -216,7 +220,7 @@ class BatchSink:
         return Batch(number, list(map(directory.final_path, self._in_hand)))
 
     def close(self, waits: bool = True) -> None:
-        """Ends the thread. The latest batch stays in the directory."""
+        """Stops the thread. The latest batch stays in the directory."""
         self._closing.set()
         steps = self._steps
         if steps is not None:
@@ -227,7 +231,8 @@ class BatchSink:
             self.release()
 
     def leave_to_parent(self) -> None:
-        """A copy of the lock in a child would outlive its program."""
+        """Closes the directory in a forked child, which would otherwise keep it locked after the
+        parent has exited."""
         self._is_of_parent = True
         with contextlib.suppress(OSError):
             self.release()
@@ -290,7 +295,8 @@ class BatchSink:
         self.on_change()
 
     def _refused(self, reason: str) -> None:
-        """The node may accept the sink later: it is restarting, or another program is ending."""
+        """Pauses after a refusal, and raises WeftError once refusals have lasted for REFUSED_S. The
+        node may be restarting, or another program may be about to exit."""
         now = time.monotonic()
         if self._refused_since is None:
             self._refused_since = now
@@ -315,7 +321,8 @@ class BatchSink:
         return "forgotten" if is_forgotten else state
 
     def _begin(self, directory: Directory, writer: Writer) -> bool:
-        """Asks the node for its id. False if it cannot have the sink now."""
+        """Asks the node for its id, checks the commit history, and begins a run. Returns False if
+        the sink cannot attach yet."""
         try:
             answer = self._ask(0, 0, BEGIN_S)
         except NoNodeError as error:
@@ -326,7 +333,7 @@ class BatchSink:
         except (WeftError, TimeoutError) as error:
             self._refused(str(error))
             return False
-        latest = int(answer["decided"] or 0)  # a node without a disk has none
+        latest = int(answer["decided"] or 0)  # A node without a data directory reports no epoch.
         if answer["decided"] is not None:
             reason = self._history.check(directory, writer.ready, latest,
                                          functools.partial(self._outcome, seconds=BEGIN_S))
@@ -342,8 +349,10 @@ class BatchSink:
         return True
 
     def _begin_run(self, node: int, latest: int) -> None:
-        """Sources may have ended in epochs that the node lacks, as one that has just joined. It
-        learns them when it needs the outcome of the next one."""
+        """Resumes the unfinished run, or begins a new run at the latest epoch.
+
+        Sources may have ended in epochs that the node lacks, for example because it has just
+        joined. Asking for the outcome of the next epoch makes the node fetch the missing epochs."""
         directory = self._directory
         assert directory is not None
         self._since = directory.find_run()
@@ -359,7 +368,8 @@ class BatchSink:
             self._pause(PAUSE_S / 5)
 
     def _attach(self) -> bool:
-        """True after the end of the input; False if the sink was lost."""
+        """Attaches a sink and writes its records. Returns True at the end of the input, and False
+        if the sink must attach again."""
         directory, writer = self._directory, self._writer
         assert directory is not None and writer is not None
         if not self._begin(directory, writer):
@@ -378,7 +388,7 @@ class BatchSink:
                             self._on_header, is_committing=True, since=self._since,
                             is_shared=self._can_share, ended=self._ended)
         self._steps = _Steps(self._path, stream)
-        self._pause(0)  # close() has shut this sink, or is seen here
+        self._pause(0)  # Notices a call of close() that came too early to shut down the new sink.
         try:
             self._receive(self._steps, stream, writer)
         except (StreamError, NoNodeError) as error:
@@ -416,7 +426,7 @@ class BatchSink:
         return True
 
     def _detach(self, writer: Writer, seconds: float, reason: str) -> None:
-        """Until the program has made room, or for so many seconds."""
+        """Detaches the sink until the program has made room, but for at most `seconds`."""
         self._waits_for = f"the sink is detached, because {reason}"
         self._refused_since = None
         status = _Status(self._path, self._stage, self._waits_for)
@@ -425,7 +435,7 @@ class BatchSink:
                 self._ended = min(self._sources - 1, status.ended())
             self._close_sink()
             writer.release()
-            writer.must_settle = True  # removes the current file
+            writer.must_settle = True  # Settling removes the current file.
             until = time.monotonic() + seconds
             while time.monotonic() < until and (not writer.middle or os.path.exists(writer.middle)):
                 if writer.must_settle:
@@ -457,7 +467,8 @@ class BatchSink:
             writer.write(data)
 
     def _settle_last(self) -> None:
-        """Files of earlier epochs may be settled only when the last records are committed."""
+        """Settles the remaining files. The outcome of an earlier epoch may become known only when
+        the last records are committed."""
         writer = self._writer
         assert writer is not None
         while writer.must_settle:
@@ -497,11 +508,11 @@ class BatchSink:
 
 
 class Batches:
-    """Iterates over the batches of a stage. Each one is kept until the loop asks for the next:
-    then it is counted, and removed.
+    """Iterates over the batches of a stage. Requesting the next batch deletes the previous batch,
+    so the program must have stored its results by then.
 
-    A loop may be left, and another one goes on. If a source was lost, the end of the input is a
-    StreamError. One thread has the loop."""
+    If the program leaves a loop early, its next loop resumes with the following batch. If a source
+    was lost, the end of the input raises StreamError. Only one thread may iterate."""
 
     def __init__(self, sink: BatchSink, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -517,7 +528,7 @@ class Batches:
 
     @property
     def lost(self) -> list[str]:
-        """A sentence for each source that has failed, and with it some of its records."""
+        """One message for each source that has failed, and whose records may be incomplete."""
         return self._sink.lost
 
     def __iter__(self) -> Batches:
@@ -540,7 +551,7 @@ class Batches:
                 self._changed.wait(None if left == math.inf else left)
 
     def close(self) -> None:
-        """Ends the sink. The latest batch stays in the directory."""
+        """Closes the sink. The latest batch stays in the directory."""
         self._finalizer.detach()
         self._sink.close()
 

@@ -1,4 +1,4 @@
-"""Waits for the steps of `_steps` in a thread."""
+"""Runs the generators of `_steps` in the calling thread, which blocks whenever they wait."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ def deadline_of(timeout: Optional[float]) -> float:
 
 
 def run(steps: Steps[_Result], deadline: float, missing: Callable[[], str]) -> _Result:
-    """The result of the steps, or a TimeoutError that says what is missing."""
+    """Runs the steps and returns their result. At the deadline, raises a TimeoutError with the
+    message that `missing` returns."""
     try:
         while True:
             link = next(steps)
@@ -39,13 +40,13 @@ def _wait(link: Optional[Link], seconds: float) -> bool:
         return True
 
     def waiter() -> None:
-        """poll() notices a change by itself."""
+        """Does nothing, because poll() notices a change without being woken."""
 
     link.waiters.add(waiter)
     try:
         if link.is_closed:
             return True
-        poll = select.poll()  # select() takes no socket above 1,023
+        poll = select.poll()  # select() cannot handle descriptors above 1,023.
         poll.register(link, select.POLLIN | (select.POLLOUT if link.can_send else 0))
         return bool(poll.poll(None if seconds == math.inf else math.ceil(seconds * 1000)))
     finally:

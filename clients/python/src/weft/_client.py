@@ -1,4 +1,4 @@
-"""A node, its streams and its keys, for programs without an event loop."""
+"""The blocking client: requests, KV entries, sources and sinks."""
 
 from __future__ import annotations
 
@@ -21,10 +21,11 @@ _Result = TypeVar("_Result")
 
 
 def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
-    """The node that listens at `path`. By default it is found as by the command `weft`: with
-    WEFT_NODE_SOCKET, WEFT_CONFIG, or at the usual path.
+    """Connects to the node that listens at `path`. By default the socket is found as the `weft`
+    command finds it: from WEFT_NODE_SOCKET, from WEFT_CONFIG, or at the default path.
 
-    `timeout` is for each request, and `wait` for a node that is starting, in seconds."""
+    `timeout` limits each request, and `wait` limits the wait for a node that is still starting.
+    Both are in seconds."""
     node = Node(path or socket_path(), timeout)
     _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
          lambda: f"the node at {node.path} is not responding")
@@ -34,9 +35,10 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
 # --- requests ---
 
 class Node:
-    """Each request has a connection of its own, so a node may restart between two.
+    """A handle for the local node. Each request uses its own connection, so the node may restart
+    between two requests.
 
-    Threads may share a node, and processes too."""
+    Threads and processes may share this object."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -44,7 +46,7 @@ class Node:
         self.kv = Keys(self)
 
     def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Any request of the local socket, and its answer."""
+        """Sends any request of docs/requests.md, and returns the decoded answer."""
         return _run(_steps.call(self.path, command, fields),
                     _deadline(self.timeout if timeout is None else timeout),
                     lambda: f"the node did not answer {command} in time")
@@ -56,7 +58,7 @@ class Node:
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
-        """All nodes of the cluster, once `wait` of them are active."""
+        """Returns the members of the cluster, as soon as at least `wait` of them are active."""
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
@@ -64,11 +66,12 @@ class Node:
         return dict(self.call("barrier", timeout))
 
     def events(self, timeout: Optional[float] = None) -> Changes:
-        """Each change of a member, a key or a checkpoint."""
+        """Returns an iterator over the changes of members, KV entries and checkpoints."""
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
-        """The keys of all nodes, and then each change; a deleted key has the value None."""
+        """Returns an iterator over the KV entries of all nodes, followed by each change. A deleted
+        entry has the value None."""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     def source(self, stage: str, key: Optional[KeyOf] = None, sinks: int = 1,
@@ -76,7 +79,7 @@ class Node:
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
                name: Optional[str] = None) -> Source:
-        """Writes records to a stage, once it has so many sinks: `timeout` is for that.
+        """Opens a source. Waits for up to `timeout` seconds until the stage has `sinks` sinks.
 
         Records with the same key go to the same sink. `key` receives a record as bytes and
         returns its key as bytes or str. Without `key`, the key is the whole record, except for a
@@ -91,24 +94,28 @@ class Node:
              on_mark: Optional[Callable[[Mark], None]] = None,
              on_outcome: Optional[Callable[[Outcome], None]] = None,
              timeout: Optional[float] = None, workers: int = 1) -> Sink:
-        """The records of the keys that this node owns, until so many sources have ended;
-        0: without end. `timeout` is for each record. Several sinks of a node share its keys;
-        with `workers` above 1 it takes records only while exactly so many are attached.
+        """Opens a sink, which yields the records whose keys this node owns. Its input ends after
+        `sources` sources have ended, or never if that is 0. `timeout` limits the wait for each
+        record.
 
-        `on_mark` is called between the records before a checkpoint and those behind it. The
-        checkpoint waits for it to return."""
+        Several sinks of a node share its keys. If `workers` is above 1, the node accepts records
+        only while exactly that many sinks are attached.
+
+        `on_mark` is called between the records before and after a checkpoint. The checkpoint waits
+        for it to return."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
 
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]], after: int,
                 sources: int = 1, timeout: Optional[float] = None,
                 max_bytes: int = MAX_BYTES) -> Batches:
-        """The same records in batches, each of which counts once: a program stores its number
-        in the transaction that stores its results. It passes the number as `after` when it
-        starts again, or 0 at first.
+        """Reads a stage in batches, for exactly-once delivery. The program stores the number of
+        each batch in the same transaction as its results, and passes the stored number as `after`
+        when it restarts. At its first start it passes 0.
 
-        The batches are in the directory, which belongs to this stage and to one program at a
-        time. At `max_bytes` the sink detaches until there is room. `timeout` is for each batch."""
+        The batches are stored in `directory`, which belongs to this stage and to one program at a
+        time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for
+        each batch."""
         sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes)
         return Batches(sink, timeout)
 
@@ -116,33 +123,36 @@ class Node:
                         on_outcome: Callable[[Outcome], None], sources: int = 1,
                         on_header: Optional[Callable[[str], None]] = None,
                         timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
-        """For programs that commit by themselves, as `batches` does. `on_mark` writes all
-        records before it to a safe place, and they count when `on_outcome` gets "committed".
-        After a LeftOutError, open another one. `on_header` gets the header of CSV records.
+        """Opens a sink for a program that implements exactly-once delivery itself, as `batches`
+        does. `on_mark` must store all earlier records durably, and the program may use them once
+        `on_outcome` reports "committed". After a LeftOutError, open a new sink. `on_header`
+        receives the header of CSV records.
 
-        `since` is for a program that is started again before its sources have ended: the
-        `decided` of the request "outcome" before its first start. Sources with names that have
-        ended since then count."""
+        A program that restarts before its sources have ended passes `since`: the value of `decided`
+        that the request "outcome" returned before its first start. Named sources that have ended
+        since that epoch count towards `sources`."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
 
 
 class Keys:
-    """The keys that this node owns, and those of others to read. Values are text."""
+    """The KV store. A node can change only its own entries, but can read the entries of every node.
+    Keys and values are text."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
 
     def get(self, key: str, node: Optional[int] = None,
             timeout: Optional[float] = None) -> Optional[str]:
-        """None if there is no such key. `node` is the owner's id, by default this node."""
+        """Returns the value, or None if there is no such entry. `node` is the id of the entry's
+        owner, which by default is this node."""
         rows = self._node.call("kv_ls", timeout, prefix=check_text(key),
                                node=None if node is None else str(node))
         return next((row["value"] for row in rows if row["key"] == key), None)
 
     def set(self, key: str, value: str, timeout: Optional[float] = None,
             keep: bool = False) -> None:
-        """With `keep`, the key survives a restart of the node."""
+        """Sets an entry of this node. With `keep`, the entry survives a restart of the node."""
         self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
                         **{"keep": True} if keep else {})
 
@@ -151,13 +161,13 @@ class Keys:
 
     def list(self, prefix: str = "", node: Optional[int] = None,
              timeout: Optional[float] = None) -> list[dict[str, Any]]:
-        """The keys of one node, or of all live ones."""
+        """Returns the entries of one node, or of all live nodes if `node` is None."""
         return list(self._node.call("kv_ls", timeout, prefix=check_text(prefix),
                                     all=node is None, node=None if node is None else str(node)))
 
 
 class Changes:
-    """Iterates over changes. After a timeout the next call goes on."""
+    """Iterates over changes. After a timeout, the next call resumes without missing a change."""
 
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -194,7 +204,8 @@ class _Stream:
         return f"timed out: {self._attached.waits_for}"
 
     def _do(self, steps: Callable[[], Steps[_Result]], deadline: float) -> _Result:
-        self._attached.check()  # in a child, no thread would release the lock
+        # Check for a fork first, because no thread would release the lock in a child.
+        self._attached.check()
         left = deadline - time.monotonic()
         if not self._lock.acquire(timeout=min(max(left, 0), threading.TIMEOUT_MAX)):
             raise TimeoutError(self._missing())
@@ -205,11 +216,11 @@ class _Stream:
 
 
 class Source(_Stream):
-    """Writes records to a stage. The end of a `with` block waits until all are
-    acknowledged; an exception in it fails the source.
+    """Writes records to a stage. The end of a `with` block waits until all records are
+    acknowledged. An exception in the block fails the source.
 
-    Threads may share a source. After a timeout it can still be used. `timeout` is for the end
-    of the block, and for calls that name none."""
+    Threads may share a source, and it remains usable after a timeout. The attribute `timeout`
+    applies to the end of the block, and to calls that have no timeout of their own."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -226,7 +237,7 @@ class Source(_Stream):
 
     @property
     def committed(self) -> int:
-        """The records that earlier sources of this name have sent, and that are committed."""
+        """The number of records that earlier sources with this name have committed."""
         return self._stream.committed
 
     @property
@@ -242,25 +253,26 @@ class Source(_Stream):
 
     @property
     def sent(self) -> int:
-        """The records that were accepted, also by a call that has failed."""
+        """The number of records accepted so far, including by calls that later failed."""
         return self._stream.count
 
     @property
     def acknowledged(self) -> int:
-        """Complete when the source has ended."""
+        """The number of acknowledged records, which is final once the source has ended."""
         return self._stream.acknowledged()
 
     def _deadline(self, timeout: Optional[float]) -> float:
         return _deadline(self.timeout if timeout is None else timeout)
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
-        """Sends a copy of the record, within 0.1 s. After a timeout it was not accepted."""
+        """Queues a copy of the record, which is sent within 0.1 s. If the call times out, the
+        record was not queued."""
         if not self._stream.is_collecting:
             self._do(self._steps.prepare, self._deadline(timeout))
         self._add(self._stream.add, record)
 
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
-        """Sends records while the iterator runs. A list takes a fraction of the time."""
+        """Sends records as the iterable yields them. Passing a list is several times faster."""
         deadline = self._deadline(timeout)
         if isinstance(records, (list, tuple)):
             for part in _steps.divide(records):
@@ -269,7 +281,8 @@ class Source(_Stream):
             return
         iterator, is_over = iter(records), False
         while not is_over:
-            if not self._stream.is_collecting:  # before the iterator gives up a record
+            # Wait for room before taking a record, so that a timeout cannot lose it.
+            if not self._stream.is_collecting:
                 self._do(self._steps.prepare, deadline)
             is_over = True
             for record in iterator:
@@ -305,7 +318,7 @@ class Source(_Stream):
             try:
                 threading.Thread(target=_flush_often, args=(weakref.ref(self), self._must_flush),
                                  name="weft", daemon=True).start()
-            except RuntimeError:  # there are too many threads, or the program ends
+            except RuntimeError:  # There are too many threads, or the program is exiting.
                 self._has_flusher = False
                 self._must_flush.clear()
                 self.flush()
@@ -327,7 +340,7 @@ class Source(_Stream):
     def close(self, timeout: Optional[float] = None) -> None:
         """Ends the input, and waits for the last acknowledgement."""
         self._do(self._steps.finish, self._deadline(timeout))
-        self._must_flush.set()  # ends the thread
+        self._must_flush.set()  # This wakes the flushing thread, which then exits.
 
     def __enter__(self) -> Source:
         return self
@@ -346,7 +359,7 @@ class Source(_Stream):
 
 
 def _flush_often(source_of: Callable[[], Optional[Source]], must_flush: threading.Event) -> None:
-    """A thread for the records that the program does not flush."""
+    """Runs in a background thread, and sends the records that the program does not flush."""
     while True:
         must_flush.wait()
         time.sleep(_steps.LINGER_S)
@@ -359,11 +372,11 @@ def _flush_often(source_of: Callable[[], Optional[Source]], must_flush: threadin
 
 
 class Sink(_Stream):
-    """Iterates over records. They are acknowledged when the loop asks for more. A loop may
-    be left, and another one goes on.
+    """Iterates over records. Records are acknowledged when the program requests more. If the
+    program leaves a loop early, its next loop resumes with the following record.
 
-    Threads may share a sink: each record goes to one of them. If a source was lost, the end
-    of the input is a StreamError."""
+    Threads may share a sink, and each record then goes to one of them. If a source was lost, the
+    end of the input raises StreamError."""
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -373,7 +386,7 @@ class Sink(_Stream):
 
     @property
     def lost(self) -> list[str]:
-        """A sentence for each source that has failed, and with it some of its records."""
+        """One message for each source that has failed, and whose records may be incomplete."""
         return self._steps.stream.lost
 
     def _next_batch(self) -> list[bytes]:
@@ -382,7 +395,7 @@ class Sink(_Stream):
         return self._steps.take_rest()
 
     def batches(self) -> Iterator[list[bytes]]:
-        """The records as they arrive, many at a time."""
+        """Yields lists of records as they arrive."""
         return iter(self._next_batch, [])
 
     def __iter__(self) -> Sink:
@@ -396,9 +409,10 @@ class Sink(_Stream):
                 raise StopIteration
 
     def close(self) -> None:
-        """Sources learn which records were acknowledged. A thread that waits for more fails."""
+        """Acknowledges the processed records and closes the sink. If another thread is waiting for
+        records, its call fails."""
         if not self._lock.acquire(blocking=False):
-            self._steps.shut()  # that thread has acknowledged them
+            self._steps.shut()  # The waiting thread has already acknowledged the records.
             return
         try:
             self._steps.close()

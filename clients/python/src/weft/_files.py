@@ -7,16 +7,17 @@ it the number of the epoch; when that has committed, the file gets its final nam
     .STAGE-EPOCH-NODE.CHECKPOINT    marked, and without an outcome
     STAGE-EPOCH-NODE                committed: a batch
 
-    .STAGE-EPOCH-NODE.RUN.since     the run began behind this epoch
+    .STAGE-EPOCH-NODE.RUN.since     the run began after this epoch
     .STAGE-EPOCH-NODE.CUT.latest    the latest commit that added a batch
     .STAGE-EPOCH-NODE.0.removed     the latest batch that was processed and removed
 
-A run ends with its sources. If its program is killed before, the next one continues it.
+A run ends when its sources have ended. If its program is killed earlier, the next program
+resumes the run.
 
-After an abort, the marked file is the current one again, with the later records at its end.
+After an abort, the marked file becomes the current file again, followed by the later records.
 A file of an earlier run gets its final name if its epoch has committed, and is removed
 otherwise, because its records are sent again. Files get final names in the order of their
-epochs. One program at a time has the directory, and a lock on it."""
+epochs. A lock on the directory admits one program at a time."""
 
 from __future__ import annotations
 
@@ -33,26 +34,27 @@ from typing import BinaryIO, Callable, Iterator, Optional
 from ._protocol import Mark, Outcome, WeftError
 
 MAGIC = b"\x89WB\x01"
-SINCE = ".since"  # the end of the name
+SINCE = ".since"  # The suffix of a run marker.
 LATEST, REMOVED = ".latest", ".removed"  # suffixes of the markers that record an epoch
-ENDED, ENDED_WITH_LOSS = 1, 2  # the size of that file when the sources have ended
-WAITING_MAX = 64  # committed files behind one without an outcome
+ENDED, ENDED_WITH_LOSS = 1, 2  # The size of a run marker once the sources have ended.
+WAITING_MAX = 64  # How many committed files may wait for an earlier file's outcome.
 _LENGTH = struct.Struct("<I")
 _PART_BYTES = 1024 * 1024
 _RECORD_BYTES = 16 * 1024 * 1024
 _NEVER = 1 << 64  # more than any epoch
 
-# The outcome of an epoch and a checkpoint: as in `Outcome`, or "forgotten".
+# Takes an epoch and a checkpoint, and returns a state of `Outcome` or "forgotten".
 Ask = Callable[[int, int], str]
 
 
 @dataclasses.dataclass(frozen=True, order=True)
 class File:
-    """What a name says. The order is that of the directory."""
+    """The fields of a file's name. Files sort in the order in which the program reads them."""
 
     epoch: int
     node: int
-    checkpoint: int = 0  # of a current file, whose epoch is 0: the run
+    # For a current file, whose epoch is 0, this is the random number of the run.
+    checkpoint: int = 0
 
     def final_name(self, stage: str) -> str:
         return f"{stage}-{self.epoch:012}-{self.node}"
@@ -62,7 +64,8 @@ class File:
 
 
 def parse(stage: str, name: str) -> Optional[File]:
-    """A name counts only if this program would have written it the same way."""
+    """Parses a file's name. Returns None unless this module would have written the name in exactly
+    the same way."""
     found = re.fullmatch(r"\.?" + re.escape(stage) + r"-(\d+)-(\d+)(?:\.(\d+))?", name, re.ASCII)
     if found is None:
         return None
@@ -71,12 +74,13 @@ def parse(stage: str, name: str) -> Optional[File]:
 
 
 def columns_of(header: str) -> str:
-    """Programs differ in quotes, space and line ends."""
+    """Normalizes a CSV header for comparison, because programs differ in their quotes, white space
+    and line ends."""
     return header.translate(dict.fromkeys(map(ord, " \t\r\n\"\ufeff")))
 
 
 class Directory:
-    """Committed files, and the lock."""
+    """A batch directory: its lock, its committed files and its markers."""
 
     def __init__(self, path: str, stage: str) -> None:
         self.path = path
@@ -90,7 +94,7 @@ class Directory:
         self.fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
 
     def lock(self) -> bool:
-        """False if another program has it."""
+        """Locks the directory. Returns False if another program holds the lock."""
         try:
             fcntl.flock(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -103,7 +107,7 @@ class Directory:
         _sync(self.fd)
 
     def files(self) -> tuple[list[File], list[File]]:
-        """Committed files, and unfinished ones."""
+        """Returns the committed files and the unfinished files, as two sorted lists."""
         final: list[File] = []
         unfinished: list[File] = []
         for name in os.listdir(self.path):
@@ -113,7 +117,8 @@ class Directory:
         return sorted(final), sorted(unfinished)
 
     def remove(self, files: list[File]) -> None:
-        """Durably removes batches. The marker comes first, so that a crash cannot hide that."""
+        """Durably removes batches. The marker is advanced first, so that a crash cannot hide a
+        removal."""
         if files:
             self.advance(REMOVED, max(files))
         for file in files:
@@ -125,7 +130,7 @@ class Directory:
             self.sync()
 
     def _markers(self, suffix: str) -> Iterator[tuple[File, str]]:
-        """The markers of one kind, with their paths."""
+        """Yields the markers that have this suffix, with their paths."""
         for name in os.listdir(self.path):
             file = parse(self.stage, name[:-len(suffix)]) if name.endswith(suffix) else None
             if file is not None and name.startswith("."):
@@ -139,7 +144,7 @@ class Directory:
             os.close(fd)
 
     def marker(self, suffix: str) -> File:
-        """The marker LATEST or REMOVED. Its epoch is 0 if there is none."""
+        """Returns the marker LATEST or REMOVED. Its epoch is 0 if there is none."""
         return max((file for file, _ in self._markers(suffix)), default=File(0, 0))
 
     def advance(self, suffix: str, file: File) -> None:
@@ -165,19 +170,20 @@ class Directory:
                 f"missing records again, and to continue, delete {self.path_of(removed)}{REMOVED}")
 
     def _runs(self) -> Iterator[tuple[File, str]]:
-        """Runs that have not ended, with their paths."""
+        """Yields the markers of unfinished runs, with their paths."""
         return self._markers(SINCE)
 
     def find_run(self) -> Optional[int]:
-        """The epoch behind which a run began that has not ended."""
+        """Returns the epoch after which the unfinished run began, or None if there is no run."""
         return next((file.epoch for file, _ in self._runs()), None)
 
     def end_of_run(self) -> int:
-        """ENDED, ENDED_WITH_LOSS, or 0 while sources may come."""
+        """Returns ENDED or ENDED_WITH_LOSS, or 0 if the run is still waiting for sources."""
         return max((os.path.getsize(path) for _, path in self._runs()), default=0)
 
     def complete_run(self, end: int) -> None:
-        """The sources have ended: the next program only counts the batches that are left."""
+        """Records that the sources have ended, so that the next program only processes the
+        remaining batches."""
         for _, path in self._runs():
             with open(path, "r+b") as file:
                 file.truncate(end)
@@ -188,13 +194,14 @@ class Directory:
         self.sync()
 
     def end_run(self) -> None:
-        """The next program begins a new one. It may have, if this one has given up the lock."""
+        """Removes the run marker, so that the next program begins a new run. Does nothing once the
+        directory is unlocked, because the marker may then belong to another program."""
         for _, path in self._runs() if self.fd >= 0 else ():
             os.unlink(path)
             self.sync()
 
     def give(self, fd: int) -> None:
-        """Files that root creates belong to the directory's owner."""
+        """If this process runs as root, gives the file to the owner of the directory."""
         owner = os.fstat(self.fd)
         if os.geteuid() == 0 and owner.st_uid != 0:
             os.chown(fd, owner.st_uid, owner.st_gid)
@@ -234,7 +241,7 @@ def _sync_directory(path: str) -> None:
 # --- the content of a file ---
 
 def head_of(header: bytes) -> bytes:
-    """The first bytes of a file."""
+    """Returns the bytes that precede the records in a file with this CSV header."""
     return MAGIC + _LENGTH.pack(len(header)) + header
 
 
@@ -253,7 +260,7 @@ def _open(path: str) -> BinaryIO:
 
 
 def read_parts(path: str) -> Iterator[bytes]:
-    """The header, and then each record."""
+    """Yields the CSV header of a batch file, and then each of its records."""
     with _open(path) as file:
         is_whole = file.read(len(MAGIC)) == MAGIC
         while is_whole:
@@ -279,23 +286,24 @@ class Writer:
         directory.check_gap(after)
         final, unfinished = directory.files()
         directory.remove([file for file in final if file.epoch <= after])
-        directory.sync()  # an earlier run may have ended before that
+        directory.sync()  # An earlier run may have crashed before it synced the directory.
         self._highest = max([after, *(file.epoch for file in final)])
         self._earliest = next((file.epoch for file in unfinished if file.epoch), _NEVER)
-        self.ready = after  # the program may read batches up to this one
+        self.ready = after  # The program may read the batches up to this epoch.
         self.must_settle = True
         self._waiting = 0
         self._current = self._marked = File(0, 0)
         self._current_fd = self._marked_fd = -1
-        self._current_head = self._marked_head = 0  # bytes before the records
+        self._current_head = self._marked_head = 0  # The number of bytes before the records.
         self._has_mark = False
         self.head = head_of(b"")
-        self._used = 0  # bytes of the directory at the latest look, and those written since
-        self.middle: Optional[str] = None  # the path, of the batches that were ready then
+        self._used = 0  # The latest measurement of the directory, plus the bytes written since.
+        # The path of the middle batch among those that were ready at the latest measurement.
+        self.middle: Optional[str] = None
         self._update_ready()
 
     def begin(self, node: int) -> None:
-        """A new sink is attached, at the node with this id."""
+        """Prepares for a new sink, which attaches to the node with this id."""
         self.release()
         self._current = File(0, node, secrets.randbits(64))
         self._has_mark = False
@@ -311,7 +319,7 @@ class Writer:
         return self._current_fd < 0 and self._marked_fd < 0
 
     def release(self) -> None:
-        """The unfinished files stay in the directory, and lose their locks."""
+        """Closes the unfinished files, which stay in the directory and lose their locks."""
         for fd in (self._current_fd, self._marked_fd):
             if fd >= 0:
                 os.close(fd)
@@ -323,7 +331,7 @@ class Writer:
     # --- records ---
 
     def measure(self) -> None:
-        """The program may remove batches meanwhile."""
+        """Measures the size of the directory. The program may remove batches meanwhile."""
         files = self._directory.files()[0]
         ready = [file for file in files if file.epoch <= self.ready]
         self.middle = self._directory.final_path(ready[(len(ready) - 1) // 2]) if ready else None
@@ -333,8 +341,9 @@ class Writer:
                 self._used += os.path.getsize(self._directory.final_path(file))
 
     def take_room(self, size: int, max_bytes: int) -> bool:
-        """There is always room while the program has no batch to remove, and while a mark waits
-        for its outcome, with which a source may end."""
+        """Accounts for `size` more bytes, or returns False if they would exceed `max_bytes`. The
+        limit is ignored while the program has no batch to remove, and while a mark awaits its
+        outcome, which may end a source."""
         size += 0 if self.has_current else len(self.head)
         if self._used + size > max_bytes and not self._has_mark:
             self.measure()
@@ -349,8 +358,8 @@ class Writer:
         _write(self._current_fd, data)
 
     def _create(self) -> None:
-        """Between open and flock another program may take the file for one that was left
-        behind, and remove it."""
+        """Creates and locks the current file. Between open and flock, another program may mistake
+        the file for a leftover and remove it, in which case it is created again."""
         while self._current_fd < 0:
             fd = os.open(self._directory.path_of(self._current),
                          os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o666)
@@ -364,7 +373,8 @@ class Writer:
         self._current_head = len(self.head)
 
     def _put_head(self) -> None:
-        """A sink that joins running sources learns their header after the first records."""
+        """Inserts the CSV header into the current file, unless the file already has one. A sink
+        that joins running sources learns their header only after the first records."""
         if len(self.head) <= self._current_head or self._current_head > len(head_of(b"")):
             return
         fd, by = self._current_fd, len(self.head) - self._current_head
@@ -380,7 +390,7 @@ class Writer:
     # --- marks and outcomes ---
 
     def mark(self, mark: Mark) -> None:
-        """Returns when all records before the mark are on the disk."""
+        """Syncs the records before the mark, and renames the current file to the marked file."""
         if self._has_mark or mark.epoch == 0:
             raise WeftError(f"the node started epoch {mark.epoch} before reporting the outcome of "
                             f"epoch {self._marked.epoch}")
@@ -417,7 +427,8 @@ class Writer:
         self._update_ready()
 
     def _resume(self) -> None:
-        """The marked file goes on, with the later records at its end."""
+        """After an abort, appends the later records to the marked file, and makes it the current
+        file again."""
         if self._current_fd >= 0:
             at = self._current_head
             while part := os.pread(self._current_fd, _PART_BYTES, at):
@@ -451,7 +462,8 @@ class Writer:
     # --- the files of earlier runs ---
 
     def settle(self, ask: Ask) -> None:
-        """Up to the first one that cannot be settled yet."""
+        """Publishes or removes the files of earlier runs, in order. Stops at the first file that
+        cannot be settled yet."""
         self.must_settle = False
         self._earliest = _NEVER
         own = {file for file, fd in ((self._current, self._current_fd),
@@ -473,7 +485,9 @@ class Writer:
         try:
             state = ask(file.epoch, file.checkpoint) if file.epoch else "aborted"
             if state == "forgotten" and file.epoch <= self.ready:
-                state = "aborted"  # of a mark without a cut: all earlier epochs were settled
+                # All earlier epochs are settled, so the file belongs to a mark without a cut, which
+                # was never committed.
+                state = "aborted"
             if state == "committed":
                 self._check_new(file)
                 self._publish(file)
@@ -502,7 +516,7 @@ def _write_at(fd: int, data: bytes, at: int) -> None:
 
 
 def _lock_file(path: str) -> Optional[int]:
-    """None if another program has the file open."""
+    """Opens and locks a file. Returns None if another program holds the lock."""
     fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
     try:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -1,7 +1,7 @@
 """Checks that a batch directory belongs to the commit history of the cluster.
 
 The cluster is refused if it has decided the directory's latest epoch with another cut, or if it
-has not reached that epoch. Because a node may merely be behind, the second case is established by
+has not reached that epoch. Because a node may merely be lagging, the second case is established by
 probes. clients/c/lifecycle/lifecycle.h explains the method, which both libraries share."""
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ _READ_BYTES = 256 * 1024
 # --- the path of the node's socket ---
 
 def _plain(text: str) -> str:
-    """A value of the configuration, without its quotes and a comment."""
+    """Returns a configuration value without its quotes or trailing comment."""
     text = text.strip()
     close = _QUOTES.get(text[:1])
     if close is not None and close in text[1:]:
@@ -28,7 +28,7 @@ def _plain(text: str) -> str:
 
 
 def _configured_path() -> str:
-    """`[node] socket` of the configuration file, or an empty text."""
+    """Returns `[node] socket` from the configuration file, or "" if it is not set."""
     file = _plain(os.environ.get("WEFT_CONFIG", ""))
     section = path = ""
     try:
@@ -61,7 +61,8 @@ def _is_listening(path: str) -> bool:
 
 
 def _path_without_runtime_directory() -> str:
-    """Jobs of cron have no XDG_RUNTIME_DIR, although the user's node may have had one."""
+    """Chooses the socket for a process without XDG_RUNTIME_DIR, such as a cron job. The user's node
+    may have been started with that variable set."""
     in_tmp = os.path.join(_tmp_directory(), "weft.sock")
     of_login = f"/run/user/{os.geteuid()}/weft.sock"
     try:
@@ -85,7 +86,7 @@ def socket_path() -> str:
 
 
 def _check_directory(path: str) -> None:
-    """Every user can write to /tmp, and could answer there in place of the node."""
+    """Rejects a directory in /tmp in which another user could impersonate the node."""
     directory = os.path.dirname(path)
     if directory != _tmp_directory() or not os.path.lexists(directory):
         return
@@ -100,11 +101,11 @@ def _check_directory(path: str) -> None:
 # --- connections ---
 
 class Link:
-    """A connection that never blocks, and what is to be sent on it.
+    """A non-blocking connection to the node, and its queue of unsent output.
 
-    `waiters` has a function for each thread or task that waits for the socket. It is closed
-    only when the last of them has seen that, for its number may belong to another file then.
-    """
+    `waiters` holds a wake-up function for each thread or task that is waiting for the socket. The
+    socket is closed only after the last waiter has left, because its descriptor could otherwise be
+    reused for another file during a wait."""
 
     def __init__(self, connected: socket.socket, output: bytearray) -> None:
         self.output = output
@@ -130,10 +131,11 @@ class Link:
             except BlockingIOError:
                 return
             except OSError:
-                self.is_cut_off = True  # what the node has said of it is still to be read
+                self.is_cut_off = True  # The node's explanation may still be waiting to be read.
 
     def receive(self) -> Optional[bytes]:
-        """None if there is nothing yet, and no bytes at the end."""
+        """Returns the received bytes, None if nothing has arrived yet, or b"" at the end of the
+        connection."""
         try:
             data = self._socket.recv(_READ_BYTES)
         except BlockingIOError:
@@ -157,9 +159,9 @@ class Link:
             return
         self.is_closed = True
         try:
-            self._socket.shutdown(socket.SHUT_RDWR)  # also for copies in other processes
+            self._socket.shutdown(socket.SHUT_RDWR)  # This also affects copies in other processes.
         except OSError:
-            pass  # the node was first
+            pass  # The node has already closed the connection.
         self.wake()
         if not self.waiters:
             self._socket.close()
@@ -172,7 +174,8 @@ class Link:
         self.close()
 
 
-# With a copy of its socket in a child, a stream would go on when its program has ended.
+# The objects whose descriptors a forked child must close. A copy of a socket in the child would
+# keep a stream open after its program has exited.
 left_to_parent: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
@@ -185,7 +188,7 @@ os.register_at_fork(after_in_child=_after_fork)
 
 
 def connect(path: str, output: bytearray) -> Optional[Link]:
-    """None if the node accepts no more connections now."""
+    """Connects to the node. Returns None if its queue of new connections is full."""
     _check_directory(path)
     try:
         connected = socket.socket(socket.AF_UNIX)

@@ -1,4 +1,4 @@
-"""The protocol of the local socket, without a socket (docs/local.md)."""
+"""The protocol of the local socket (docs/local.md). This module performs no I/O."""
 
 from __future__ import annotations
 
@@ -22,16 +22,17 @@ CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x4
 POSITION = 0x47
 ATTACHED, WAITING = 0, 1
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK = 1, 2, 3, 4
-FRAME_BYTES_MAX = 1 << 20  # of a request, with its tag
+FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
 WHOLE, KEYED, HASHED = 1, 2, 4
-DRAIN = 2  # flag of a MARK
-NODE_LOST, SOURCE_LOST = 3, 5  # codes of a FAIL; a committing sink was left out with the first
+DRAIN = 2  # The flag of the MARK frame that ends the input.
+# The codes of a FAIL frame. For a committing sink, NODE_LOST means that it was left out.
+NODE_LOST, SOURCE_LOST = 3, 5
 
-FRAME_BYTES = 60 * 1024  # of a DATA frame with several records
+FRAME_BYTES = 60 * 1024  # The size limit of a DATA frame that holds several records.
 RECORD_BYTES = 16 * 1024 * 1024  # the longest record, without its head
-USUAL_BYTES = 256 * 1024  # that each sink takes, with its head
+USUAL_BYTES = 256 * 1024  # Every sink accepts a record of this size, including its head.
 POSITION_BYTES = 64  # the longest position of a named source
-WINDOW_BYTES = 4 * 1024 * 1024  # that a sink takes before it has worked on them
+WINDOW_BYTES = 4 * 1024 * 1024  # How many unacknowledged bytes the node may send to a sink.
 
 _HEAD = struct.Struct(">IB")
 _DATA = struct.Struct("<IQ")
@@ -56,11 +57,11 @@ class WeftError(Exception):
 
 
 class NoNodeError(WeftError):
-    """No node answers: it has ended, or not started yet."""
+    """No node answers, because it has exited or has not started yet."""
 
 
 class StreamError(WeftError):
-    """A source or sink has failed. `records` of its records were acknowledged."""
+    """A source or sink has failed. `records` is the number of its acknowledged records."""
 
     def __init__(self, text: str, records: int) -> None:
         super().__init__(text)
@@ -68,12 +69,13 @@ class StreamError(WeftError):
 
 
 class LeftOutError(StreamError):
-    """Other sinks get the uncommitted records of a committing sink. Open another one."""
+    """The node has given a committing sink's uncommitted records to other sinks. The program must
+    open a new sink."""
 
 
 @dataclasses.dataclass(frozen=True)
 class Mark:
-    """A checkpoint's position in a stream: `records` come before it."""
+    """A checkpoint's position in a stream. `records` is the number of records before it."""
 
     checkpoint: int
     epoch: int
@@ -82,7 +84,7 @@ class Mark:
 
 @dataclasses.dataclass(frozen=True)
 class Outcome:
-    """How a checkpoint has ended: "committed", "aborted" or "unknown"."""
+    """The result of a checkpoint. `state` is "committed", "aborted" or "unknown"."""
 
     checkpoint: int
     epoch: int
@@ -95,14 +97,14 @@ def frame(tag: int, payload: bytes) -> bytes:
 
 
 def check_text(text: str) -> str:
-    """JSON has other types too, which no key and no value has."""
+    """Rejects anything but a str, which JSON would otherwise encode without complaint."""
     if not isinstance(text, str):
         raise TypeError(f"expected a str, not {type(text).__name__}")
     return text
 
 
 def request(command: str, fields: dict[str, Any]) -> bytes:
-    # Without escapes, half of a surrogate pair is refused here and not changed there.
+    # With ensure_ascii off, an unpaired surrogate fails here instead of being altered by the node.
     text = json.dumps({"cmd": command, **fields}, ensure_ascii=False).encode()
     if 1 + _LENGTH.size + len(text) > FRAME_BYTES_MAX:
         raise WeftError(f"the {command} request is too large: {len(text):,} bytes")
@@ -116,7 +118,7 @@ class Frames:
         self._data = bytearray()
 
     def feed(self, data: bytes) -> Iterator[tuple[int, bytes]]:
-        """All frames that are complete now."""
+        """Adds received bytes, and yields the tag and payload of each complete frame."""
         self._data += data
         held, at = self._data, 0
         while len(held) - at >= _HEAD.size:
@@ -130,7 +132,7 @@ class Frames:
 
 
 class Answers:
-    """Puts the parts of an answer together."""
+    """Reassembles answers, which the node may split into several frames."""
 
     def __init__(self, command: str) -> None:
         self._command = command
@@ -138,7 +140,8 @@ class Answers:
         self._parts: list[bytes] = []
 
     def feed(self, data: bytes, is_endless: bool = False) -> Iterator[Any]:
-        """The answers that are complete now. Those of an endless request come one by one."""
+        """Adds received bytes, and yields each complete answer. With `is_endless`, every frame is a
+        complete answer."""
         for tag, payload in self._frames.feed(data):
             if tag == STATE:
                 raise WeftError(payload[1:].decode())
@@ -161,9 +164,10 @@ class Answers:
 
 
 class Stream:
-    """What sources and sinks have in common. `output` is to be sent to the node."""
+    """The protocol state that sources and sinks have in common. `output` holds the bytes that must
+    be sent to the node."""
 
-    usual = ""  # what it waits for if the node reports nothing else
+    usual = ""  # What the stream is waiting for if the node reports no other reason.
 
     def __init__(self, role: int, stage: str, record_format: int, want: int,
                  on_mark: Optional[Callable[[Mark], None]],
@@ -176,12 +180,13 @@ class Stream:
         self.output = bytearray(self._attach_as(record_format))
         self.is_attached = False
         self.is_over = False
-        self.reason = ""  # why it has failed
+        self.reason = ""  # Why the stream has failed, or "" if it has not.
         self.waits_for = "the node has not answered yet"
         self._on_mark = on_mark
         self._on_outcome = on_outcome
         self._frames = Frames()
-        self._waiting: deque[tuple[int, bytes]] = deque()  # received, and not handled yet
+        # Frames that have been received but not yet handled.
+        self._waiting: deque[tuple[int, bytes]] = deque()
 
     def fail(self, text: str) -> StreamError:
         self.is_over = True
@@ -189,7 +194,7 @@ class Stream:
         return StreamError(self.reason, self.acknowledged())
 
     def check(self) -> None:
-        """A stream that has failed stays so."""
+        """Raises StreamError if the stream has failed. A failure is permanent."""
         if self.reason:
             raise self.fail(self.reason)
 
@@ -197,7 +202,7 @@ class Stream:
         raise NotImplementedError
 
     def receive(self, data: bytes) -> None:
-        """No data is the end of the connection."""
+        """Queues the frames in `data`. Empty data means that the node closed the connection."""
         if not data:
             raise self.fail("the node closed the connection")
         self._waiting.extend(self._frames.feed(data))
@@ -265,13 +270,15 @@ class SourceStream(Stream):
         self._packed_count = 0
         self.is_collecting = False  # the next record does not begin a frame
         self.is_ending = False  # no record may follow
-        self.record_bytes = USUAL_BYTES - _KEYED.size  # that the sinks take
+        # The size of the longest record that the sinks accept.
+        self.record_bytes = USUAL_BYTES - _KEYED.size
         self.sent = 0
-        self.committed = 0  # records under its name, before it
-        self.has_ended = False  # a source of that name, with these records
+        self.committed = 0  # The records that earlier sources with this name have committed.
+        self.has_ended = False  # An earlier source with this name reached the end of its input.
         self.position: Optional[bytes] = None  # the last committed position
-        self._position_records = 0  # the records under the name before that position
-        self._unsent_position: Optional[tuple[int, bytes]] = None  # with its record count
+        self._position_records = 0  # The number of committed records before `position`.
+        # The newest position that has not been sent, preceded by the number of records before it.
+        self._unsent_position: Optional[tuple[int, bytes]] = None
         self._has_name = name is not None
         self._has_grant = False
         self._node_stores_positions = False
@@ -281,7 +288,7 @@ class SourceStream(Stream):
         return self._acknowledged
 
     def add(self, record: Record) -> None:
-        """Packs a copy of the record; whole frames go to `output`."""
+        """Adds a copy of the record to the open frame. Full frames move to `output`."""
         self._check_open()
         body = record if type(record) is bytes else _to_bytes(record)
         head = self._head(body)
@@ -294,7 +301,7 @@ class SourceStream(Stream):
         self.is_collecting = True
 
     def add_many(self, records: Sequence[Record]) -> None:
-        """The same for records of up to 256 KiB in all, in a fraction of the time."""
+        """Works like `add`, but faster, for several records of up to 256 KiB in total."""
         self._check_open()
         bodies = [r if type(r) is bytes else _to_bytes(r) for r in records]
         heads = self._heads(bodies)
@@ -346,7 +353,7 @@ class SourceStream(Stream):
 
     @property
     def count(self) -> int:
-        """Of the records so far."""
+        """The number of records added so far."""
         return self.sent + self._packed_count
 
     @property
@@ -409,7 +416,8 @@ class SourceStream(Stream):
         self.record_bytes = min(max(longest, USUAL_BYTES) - _KEYED.size, RECORD_BYTES)
 
     def _refuses_hashes(self, tag: int, payload: bytes) -> bool:
-        """A source starts over only while its program cannot have seen `committed`."""
+        """Returns True if the frame refuses the format HASHED and the source may attach again,
+        which it may only while its program cannot have seen `committed`."""
         return (self._hash is not None and not self.is_attached and not self.has_ended
                 and tag == STATE and any(text in payload for text in _FORMAT_REFUSALS))
 
@@ -448,7 +456,7 @@ class SourceStream(Stream):
 
 
 class SinkStream(Stream):
-    """Splits frames into records, and acknowledges them when they were worked on."""
+    """Splits frames into records, and acknowledges records once they have been processed."""
 
     usual = "no record has arrived yet"
 
@@ -458,8 +466,8 @@ class SinkStream(Stream):
                  on_header: Optional[Callable[[str], None]] = None,
                  is_committing: bool = False, since: Optional[int] = None,
                  workers: int = 1, is_shared: bool = False, ended: int = 0) -> None:
-        """Several programs of a node may have a committing sink that `is_shared`. `ended` of its
-        sources had ended when it detached."""
+        """With `is_shared`, several programs of a node may each have a committing sink. `ended` is
+        then the number of sources that had ended when this sink last detached."""
         number = since if workers == 1 else workers
         role = COMMITTING_SINK if is_committing else SINK
         name = "" if number is None else str(number)
@@ -483,7 +491,7 @@ class SinkStream(Stream):
                                RECORD_BYTES + _KEYED.size))
 
     def take(self) -> Optional[list[bytes]]:
-        """The next records, or None if more has to be received."""
+        """Returns the records of the next DATA frame, or None if there is no such frame yet."""
         while self._waiting and not self.is_over:
             tag, payload = self._waiting.popleft()
             if tag == DATA:
@@ -497,7 +505,7 @@ class SinkStream(Stream):
             self._grant()
 
     def worked_on(self, records: list[bytes]) -> None:
-        """Acknowledges them, with the next grant."""
+        """Counts the records as processed, so that the next GRANT acknowledges them."""
         self._records += len(records)
         self._bytes += sum(map(len, records)) + _LENGTH.size * len(records)
         if self._bytes - self._granted_bytes > WINDOW_BYTES // 4:

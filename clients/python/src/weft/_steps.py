@@ -1,8 +1,9 @@
-"""What both clients do, as generators.
+"""The operations that the blocking client and the asyncio client share, written as generators.
 
-Each `yield` is a wait: until the link that it names can receive, or send what it has to;
-without a link, for a moment. A client waits in its own way, and may give up there: then
-nothing is lost, and the next call goes on."""
+A generator yields whenever it has to wait. If it yields a link, the client waits until that link
+can receive data or send its queued output. If it yields None, the client pauses briefly. A client
+may abandon a generator at any yield, as it does after a timeout. Nothing is lost then, and the next
+call resumes the operation."""
 
 from __future__ import annotations
 
@@ -19,10 +20,10 @@ from ._protocol import (Answers, NoNodeError, Record, SinkStream, SourceStream, 
 _Result = TypeVar("_Result")
 Steps = Generator[Optional[Link], None, _Result]
 
-PAUSE_S = 0.02  # of a wait without a link
-LINGER_S = 0.01  # that a record waits for others
-QUEUE_BYTES = 256 * 1024  # that a source has to send before it takes more records
-MANY = 1024  # records that a source takes at once, if they have no more than QUEUE_BYTES
+PAUSE_S = 0.02  # The length of the pause when a generator yields None.
+LINGER_S = 0.01  # How long a record waits for further records to share its frame.
+QUEUE_BYTES = 256 * 1024  # A source accepts no more records while this many bytes are unsent.
+MANY = 1024  # The most records that a source packs in one step.
 
 
 def _open(path: str, output: bytearray) -> Steps[Link]:
@@ -32,7 +33,7 @@ def _open(path: str, output: bytearray) -> Steps[Link]:
 
 
 def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
-    """The answer to a request, which has a connection of its own."""
+    """Sends a request on a new connection, and returns the answer."""
     answers = Answers(command)
     link = yield from _open(path, bytearray(request(command, fields)))
     try:
@@ -51,7 +52,7 @@ def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
 
 
 def divide(records: Sequence[Record]) -> Iterator[Sequence[Record]]:
-    """Parts of up to QUEUE_BYTES, or single records."""
+    """Splits the records into slices of less than QUEUE_BYTES, or else into single records."""
     for at in range(0, len(records), MANY):
         part = records[at:at + MANY]
         if set(map(type, part)) <= {bytes, str} and sum(map(len, part)) < QUEUE_BYTES:
@@ -74,7 +75,7 @@ def greet(path: str, wait_s: float) -> Steps[None]:
 
 
 class Changes:
-    """The answers to a request that has many."""
+    """A request that has many answers, such as a watch."""
 
     def __init__(self, path: str, command: str, fields: dict[str, Any]) -> None:
         self._path = path
@@ -83,7 +84,7 @@ class Changes:
         self._waiting: deque[dict[str, Any]] = deque()
         self._link = connect(path, self._output)
         if self._link is not None:
-            self._link.send()  # so that no later change is missed
+            self._link.send()  # Send the request at once, so that no later change is missed.
 
     def next(self) -> Steps[dict[str, Any]]:
         if self._link is None:
@@ -107,7 +108,7 @@ class Changes:
 
 
 class Attached:
-    """A source or sink, once it is open."""
+    """The connection handling that sources and sinks have in common."""
 
     role = ""
 
@@ -118,7 +119,7 @@ class Attached:
         left_to_parent.add(self)
 
     def leave_to_parent(self) -> None:
-        """In the child of a fork, the next call must check the link."""
+        """Called in a forked child. Subclasses use it to make the next call check the link."""
 
     @property
     def waits_for(self) -> str:
@@ -139,7 +140,7 @@ class Attached:
         self._stream.check()
 
     def open(self) -> Steps[Link]:
-        """Connects, and sends what there is."""
+        """Connects if necessary, and sends as much queued output as the socket accepts."""
         self.check()
         while self._link is None:
             self._link = connect(self._path, self._stream.output)
@@ -151,7 +152,7 @@ class Attached:
         return self._link
 
     def receive(self, link: Link) -> bool:
-        """False if there is nothing yet."""
+        """Passes received data to the stream. Returns False if nothing has arrived yet."""
         data = link.receive()
         if data or data is not None and not link.is_closed:
             try:
@@ -168,7 +169,8 @@ class Attached:
             self._stream.fail(f"the {self.role} is closed")
 
     def shut(self) -> None:
-        """The same for another thread than the one that waits, which then fails."""
+        """Closes the connection while another thread may be waiting for it. The call in the waiting
+        thread then fails."""
         if self._link is not None:
             self._link.close()
         else:
@@ -202,7 +204,8 @@ class SourceSteps(Attached):
                 yield link
 
     def begin(self) -> Steps[None]:
-        """The sinks may have ended too, if another source of that name has."""
+        """Waits until the source is attached, or until it learns that an earlier source with its
+        name has ended, in which case the sinks may have exited too."""
         return self._until(lambda: self.stream.is_attached or self.stream.has_ended)
 
     def attach(self) -> Steps[None]:
@@ -217,13 +220,13 @@ class SourceSteps(Attached):
             lambda: len(self.stream.output) < QUEUE_BYTES and not link.is_cut_off)
 
     def send_frames(self) -> None:
-        """Sends what the socket accepts now. `prepare` comes before the next record."""
+        """Sends what the socket accepts now. The next record must be preceded by `prepare`."""
         if self._link is not None:
             self._link.send()
         self.stream.is_collecting = False
 
     def flush_now(self) -> bool:
-        """Sends what the socket accepts now. True if that was all."""
+        """Sends what the socket accepts now. Returns True if nothing is left to send."""
         self.stream.flush()
         self.send_frames()
         if self._link is None or not self._link.can_send:
@@ -247,7 +250,7 @@ class SourceSteps(Attached):
         self.close()
 
     def read(self) -> Steps[None]:
-        """Handles what the node sends, until the end."""
+        """Handles the node's frames until the source has ended."""
         return self._until(lambda: self.stream.is_over)
 
 
@@ -257,16 +260,17 @@ class SinkSteps(Attached):
     def __init__(self, path: str, stream: SinkStream) -> None:
         super().__init__(path, stream)
         self.stream = stream
-        self.rest: Iterator[bytes] = iter(())  # of the latest records
+        # The records of `_latest` that have not been returned.
+        self.rest: Iterator[bytes] = iter(())
         self._latest: list[bytes] = []
-        self._in_hand = 1  # records that the program has, if it has any
+        self._in_hand = 1  # How many of the returned records the program may still be processing.
         self._is_taking = False
 
     def leave_to_parent(self) -> None:
         self.rest = iter(())
 
     def fill(self) -> Steps[bool]:
-        """Waits until `rest` has records. False at the end of the input."""
+        """Waits until `rest` has records. Returns False at the end of the input."""
         if self._is_taking:
             raise WeftError("a callback of a sink must not read from that sink")
         self.check()
@@ -307,7 +311,7 @@ class SinkSteps(Attached):
             self._is_taking = False
 
     def _finish(self) -> Steps[None]:
-        """The node closes the connection once it has the last frame."""
+        """Sends the last frames, closes the connection, and reports lost sources."""
         link = yield from self.open()
         while link.can_send and link.receive() != b"":
             yield link
@@ -316,14 +320,14 @@ class SinkSteps(Attached):
         self.check_lost()
 
     def check_lost(self) -> None:
-        """An input without some of its records ends with an error."""
+        """Raises StreamError if a source was lost, because the input is then incomplete."""
         if self.stream.lost:
             more = len(self.stream.lost) - 1
             others = f"; and {more} more" if more else ""
             raise self.stream.fail(self.stream.lost[0] + others)
 
     def close(self) -> None:
-        """Acknowledges the records that the program has worked on."""
+        """Acknowledges the records that the program has processed, and closes the connection."""
         if self._link is not None and not self._link.is_closed and not self._is_taking:
             taken = len(self._latest) - operator.length_hint(self.rest)
             self._acknowledge(max(0, taken - self._in_hand))

@@ -1,4 +1,4 @@
-"""The same for asyncio.
+"""The asyncio client, which has the same interface as the blocking client.
 
     node = await weft.aio.connect()
     async with node.source("words") as source:
@@ -6,7 +6,7 @@
     async for record in node.sink("words"):
         print(record)
 
-A call that is cancelled, or times out, loses nothing: the next one goes on.
+A call that is cancelled or times out loses nothing, and the next call resumes the operation.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _Result = TypeVar("_Result")
 
 
 async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
-    """As `weft.connect`."""
+    """The asyncio version of `weft.connect`."""
     node = Node(path or socket_path(), timeout)
     await _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
                lambda: f"the node at {node.path} is not responding")
@@ -64,7 +64,8 @@ async def _run(steps: Steps[_Result], deadline: float, missing: Callable[[], str
 
 
 async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> None:
-    """Several tasks may wait for one link. Each change wakes them all."""
+    """Waits until the link is ready, for at most `seconds`. Several tasks may wait for one link,
+    and each change wakes all of them."""
     future = loop.create_future()
 
     def waiter() -> None:
@@ -91,7 +92,7 @@ async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> 
 # --- requests ---
 
 class Node:
-    """As `weft.Node`."""
+    """The asyncio version of `weft.Node`."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -99,7 +100,7 @@ class Node:
         self.kv = Keys(self)
 
     async def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Any request of the local socket, and its answer."""
+        """Sends any request of docs/requests.md, and returns the decoded answer."""
         return await _run(_steps.call(self.path, command, fields),
                           _deadline(self.timeout if timeout is None else timeout),
                           lambda: f"the node did not answer {command} in time")
@@ -152,7 +153,7 @@ class Node:
 
 
 class Keys:
-    """As `weft.Keys`."""
+    """The asyncio version of `weft.Keys`."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -179,7 +180,7 @@ class Keys:
 
 
 class Changes:
-    """As `weft.Changes`."""
+    """The asyncio version of `weft.Changes`."""
 
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -209,7 +210,7 @@ async def _read(steps: _steps.SourceSteps) -> None:
     try:
         await _run(steps.read(), math.inf, str)
     except Exception:
-        pass  # the next call reports it
+        pass  # The program's next call reports the error.
 
 
 def _next_of(records: Union[Iterable[Record], AsyncIterable[Record]],
@@ -227,7 +228,7 @@ def _next_of(records: Union[Iterable[Record], AsyncIterable[Record]],
 
 
 class Source:
-    """As `weft.Source`. Tasks may share a source."""
+    """The asyncio version of `weft.Source`. Tasks may share a source."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -244,19 +245,19 @@ class Source:
 
     @property
     def committed(self) -> int:
-        """As `weft.Source.committed`, within `async with`."""
+        """The asyncio version of `weft.Source.committed`. Use it inside `async with`."""
         self._check_attached("committed")
         return self._stream.committed
 
     @property
     def position(self) -> Optional[bytes]:
-        """As `weft.Source.position`, within `async with`."""
+        """The asyncio version of `weft.Source.position`. Use it inside `async with`."""
         self._check_attached("position")
         return self._stream.position
 
     @property
     def skip(self) -> int:
-        """As `weft.Source.skip`, within `async with`."""
+        """The asyncio version of `weft.Source.skip`. Use it inside `async with`."""
         self._check_attached("skip")
         return self._stream.skip
 
@@ -297,7 +298,8 @@ class Source:
             return
         iterator = _next_of(records)
         while True:
-            await self._prepare(deadline)  # before the iterator gives up a record
+            # Wait for room before taking a record, so that a timeout cannot lose it.
+            await self._prepare(deadline)
             try:
                 record = await iterator()
             except StopAsyncIteration:
@@ -305,7 +307,7 @@ class Source:
             self._add(self._stream.add, record)
 
     def set_position(self, position: bytes) -> None:
-        """As `weft.Source.set_position`. It never waits, so it is not a coroutine."""
+        """The asyncio version of `weft.Source.set_position`. It is not a coroutine."""
         self._steps.check()
         if self._stream.set_position(position) and not self._is_flushing:
             self._flush_soon()
@@ -313,7 +315,7 @@ class Source:
     async def _prepare(self, deadline: float) -> None:
         if not self._stream.is_collecting:
             await self._attach(deadline)
-            await asyncio.sleep(0)  # for other tasks, after each frame
+            await asyncio.sleep(0)  # Let other tasks run after each frame.
             await self._do(self._steps.prepare(), deadline)
 
     def _add(self, add: Callable[[_Result], None], records: _Result) -> None:
@@ -338,7 +340,7 @@ class Source:
 
     async def close(self, timeout: Optional[float] = None) -> None:
         if self._reading is None and self._steps.is_open:
-            self._steps.close()  # an attempt to attach was given up
+            self._steps.close()  # An earlier attempt to attach was abandoned.
         else:
             deadline = self._deadline(timeout)
             await self._attach(deadline)
@@ -362,11 +364,11 @@ class Source:
             self._steps.close()
 
     def __del__(self) -> None:
-        self._steps.close()  # else the task would go on
+        self._steps.close()  # Otherwise the reading task would keep running.
 
 
 class Sink:
-    """As `weft.Sink`. Tasks may share a sink."""
+    """The asyncio version of `weft.Sink`. Tasks may share a sink."""
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -381,7 +383,7 @@ class Sink:
                           lambda: f"timed out: {self._steps.waits_for}")
 
     async def _fill(self) -> bool:
-        await asyncio.sleep(0)  # for other tasks, also if records wait
+        await asyncio.sleep(0)  # Let other tasks run, even if records are waiting.
         return await self._do(self._steps.fill())
 
     def batches(self) -> AsyncIterator[list[bytes]]:
@@ -409,7 +411,8 @@ class Sink:
 
 
 class _Batches(AsyncIterator[list[bytes]]):
-    """An asynchronous generator would end with a timeout."""
+    """Iterates over lists of records. Unlike an asynchronous generator, this class remains usable
+    after a timeout."""
 
     def __init__(self, sink: Sink) -> None:
         self._sink = sink
@@ -423,7 +426,7 @@ class _Batches(AsyncIterator[list[bytes]]):
 # --- batches ---
 
 class Batches:
-    """As `weft.Batches`. One task has the loop."""
+    """The asyncio version of `weft.Batches`. Only one task may iterate."""
 
     def __init__(self, sink: BatchSink, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -447,7 +450,7 @@ class Batches:
             try:
                 loop.call_soon_threadsafe(changed.set)
             except RuntimeError:
-                pass  # the loop has ended; another one may go on
+                pass  # This event loop is closed, but the program may resume in another loop.
 
         self._sink.on_change = notify
         await loop.run_in_executor(None, self._sink.count)
