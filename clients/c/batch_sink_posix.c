@@ -20,8 +20,8 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    PAUSE_MS = 100, /* between two checks of the directory's lock, or of its free space */
-    ANSWER_MS = 2000, /* for the first answer, and for the last frames */
+    PAUSE_MS = 100, /* The pause between two checks of the directory's lock or free space. */
+    ANSWER_MS = 2000, /* The timeout for the node's answers, and for sending the last frames. */
     LOCK_MS = 5000, /* how long to wait for an exiting program to unlock the directory */
     FULL_MS = 1000, /* the first pause for a full disk */
     FULL_MAX_MS = 30000,
@@ -32,7 +32,7 @@ enum {
     CLOSED = 1, /* The program has closed the sink. */
 };
 
-/* --- news --- */
+/* --- progress reports for the program --- */
 
 static void signal_fd(int fd)
 {
@@ -77,7 +77,8 @@ static void add_loss(struct batch_sink *s, const char *text)
     (void)pthread_mutex_unlock(&s->mutex);
 }
 
-/* The program may read all files before the first one that is not settled. */
+/* Publishes the highest epoch that the program may read, which precedes the first unsettled
+ * file. */
 static void update_ready(struct batch_sink *s)
 {
     const uint64_t published[] = {s->files.files.published, s->committer.earlier.files.published};
@@ -205,7 +206,7 @@ static int take_room(struct batch_sink *s, size_t size)
     return s->is_at_limit ? ERR_FULL : rc;
 }
 
-/* Records have the same encoding in the file as in the frame. */
+/* Appends a frame's records to the current file, which uses the same encoding as the frame. */
 static int write_records(struct batch_sink *s, struct bytes frame)
 {
     size_t count;
@@ -324,8 +325,9 @@ static int on_batch_event(void *context, const struct weft_event *event)
     }
 }
 
-/* The node has committed all records. It also ends the input when it shuts down and other nodes
- * take over its keys; a sink whose input never ends then waits for the node to return. */
+/* Handles the end of the input, at which point the node has committed all records. A node also ends
+ * the input when it shuts down and other nodes take over its keys. A sink whose input never ends
+ * then waits for the node to return. */
 static int on_end(struct batch_sink *s)
 {
     uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
@@ -384,8 +386,8 @@ static void explain_detached(const struct batch_sink *s, struct error *why)
     }
 }
 
-/* The node's answer to the status request contains the number of ended sources, for which the next
- * sink must not wait. */
+/* Reads the number of ended sources from the node's answer to the status request. The next sink
+ * must not wait for those sources. */
 static void count_ended(struct batch_sink *s)
 {
     struct client_answer answer;
@@ -410,6 +412,7 @@ static uint64_t next_attempt_ms(struct batch_sink *s)
     return client_now_ms() + s->full_ms;
 }
 
+/* True once the program has removed half of the batches, which it removes in order. */
 static bool has_made_room(const struct batch_sink *s)
 {
     return s->usage.middle[0] != '\0' && faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
@@ -539,7 +542,8 @@ static int begin_run(struct batch_sink *s, struct client *client)
     return rc;
 }
 
-/* Also performs the steps up to LIFECYCLE_BEGIN_RUN, which needs the same connection. */
+/* Performs LIFECYCLE_ASK_NODE, and then the steps up to LIFECYCLE_BEGIN_RUN, which needs the same
+ * connection. */
 static int ask_node(struct batch_sink *s)
 {
     struct lifecycle *l = &s->committer.life;

@@ -28,11 +28,11 @@
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,
-    BATCH_SINK_ENDED, /* no batch follows the last one */
+    BATCH_SINK_ENDED, /* The input has ended, and all batches are written. */
     BATCH_SINK_FAILED,
 };
 
-/* The state that the thread publishes to the program. */
+/* The progress that the thread publishes to the program. */
 struct batch_news {
     enum batch_sink_state state;
     /* The program may read the files up to this epoch. It starts at `after`. */
@@ -45,10 +45,11 @@ struct batch_news {
 struct batch_sink {
     char *socket; /* NULL for the default path */
     char *stage;
-    char *path; /* of the directory */
+    char *path; /* The path of the batch directory. */
+    /* The program has already processed the batches up to this epoch. */
     uint64_t after;
     uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
-    atomic_uint_least64_t max_bytes; /* of the directory */
+    atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
 
     /* The fields from here to `error` belong to the thread. */
     uint32_t ended; /* Unnamed sources that had ended when the sink last detached. */
@@ -61,9 +62,9 @@ struct batch_sink {
     uint64_t bytes;
     uint64_t highest; /* The highest epoch of a file that has its final name. */
     char *header; /* The latest CSV header, or NULL. */
-    uint8_t *head; /* the first bytes of a file with that header */
-    uint8_t blank[BATCH_HEAD_BYTES]; /* the first bytes of a file without a header */
-    bool has_mixed; /* a file has records with different columns */
+    uint8_t *head; /* The bytes that begin each file while `header` is set. */
+    uint8_t blank[BATCH_HEAD_BYTES]; /* The bytes that begin a file without a CSV header. */
+    bool has_mixed; /* A file that mixes records with different columns has been reported. */
     /* The latest measurement of the directory, plus the bytes written since. */
     struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */
@@ -76,8 +77,8 @@ struct batch_sink {
     pthread_t thread;
     pthread_mutex_t mutex; /* protects `news` */
     struct batch_news news;
-    int news_fd; /* an eventfd: readable after each change of the news */
-    int close_fd; /* an eventfd: readable when the thread must exit */
+    int news_fd; /* An eventfd that becomes readable when `news` changes. */
+    int close_fd; /* An eventfd that becomes readable when the thread must exit. */
 };
 
 /* Starts the thread. The strings are copied, and `socket` may be NULL. Returns NULL if memory, file
@@ -93,5 +94,5 @@ void batch_sink_close(struct batch_sink *s, bool is_child);
  * directory begins a new run. Returns 0 or an error. */
 int batch_sink_end(struct batch_sink *s, struct error *err);
 
-/* Copies the news, and makes `news_fd` unreadable until they change. */
+/* Copies the thread's progress, and makes `news_fd` unreadable until the next change. */
 void batch_sink_read(struct batch_sink *s, struct batch_news *news);

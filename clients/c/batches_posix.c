@@ -15,11 +15,11 @@ struct weft_batches {
     struct batch_files files;
     pid_t process; /* the process that opened the batches */
     int timeout_ms;
-    uint64_t taken; /* number of the latest batch, or `after` */
+    uint64_t taken; /* The number of the latest batch returned, or at first `after`. */
     uint64_t lost; /* the number of lost sources */
     bool keeps_run;
     bool is_over;
-    struct error error; /* of the latest call */
+    struct error error; /* The reason why the latest call failed. */
 };
 
 /* --- life cycle --- */
@@ -97,7 +97,7 @@ bool batches_are_over(const struct weft_batches *b)
     return b != NULL && b->is_over;
 }
 
-/* WEFT_OK if the program may use the batches. */
+/* Returns WEFT_OK if the program may use the batches. */
 static int check_usable(struct weft_batches *b)
 {
     if (b == NULL || b->sink == NULL) {

@@ -16,12 +16,12 @@ struct committer {
     struct commit_directory *own; /* The files that the sink is writing; borrowed. */
     struct commit_directory earlier; /* Settles the files of earlier runs, one at a time. */
     struct run_file run;
-    /* Names the last file that a pass has left, and the reason. Valid only while
-     * `life.settle.left` is set. */
+    /* A message that names the last file which a pass could not settle, and the reason. Valid only
+     * while `life.settle.left` is set. */
     struct error left;
 };
 
-/* `own` is bound to its directory, which must be open before the first step. */
+/* `own` must already be bound to its directory, which must be opened before the first step. */
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
         struct commit_directory *own);
 

@@ -28,8 +28,8 @@ struct linger {
     void *owner;
 };
 
-/* Initialize a struct linger with zeros, except for `flush` and `owner`. Until its thread starts,
- * locking does nothing. */
+/* A struct linger must be initialized with zeros, except for `flush` and `owner`. Locking does
+ * nothing until its thread has started. */
 
 static inline void linger_lock(struct linger *l)
 {

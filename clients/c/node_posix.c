@@ -1,4 +1,4 @@
-/* Requests to a node, each on a connection of its own. */
+/* The request functions of weft.h. Each request uses its own connection. */
 #include "clients/c/weft.h"
 
 #include <poll.h>
@@ -13,16 +13,16 @@
 #include "clients/c/stream_posix.h"
 
 enum {
-    CONNECT_PAUSE_MS = 20, /* between two attempts */
+    CONNECT_PAUSE_MS = 20, /* The pause between two attempts to connect. */
 };
 
 struct weft_node {
-    char *path; /* NULL = the default */
+    char *path; /* The path of the node's socket, or NULL for the default. */
     int timeout_ms;
-    struct client client; /* of the latest request */
+    struct client client; /* The connection of the latest request. */
     pid_t process; /* the process that started the request */
-    bool is_endless; /* each answer is complete */
-    bool is_answered; /* nothing more will come */
+    bool is_endless; /* The request has many answers, each in a single frame. */
+    bool is_answered; /* The last answer has arrived. */
     struct error error;
     char *text; /* the latest answer */
     struct json_walk keys; /* the KV entries in `text` that have not been returned yet */
@@ -90,7 +90,7 @@ static int fail_request(struct weft_node *n, const char *reason)
     return error_set(&n->error, WEFT_ERROR, "%s", reason);
 }
 
-/* Ends the previous request first. */
+/* Closes the previous request, and prepares for a new one. */
 static int prepare_request(struct weft_node *n, bool is_endless)
 {
     end_request(n);
@@ -309,7 +309,8 @@ static const char *decode_text(struct writer *w, struct bytes value)
     return text;
 }
 
-/* Decoded texts are not longer than the JSON. */
+/* Decodes one KV entry. The JSON's size is enough memory, because decoding never lengthens a
+ * string. */
 static int decode_key(struct weft_node *n, struct bytes object, struct weft_key *key)
 {
     char *memory = realloc(n->key_text, object.size + 2);

@@ -19,16 +19,17 @@
 
 enum {
     PACKER_HEAD_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
-    PACKER_ROOM_BYTES = SHUFFLE_DATA_FRAME_MAX, /* for several records */
+    /* The size limit of a frame with several records. */
+    PACKER_ROOM_BYTES = SHUFFLE_DATA_FRAME_MAX,
 };
 
 /* A packer that is initialized with zeros has packed no records and has no open frame. */
 struct packer {
     uint8_t *frame;
-    size_t size; /* of the frame so far, its head included */
+    size_t size; /* The size of the open frame so far, including its head. */
     size_t capacity;
-    uint64_t first; /* number of its first record */
-    uint64_t records; /* in all frames */
+    uint64_t first; /* The sequence number of the open frame's first record. */
+    uint64_t records; /* The number of records in all frames so far. */
 };
 
 /* Opens a frame in `memory`. `capacity` must be at least PACKER_ROOM_BYTES (asserted). For a larger
@@ -63,7 +64,8 @@ static inline uint8_t *packer_place(struct packer *p, size_t head_bytes, size_t 
     return at;
 }
 
-/* Format 1: the key is the whole record. */
+/* Adds a record in format 1, whose key is the whole record. Like the other functions that add a
+ * record, it returns false if the record does not fit. */
 static inline bool packer_add_whole(struct packer *p, struct bytes body)
 {
     uint8_t *at = packer_place(p, SHUFFLE_WHOLE_HEAD_BYTES, body.size);
@@ -76,7 +78,7 @@ static inline bool packer_add_whole(struct packer *p, struct bytes body)
     return true;
 }
 
-/* Format 2: `key` points into `body`. */
+/* Adds a record in format 2. `key` must point into `body`. */
 static inline bool packer_add_keyed(struct packer *p, struct bytes body, struct bytes key)
 {
     uint8_t *at = packer_place(p, SHUFFLE_KEYED_HEAD_BYTES, body.size);
@@ -94,8 +96,8 @@ static inline bool packer_add_keyed(struct packer *p, struct bytes body, struct 
 /* Returns the XXH3-64 of a key, as hash_xxh3 does, but without linking to libxxhash. */
 uint64_t packer_hash(struct bytes key);
 
-/* Format 4: `hash` is the XXH3-64 of the key. */
+/* Adds a record in format 4. `hash` is the XXH3-64 of its key. */
 bool packer_add_hashed(struct packer *p, uint64_t hash, struct bytes body);
 
-/* Format 3: LaminarDB's. */
+/* Adds a record in format 3, which LaminarDB uses. */
 bool packer_add_laminar(struct packer *p, uint64_t peer, uint32_t vnode, struct bytes body);

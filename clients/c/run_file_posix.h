@@ -4,8 +4,9 @@
  * the same directory resumes the run, and counts the named sources that have ended since the run
  * began. The marker is an empty file whose name records that beginning:
  *
- *     .STAGE-EPOCH-NODE.RUN.since     EPOCH: the latest that was decided before; RUN is random
+ *     .STAGE-EPOCH-NODE.RUN.since
  *
+ * EPOCH is the latest epoch that was decided before the run began, and RUN is a random number.
  * In an output directory, this marker is among the unfinished files (sink_dir_posix.h).
  *
  * Batches may still be unprocessed when the sources have ended. The marker's size is then set to a
@@ -30,7 +31,8 @@ enum {
 
 #define RUN_FILE_SUFFIX COMMIT_MARKER_SUFFIX
 
-/* The start of a command's message. Takes the directory, and is followed by the file's path. */
+/* The format of the message that a run is being resumed. Its argument is the directory, and the
+ * caller appends the marker's path. */
 #define RUN_FILE_CONTINUES                                                                         \
     "resuming an unfinished job in %s; to start a new job instead, stop this "                     \
     "command and delete "
@@ -38,14 +40,14 @@ enum {
 enum run_end {
     RUN_OPEN,
     RUN_ENDED, /* The sources have ended, and all records are in files. */
-    RUN_ENDED_WITH_LOSS, /* The same, but a source was lost. */
+    RUN_ENDED_WITH_LOSS, /* Like RUN_ENDED, but a source was lost. */
 };
 
 #define RUN_FILE_LOSS "an earlier run of this job lost a source, so the output is incomplete"
 
 struct run_file {
     struct sink_dir *dir; /* borrowed */
-    struct commit_file file; /* its `checkpoint` is RUN */
+    struct commit_file file; /* Its `cut_id` holds RUN. */
     struct sink_file marker; /* closed until a run has begun */
     bool is_resumed; /* The marker was created by an earlier program. */
     enum run_end end; /* The state in which an earlier program left the run. */

@@ -1,14 +1,14 @@
-/* A sink on the node's local socket.
+/* The sink functions of weft.h, which receive records through the node's local socket.
  *
- * Credit. Each GRANT acknowledges records and allows SINK_WINDOW_BYTES more. It is sent
- * after SINK_GRANT_BYTES, or for any record before the program sleeps. So a slow program
- * slows the sources, and no queue grows here.
+ * Credit-based flow control. Each GRANT frame acknowledges records and lets the node send
+ * SINK_WINDOW_BYTES more. A GRANT is sent after SINK_GRANT_BYTES have been processed, and before
+ * the program sleeps. A slow program therefore slows the sources, and no queue grows here.
  *
- * Checkpoints. A MARK is sent back when the program has accepted it and all records before
- * it are acknowledged.
+ * Checkpoints. The sink echoes a MARK when the program has accepted it and all records before it
+ * are acknowledged.
  *
- * End. After MARK with DRAIN no records follow. DONE answers it when all are acknowledged.
- */
+ * The end of the input. No records follow a MARK with the flag DRAIN. The sink answers it with DONE
+ * when all records are acknowledged. */
 #include "clients/c/sink_posix.h"
 
 #include <inttypes.h>
@@ -31,7 +31,7 @@ struct weft_sink {
     enum weft_format format;
     bool is_committing;
     bool holds_records; /* The program is reading records in the receive buffer. */
-    bool is_drained; /* no records follow */
+    bool is_drained; /* The node has announced the end of the input. */
     uint64_t records; /* The total number of records. Valid only if is_drained is set. */
     uint64_t lost; /* the number of lost sources */
     struct error loss; /* the message for the first lost source */
@@ -72,7 +72,8 @@ static void grant_rest(struct weft_sink *s)
     }
 }
 
-/* The node must have the acknowledgement of all records before a mark. */
+/* Echoes the marks that are due. The node must first receive the acknowledgement of all records
+ * before a mark. */
 static void echo_marks(struct weft_sink *s)
 {
     struct mark *due;
@@ -197,7 +198,7 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
     s->is_committing = shuffle_role_commits(attach.role);
     s->batch = batch_of(s, bytes_of(NULL, 0));
     stream_open(&s->stream, path, fd, options->stage, &attach);
-    /* LaminarDB's records have no other limit. */
+    /* LaminarDB's records are limited only by the maximum size of a frame. */
     s->stream.client.frame_max = s->format == WEFT_LAMINAR
                                          ? UINT32_MAX - 4
                                          : SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
@@ -344,8 +345,8 @@ static void on_first_source(struct weft_sink *s)
     }
 }
 
-/* The node sends ATTACHED twice: without a text when the sink is attached, and with one
- * when the first source is, which may have no record for this sink. */
+/* The node sends ATTACHED twice: without a text when the sink has attached, and with a text when
+ * the first source has attached. That source may have no records for this sink. */
 static void on_sink_state(struct weft_sink *s, struct bytes payload)
 {
     struct stream *st = &s->stream;
@@ -439,7 +440,7 @@ static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuf
     case SHUFFLE_TAG_WORKER:
         on_number(s, frame->payload);
         break;
-    default: /* not for a sink of this version */
+    default: /* Ignore frames that this version does not know. */
         break;
     }
     return false;
@@ -551,7 +552,7 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
     return WEFT_OK;
 }
 
-/* Waits until the node has the last frames. */
+/* Waits until the last frames have been sent to the node. */
 static int flush_last_frames(struct weft_sink *s)
 {
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);

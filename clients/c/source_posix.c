@@ -21,7 +21,7 @@
 #include "clients/c/stream_posix.h"
 
 enum {
-    SOURCE_QUEUE_BYTES = 256 << 10, /* in closed frames */
+    SOURCE_QUEUE_BYTES = 256 << 10, /* The limit for closed frames in the send queue. */
 };
 
 static_assert(WEFT_POSITION_MAX == SHUFFLE_POSITION_MAX, "weft.h has the limit of the protocol");
@@ -48,12 +48,14 @@ struct weft_source {
     struct packer packer;
     uint64_t acked;
     uint64_t committed; /* Records that were committed under its name before it started. */
-    struct position stored; /* counts all records under the name */
-    struct position unsent; /* counts the records of this connection */
+    /* The last committed position. It counts all records under the source's name. */
+    struct position stored;
+    /* The newest position that is not sent yet. It counts only the records of this connection. */
+    struct position unsent;
     bool has_name;
     bool node_stores_positions;
-    bool awaits_answer; /* it has a name, and has received nothing yet */
-    bool has_grant; /* `committed` is known, and the node accepts HEADER */
+    bool awaits_answer; /* The source is named, and has received nothing from the node yet. */
+    bool has_grant; /* GRANT has arrived, so `committed` is known and the node accepts HEADER. */
     bool has_ended; /* An earlier source with this name ended after the committed records. */
     /* The node's limit for a record and its header, or 0 for the common limit. */
     size_t record_max;
@@ -261,7 +263,7 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
     case SHUFFLE_TAG_FAIL:
         on_fail(s, frame->payload);
         break;
-    default: /* not for a source of this version */
+    default: /* Ignore frames that this version does not know. */
         break;
     }
 }
@@ -349,7 +351,7 @@ static struct weft_poll wanted(const struct weft_source *s)
     };
 }
 
-/* Waits, sends and receives once. */
+/* Waits until the socket is ready, and then sends and receives once. */
 static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 {
     int rc = stream_wait(&s->stream, wanted(s), deadline_ms);
@@ -363,7 +365,7 @@ static bool is_ready(const struct weft_source *s)
            !s->stream.client.is_cut_off && client_queued(&s->stream.client) < SOURCE_QUEUE_BYTES;
 }
 
-/* Inline, like put_item, because they run for every record. */
+/* This function and put_item are inline, because they run for every record. */
 static inline bool pack_item(struct weft_source *s, const struct item *item)
 {
     switch (item->format) {
@@ -414,7 +416,7 @@ size_t weft_source_record_max(const struct weft_source *s)
     return most < SHUFFLE_BODY_MAX ? most : SHUFFLE_BODY_MAX;
 }
 
-/* Rejects a record, which leaves the source as it was. */
+/* Rejects an invalid record, without failing the source. */
 static int check_item(struct weft_source *s, const struct item *item)
 {
     size_t most = weft_source_record_max(s);
@@ -477,7 +479,7 @@ static int send_whole(struct weft_source *s, struct bytes body)
     return put_item(s, &item);
 }
 
-/* Inline, because it runs for every record. */
+/* This function is inline, because it runs for every record. */
 static inline int send_one(struct weft_source *s, const void *record, size_t size)
 {
     struct bytes body = bytes_of(record, size);
@@ -574,7 +576,7 @@ static int finish_source(struct weft_source *s)
     int rc = stream_result(&s->stream);
 
     if (rc == WEFT_OK && s->stream.state == STREAM_ATTACHING && s->has_ended) {
-        s->stream.state = STREAM_ENDED; /* no record has followed */
+        s->stream.state = STREAM_ENDED; /* No further record was sent. */
         return WEFT_OK;
     }
     while (rc == WEFT_OK) {

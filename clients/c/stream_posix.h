@@ -22,8 +22,8 @@ struct stream {
     pid_t process; /* the process that opened the stream */
     struct client client;
     enum stream_state state;
-    int timeout_ms; /* of each call; -1 = none */
-    weft_event_function *on_event; /* or NULL */
+    int timeout_ms; /* The timeout of each call, or -1 for none. */
+    weft_event_function *on_event; /* The program's event function, or NULL. */
     void *context;
     struct marks marks;
     struct error error; /* reason of the last error or timeout */
@@ -70,5 +70,5 @@ void stream_on_outcome(struct stream *st, struct bytes payload);
 /* Returns the deadline of a library call that begins now. */
 uint64_t stream_deadline_ms(int timeout_ms);
 
-/* Waits until data can be sent or received: WEFT_OK, or WEFT_AGAIN after the deadline. */
+/* Waits until data can be sent or received. Returns WEFT_OK, or WEFT_AGAIN after the deadline. */
 int stream_wait(struct stream *st, struct weft_poll what, uint64_t deadline_ms);

@@ -68,7 +68,7 @@ struct weft_record {
     size_t size;
 };
 
-/* What to wait for, as for poll(2). */
+/* A descriptor and the events to wait for, as in poll(2). */
 struct weft_poll {
     int fd; /* -1 if there is nothing to wait for at the moment */
     short events; /* POLLIN, POLLOUT or both */
@@ -202,7 +202,7 @@ struct weft_sink *weft_sink_open_since(
  * sources report the loss. */
 void weft_sink_close(struct weft_sink *sink);
 
-/* As for sources. */
+/* These two work like weft_source_error and weft_source_set_timeout. */
 const char *weft_sink_error(const struct weft_sink *sink);
 void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
 
@@ -210,11 +210,11 @@ void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
  * last record, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
 int weft_sink_next(struct weft_sink *sink, struct weft_record *record);
 
-/* The number of sources that have failed, and with them some of their records. */
+/* Returns the number of sources that have failed, and whose records may be incomplete. */
 uint64_t weft_sink_lost(const struct weft_sink *sink);
 
-/* For event loops, as for sources. weft_sink_next receives by itself, so only a program
- * that does not call it needs weft_sink_advance. */
+/* For event loops. These two work like weft_source_poll and weft_source_advance. weft_sink_next
+ * also receives, so only a program that does not call it needs weft_sink_advance. */
 struct weft_poll weft_sink_poll(const struct weft_sink *sink);
 int weft_sink_advance(struct weft_sink *sink);
 
@@ -248,7 +248,7 @@ struct weft_batches *weft_batches_open(const char *path, const char *stage, uint
 /* Stops the thread. The latest batch stays in the directory. */
 void weft_batches_close(struct weft_batches *batches);
 
-/* As for sources. */
+/* These two work like weft_source_error and weft_source_set_timeout. */
 const char *weft_batches_error(const struct weft_batches *batches);
 void weft_batches_set_timeout(struct weft_batches *batches, int timeout_ms);
 
@@ -281,10 +281,10 @@ int weft_batches_repeat(struct weft_batches *batches);
  * delivered. When it returns WEFT_OK, the disk has no copy of them. */
 int weft_batches_remove(struct weft_batches *batches, uint64_t number);
 
-/* The number of sources that have failed, and with them some of their records. */
+/* Returns the number of sources that have failed, and whose records may be incomplete. */
 uint64_t weft_batches_lost(const struct weft_batches *batches);
 
-/* For event loops: readable when weft_batches_next has something to report. */
+/* For event loops. The descriptor becomes readable when weft_batches_next has a result. */
 struct weft_poll weft_batches_poll(const struct weft_batches *batches);
 
 /* --- checkpoints and other events of a source or sink --- */
@@ -310,10 +310,10 @@ enum weft_event_type {
 
     WEFT_SOURCE_LOST, /* `text` names the source, and counts its lost records */
     WEFT_LEFT_OUT, /* other sinks get the uncommitted records of a committing sink */
-    WEFT_REPORT, /* of a source: `text` is JSON with a row for each sink node */
+    WEFT_REPORT, /* For a source: `text` is JSON with a row for each sink node. */
     WEFT_CONFIRMED, /* the node's final count of a source's acknowledged records */
-    WEFT_HEADER, /* of a sink: `text` is the header of its CSV records */
-    WEFT_NUMBER /* of a shared sink: `records` is its number on this node, from 1 on */
+    WEFT_HEADER, /* For a sink: `text` is the header of its CSV records. */
+    WEFT_NUMBER /* For a shared sink: `records` is its number on this node, counting from 1. */
 };
 
 #define WEFT_NO_MARK ((uint64_t)-1)
@@ -362,10 +362,10 @@ const char *weft_node_members(struct weft_node *node, uint32_t wait);
 const char *weft_node_checkpoint(struct weft_node *node);
 
 struct weft_key {
-    uint64_t node; /* the owner */
+    uint64_t node; /* the id of the node that owns the entry */
     const char *key;
     const char *value; /* NULL if the entry was deleted or its owner has exited */
-    uint64_t version; /* 0 without a value */
+    uint64_t version; /* 0 if `value` is NULL */
 };
 
 /* Keys and values are in UTF-8. A node can change only its own KV entries, but can read the entries
@@ -397,9 +397,9 @@ struct weft_poll weft_node_poll(const struct weft_node *node);
  * weft_sink_open WEFT_WHOLE. */
 enum weft_format {
     WEFT_WHOLE = 1, /* the record is its key */
-    WEFT_KEYED = 2,
-    WEFT_LAMINAR = 3, /* of LaminarDB, in its stage `laminar` */
-    WEFT_HASHED = 4 /* with the XXH3-64 of a key outside of the record */
+    WEFT_KEYED = 2, /* the key is a part of the record */
+    WEFT_LAMINAR = 3, /* LaminarDB's records, in the stage `laminar` */
+    WEFT_HASHED = 4 /* the record carries the XXH3-64 of a separate key */
 };
 
 /* Like the other open functions, but with a choice of format. */
@@ -433,7 +433,7 @@ struct weft_source *weft_source_attach_named(
  * when the source is ready, before the first record. A header above 64 KiB is ignored. */
 void weft_source_set_header(struct weft_source *source, const void *header, size_t size);
 
-/* For sources of WEFT_HASHED and WEFT_LAMINAR. */
+/* These two send a record in the format WEFT_HASHED or WEFT_LAMINAR. */
 int weft_source_send_hashed(
         struct weft_source *source, const void *record, size_t size, uint64_t hash);
 int weft_source_send_laminar(

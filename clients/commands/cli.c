@@ -61,7 +61,7 @@ static bool is_candidate(const char *name, const char *verb)
     return strncmp(name, verb, group) == 0;
 }
 
-/* The command that `name` was probably meant to be, or NULL. */
+/* Returns the command that the user probably meant by `name`, or NULL. */
 static const char *nearest_verb(const char *name)
 {
     const char *words[CLI_VERBS];
@@ -127,7 +127,7 @@ static int read_value(const struct cli_flag *flag, struct cli_value *value, stru
     bool fits = true;
 
     if (flag->kind == CLI_FIELD && !is_number) {
-        return 0; /* a name */
+        return 0; /* The value is a name, not a number. */
     }
     switch (flag->kind) {
     case CLI_NOTHING:
@@ -171,7 +171,7 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     const struct cli_flag *flag = &cli_flags[id];
     struct cli *cli = p->cli;
 
-    /* a repeated flag replaces the earlier one */
+    /* A repeated flag replaces the earlier value. */
     cli->flag[id] = (struct cli_value){.given = true};
     if (flag->kind == CLI_NOTHING) {
         return attached == NULL ? 0
@@ -196,7 +196,7 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     return read_value(flag, &cli->flag[id], p->err);
 }
 
-/* `--name` or `--name=value`. */
+/* Parses a long flag, written as `--name` or `--name=value`. */
 static int read_long_flag(struct parse *p, const char *name)
 {
     size_t size = strcspn(name, "=");
@@ -209,7 +209,7 @@ static int read_long_flag(struct parse *p, const char *name)
     return refuse_flag(name, (int)size, p->err);
 }
 
-/* `-q`, `-qh`, `-c FILE` or `-cFILE`. */
+/* Parses short flags, written as `-q`, `-qh`, `-c FILE` or `-cFILE`. */
 static int read_letters(struct parse *p, const char *text)
 {
     const char *attached = NULL;
@@ -347,7 +347,7 @@ static int check_arguments(const struct cli *cli, struct error *err)
 static const struct rule {
     enum cli_flag_id flag;
     enum cli_flag_id other;
-    bool together; /* true: `flag` requires `other`; false: it excludes `other` */
+    bool together; /* True if `flag` requires `other`, and false if it excludes `other`. */
 } rules[] = {
         {CLI_NODE, CLI_ALL, false},
         {CLI_DEAD, CLI_ALL, true},

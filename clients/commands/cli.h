@@ -130,9 +130,10 @@ enum cli_kind {
 };
 
 struct cli_flag {
-    char letter; /* 0 = none */
+    char letter; /* The short form, or 0 if there is none. */
     const char *name; /* without its dashes */
-    const char *value; /* placeholder for the value in the help; NULL = none */
+    /* The value's placeholder in the help, or NULL if the flag takes no value. */
+    const char *value;
     enum cli_kind kind;
     uint64_t min; /* bounds for CLI_NUMBER and CLI_FIELD */
     uint64_t max;
@@ -141,10 +142,10 @@ struct cli_flag {
 
 struct cli_verb {
     const char *name; /* one word, or two: "kv get" */
-    const char *arguments; /* in the usage line; "" = none */
+    const char *arguments; /* The arguments as the usage line shows them, or "". */
     size_t arguments_min;
     size_t arguments_max;
-    uint64_t timeout_ms; /* default, or CLI_FOR_EVER */
+    uint64_t timeout_ms; /* The default of --timeout, or CLI_FOR_EVER. */
     uint64_t flags; /* flags specific to this verb: bit n is enum cli_flag_id n */
     const char *summary; /* one line, in the list of verbs */
     const char *detail; /* paragraphs, which the help wraps, or "" */
@@ -154,11 +155,11 @@ struct cli_verb {
 struct cli_value {
     bool given;
     uint64_t number; /* the parsed value, unless the kind is CLI_NOTHING or CLI_TEXT */
-    const char *text; /* as it was written */
+    const char *text; /* The value as the user wrote it. */
 };
 
 struct cli {
-    bool has_verb; /* false: only --help or --version */
+    bool has_verb; /* This is false if only --help or --version was given. */
     enum cli_verb_id verb;
     const char *group; /* the group of verbs that --help asks about, such as "kv", or NULL */
     struct cli_value flag[CLI_FLAGS];

@@ -76,7 +76,7 @@ int cmd_timed_out(const struct cli *cli);
  * deadline. */
 int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *client);
 
-/* The command's deadline on client_now_ms's clock; UINT64_MAX = none. */
+/* Returns the command's deadline on the clock of client_now_ms, or UINT64_MAX if it has none. */
 uint64_t cmd_deadline_ms(const struct cli *cli);
 
 /* True for a terminal that understands escape sequences. */

@@ -18,7 +18,7 @@
 #include "clients/protocol/client_posix.h"
 
 enum {
-    SENTENCE_BYTES = 8 << 10, /* room for the longest path, and more */
+    SENTENCE_BYTES = 8 << 10, /* The size of a message, which may contain the longest path. */
     DEFAULT_WIDTH = 80, /* default terminal width, in characters */
 };
 
@@ -155,7 +155,7 @@ static uint64_t retry_until_ms(
     return until_ms < deadline_ms ? until_ms : deadline_ms;
 }
 
-/* Says once that the command still waits for its node. */
+/* Reports, only once, that the command is still waiting for its node. */
 static void report_wait(const struct cli *cli, int rc, const struct error *err, uint64_t waited_ms,
         bool *is_reported)
 {

@@ -17,7 +17,7 @@
 enum {
     VALUE_MAX = 64 << 10, /* larger than any value that a node accepts */
     BARRIER_GRACE_MS = 4000,
-    REPEAT_MS = 200, /* between two requests of a command that waits */
+    REPEAT_MS = 200, /* The pause before a waiting command repeats its request. */
     MISSING_BYTES = 1024,
 };
 
@@ -25,7 +25,7 @@ enum {
 struct kind {
     enum request_command command;
     const char *field; /* a field that the answer, or each of its items, must have */
-    show_view *view; /* NULL = nothing to print */
+    show_view *view; /* Prints the answer, or is NULL if there is nothing to print. */
 };
 
 enum {
@@ -316,7 +316,8 @@ int cmd_kv_set(const struct cli *cli)
 
 /* --- a watch --- */
 
-/* Prints answers until --count, the last one, or until standard output is closed. */
+/* Prints answers until --count is reached, the last answer has arrived, or standard output is
+ * closed. */
 static int watch(const struct cli *cli, struct client *client, uint64_t deadline_ms)
 {
     uint64_t printed = 0;

@@ -24,11 +24,11 @@ struct progress_sample {
 };
 
 struct progress {
-    bool is_wanted; /* false: writes nothing at all */
+    bool is_wanted; /* If this is false, nothing is written. */
     bool has_line; /* standard error is a terminal with escape sequences */
     bool is_typed; /* records are typed on the terminal */
     bool is_reported; /* a wait was reported as a message */
-    char line[PROGRESS_LINE_BYTES]; /* the text now on the terminal; "" = none */
+    char line[PROGRESS_LINE_BYTES]; /* The text that is on the terminal, or "" if there is none. */
     struct progress_sample samples[PROGRESS_SAMPLES]; /* newest first */
     size_t samples_count;
     /* When the reason in `waiting` became due for a report; 0 if there is nothing to report. */
@@ -37,7 +37,7 @@ struct progress {
     struct error reported; /* the reason that was last printed as a message */
 };
 
-/* `is_typed`: the command reads its input from a terminal. */
+/* `is_typed` means that the command reads its input from a terminal. */
 void progress_init(struct progress *p, bool is_wanted, bool is_typed);
 
 /* Shows a sentence on the line at once. */

@@ -20,7 +20,7 @@ static const char system_file[] = "/etc/weft/weft.ini";
 
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
-/* The file to read; NULL for none. */
+/* Returns the path of the settings file, or NULL if there is none. */
 static const char *choose_file(const struct cli *cli, char path[static PATH_MAX])
 {
     const char *variable = getenv("WEFT_CONFIG");

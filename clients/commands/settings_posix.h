@@ -10,8 +10,8 @@ struct settings {
     struct conf_report report; /* all errors that were found */
 };
 
-/* Reads all sources. `file` is the settings file; if it is NULL, the file is that of
- * --config, $WEFT_CONFIG, or /etc/weft/weft.ini if it exists. Close it with
+/* Reads the settings from all sources. If `file` is NULL, the settings file is given by --config or
+ * $WEFT_CONFIG, or else is /etc/weft/weft.ini if that exists. Free the result with
  * settings_close. */
 struct settings *settings_open(const struct cli *cli, const char *file);
 void settings_close(struct settings *settings);

@@ -63,7 +63,7 @@ static bool ends_with(const char *name, const char *end)
     return size >= strlen(end) && strcmp(name + size - strlen(end), end) == 0;
 }
 
-/* The value of a field; "-" if it is absent, null or empty. */
+/* Formats the value of a field, or returns "-" if it is absent, null or empty. */
 static struct bytes text_of(
         struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES])
 {
@@ -140,7 +140,7 @@ static void put_nodes(FILE *out, const char *before, struct json_object *ids, co
 struct table_column {
     struct column column;
     const char *field;
-    /* Adds the cell; NULL = the value of the field. */
+    /* Adds the cell. If this is NULL, the cell shows the value of the field. */
     void (*cell)(struct columns *c, struct json_object *row, const char *field);
 };
 
@@ -179,7 +179,7 @@ void show_answer(show_view *view, struct bytes json, const struct columns_style 
 
 /* --- cluster keys --- */
 
-/* The number of nodes in an array. */
+/* Adds a cell with the number of nodes in an array. */
 static void cell_count(struct columns *c, struct json_object *row, const char *field)
 {
     char text[FORMAT_TEXT_BYTES];
@@ -322,7 +322,7 @@ bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
 
 /* --- voters --- */
 
-/* "1, 2, 3 (absent)" */
+/* Prints, for example, "1, 2, 3 (absent)". */
 static void put_voters(struct json_object *voters, FILE *out)
 {
     for (size_t i = 0; i < json_count(voters); i++) {
@@ -356,7 +356,7 @@ void show_forgotten(struct json_object *answer, const struct columns_style *styl
 
 /* --- info --- */
 
-/* The reasons with a count above 0: "dropped  3 foreign_cluster, 1,000 junk". */
+/* Prints the reasons whose count is above 0, as in "dropped 3 foreign_cluster, 1,000 junk". */
 static void put_dropped(struct json_object *section, FILE *out)
 {
     struct json_object *dropped = json_field(section, "dropped");
@@ -532,7 +532,7 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
 
 /* --- checkpoints --- */
 
-/* "epoch 5 committed by leader 1 on 3 nodes in 2.1 ms" */
+/* Prints, for example, "epoch 5 committed by leader 1 on 3 nodes in 2.1 ms". */
 void show_barrier(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     (void)style;

@@ -423,7 +423,7 @@ static void print_flag(FILE *out, const struct cli_flag *flag)
     print_wrapped(out, flag->help, FLAG_COLUMN + 3);
 }
 
-/* The flags of a verb from `first` to `last`, below a heading if there are any. */
+/* Prints a verb's flags from `first` to `last` under a heading, unless it has none of them. */
 static void print_flags(FILE *out, enum cli_verb_id verb, const char *heading,
         enum cli_flag_id first, enum cli_flag_id last)
 {
@@ -465,7 +465,7 @@ static void print_program(FILE *out)
     (void)fputs("\nexample: weft dev\n", out);
 }
 
-/* The example is that of the group's first command. */
+/* Prints the help for a group of commands, with the example of its first command. */
 static void print_group(FILE *out, const char *group)
 {
     const char *example = NULL;

@@ -15,7 +15,7 @@
 
 struct csv_format {
     uint8_t delimiter;
-    uint8_t escape; /* 0 = none */
+    uint8_t escape; /* The escape character, or 0 if there is none. */
 };
 
 /* Iterates over a record's fields. */
@@ -26,7 +26,7 @@ struct csv_fields {
     bool is_done;
 };
 
-/* An empty record has one empty field. */
+/* Returns an iterator over the record's fields. An empty record has one empty field. */
 struct csv_fields csv_fields_of(struct bytes record, struct csv_format format);
 
 /* Reads the next field, including its quotes. Returns false after the last field. */
@@ -36,8 +36,8 @@ bool csv_next_field(struct csv_fields *f, struct bytes *field);
  * and returns false. */
 bool csv_field(struct bytes record, uint64_t number, struct csv_format format, struct bytes *field);
 
-/* A field's text without quotes and escapes. Borrowed from the field, or written to
- * `room`, which has at least the field's size. */
+/* Returns a field's text without quotes and escapes. The result is borrowed from the field, or is
+ * written to `room`, which must be at least as large as the field. */
 struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *room);
 
 /* The columns of a file, from its first record. */

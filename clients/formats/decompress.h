@@ -58,13 +58,13 @@ struct decompress {
  * never undecided for a complete line of text. */
 enum compression decompress_detect(struct bytes begin, bool is_last);
 
-/* "gzip" or "zstd", which is also the name of the format's command. */
+/* Returns "gzip" or "zstd", which is also the name of the format's command. */
 const char *decompress_name(enum compression compression);
 
 /* `compression` is gzip or zstd. */
 void decompress_init(struct decompress *d, enum compression compression);
 
-/* Also accepts a struct that is all zeros. */
+/* Frees the decoder. A struct that is all zeros is accepted too. */
 void decompress_close(struct decompress *d);
 
 /* Consumes bytes from the front of `input` and appends their content to `output`, which must

@@ -37,7 +37,7 @@ enum input_kind {
 
 enum input_status {
     INPUT_RECORD,
-    INPUT_MORE, /* needs more input; after input_end: no record is left */
+    INPUT_MORE, /* More input is needed. After input_end, it means that no record is left. */
     INPUT_TOO_LONG, /* above `line_max` or INPUT_RAW_MAX */
     INPUT_CUT, /* the file ends inside a raw record or a quoted field */
     INPUT_MISQUOTED, /* text follows the closing quote of a field with line feeds */
@@ -48,12 +48,13 @@ struct input {
     size_t capacity;
     size_t start; /* offset of the next record */
     size_t end;
-    size_t line_max; /* size of the longest record; 0 = raw records */
+    size_t line_max; /* The size of the longest allowed record, or 0 for raw records. */
     bool ended;
     enum input_kind kind;
     uint8_t terminator; /* the byte that ends a line */
     bool is_skipping; /* inside a record that is dropped */
-    struct csv_end csv; /* scanner for the next record; lines use only its `at` */
+    /* The scanner for the next record. For plain lines, only its field `at` is used. */
+    struct csv_end csv;
     uint64_t count; /* records of this file so far */
     uint64_t feeds; /* line feeds inside those records */
     uint64_t last_feeds; /* line feeds inside the latest record */
@@ -112,14 +113,14 @@ static inline void input_return_line(struct input *in, size_t size)
     in->count--;
 }
 
-/* After INPUT_TOO_LONG for a line or CSV record: drops it. It still counts as a record
- * of the file. */
+/* Drops the line or CSV record for which input_next has returned INPUT_TOO_LONG. It still counts as
+ * a record of the file. */
 void input_skip(struct input *in);
 
 /* Discards a line without counting it as a record. Returns false if its end has not arrived yet. */
 bool input_drop_line(struct input *in);
 
-/* The bytes after the last record. */
+/* Returns the buffered bytes after the last record that was read. */
 struct bytes input_unread(const struct input *in);
 
 /* Line numbers for messages. input_last_line is where the latest record began, input_line is

@@ -30,7 +30,7 @@ static bool is_space(uint8_t c)
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-/* The last byte before `offset` that is not a space, or 0. */
+/* Returns the last byte before `offset` that is not a space, or 0 if there is none. */
 static uint8_t last_before(struct bytes line, size_t offset)
 {
     while (offset > 0 && is_space(line.data[offset - 1])) {
@@ -39,7 +39,7 @@ static uint8_t last_before(struct bytes line, size_t offset)
     return offset == 0 ? 0 : line.data[offset - 1];
 }
 
-/* A more specific cause for an error between tokens, or else `otherwise`. */
+/* Returns a specific cause for an error between tokens, or `otherwise` if none is recognized. */
 static const char *token_cause(
         struct bytes line, struct json_walk_error error, const char *otherwise)
 {

@@ -50,8 +50,8 @@ struct keys_options {
     /* The key's field, counting from 1. It is 0 if the key is selected by name, consists of
      * several fields, or is the whole record. */
     uint64_t field;
-    const char *numbers; /* a list of field numbers, such as "2,3"; NULL = none */
-    const char *name; /* names of CSV columns or JSON fields; NULL = none */
+    const char *numbers; /* A list of field numbers, such as "2,3", or NULL. */
+    const char *name; /* The names of CSV columns or JSON fields, or NULL. */
     bool has_header; /* CSV files have a header, although the field is given by number */
 };
 
@@ -61,8 +61,8 @@ struct keys {
     size_t fields_count;
     uint64_t last; /* the highest number in `fields` */
     struct csv_header header; /* the header of the first file */
-    uint64_t columns; /* fields of each CSV record; 0 = not known yet */
-    uint8_t *room; /* for keys without their quotes or escapes */
+    uint64_t columns; /* The number of fields in each CSV record, or 0 if it is not known yet. */
+    uint8_t *room; /* A buffer for a key whose quotes or escapes have been removed. */
     size_t record_max; /* the size of `room` */
     struct writer joined; /* the latest key of several fields; it grows as needed */
 };

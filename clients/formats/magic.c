@@ -93,7 +93,7 @@ static bool is_tar(struct bytes begin)
            bytes_starts_with(begin, bytes_of("ustar  ", sizeof("ustar  ")));
 }
 
-/* Python keeps numbers of any size, and jq 1.6 does not. */
+/* The suggested command uses Python, because jq 1.6 rounds large numbers. */
 #define LINES_OF_ARRAY                                                                             \
     "python3 -c 'import json, sys; [print(json.dumps(r)) for r in "                                \
     "json.loads(sys.stdin.buffer.read())]'"

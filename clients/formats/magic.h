@@ -13,14 +13,14 @@ struct magic {
     const char *bytes;
     size_t size;
     const char *what; /* a description that follows the file's name in a message */
-    const char *command; /* converts a named file to lines; NULL = none */
-    const char *filter; /* converts standard input */
+    const char *command; /* A command that converts a named file to lines, or NULL. */
+    const char *filter; /* A command that converts standard input to lines. */
 };
 
 enum magic_status {
     MAGIC_NONE,
     MAGIC_FOUND,
-    MAGIC_MORE, /* not certain before more bytes arrive */
+    MAGIC_MORE, /* More bytes are needed to decide. */
 };
 
 /* Examines `begin`, the part of a file that has arrived so far. `is_all` means that this is the

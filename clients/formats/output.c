@@ -48,7 +48,7 @@ static bool reserve_output(struct output *o, size_t size)
     return true;
 }
 
-/* Room for a raw record, or NULL if it must wait for the next batch. */
+/* Reserves room for a raw record, or returns NULL if it must wait for the next batch. */
 static uint8_t *place(struct output *o, size_t size)
 {
     uint8_t *at;
@@ -90,7 +90,7 @@ static void copy_lines(struct output *o)
     o->ends_count = count;
 }
 
-/* False if there is no room for the next record, or if it is malformed. */
+/* Copies one raw record. Returns false if there is no room for it, or if it is malformed. */
 static bool copy_raw(struct output *o)
 {
     const uint8_t *at = o->records.at;

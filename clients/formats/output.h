@@ -21,8 +21,8 @@ enum {
 };
 
 enum output_mode {
-    OUTPUT_LINES, /* record, line feed; records of format 1 */
-    OUTPUT_NULS, /* record, NUL; records of format 1 */
+    OUTPUT_LINES, /* Records of format 1, each followed by a line feed. */
+    OUTPUT_NULS, /* Records of format 1, each followed by a NUL. */
     OUTPUT_RAW, /* records of format 3 */
 };
 
@@ -41,7 +41,8 @@ struct output {
     bool is_malformed; /* the frame is invalid */
 
     uint64_t written_records; /* records that have been written completely */
-    uint64_t written_bytes; /* their size including the record headers, as credit is counted */
+    /* The size of the written records including their headers, which is how credit is counted. */
+    uint64_t written_bytes;
 };
 
 void output_init(struct output *o, enum output_mode mode);
@@ -60,6 +61,7 @@ void output_fill(struct output *o);
 /* Returns true if records have been copied but not yet written, even if they have no bytes. */
 bool output_has_records(const struct output *o);
 
-/* The bytes to write next; empty if there are none. */
+/* Returns the bytes to write next, which may be empty. */
 struct bytes output_pending(const struct output *o);
+/* Reports that the first `size` pending bytes have been written. */
 void output_written(struct output *o, size_t size);

@@ -57,7 +57,8 @@ struct resume {
     struct resume_position committed;
     /* The number of committed records before that position. */
     uint64_t committed_records;
-    /* The records that have been read before that position, by their size. */
+    /* The numbers of short and long records (see RESUME_SHORT_BYTES) that have been read before the
+     * committed position. */
     uint64_t short_records;
     uint64_t long_records;
     /* The committed position has not been reached and compared yet. */
@@ -74,14 +75,15 @@ bool resume_expect(struct resume *r, struct bytes position, uint64_t records);
 /* Counts a record of `size` bytes before the committed position. */
 void resume_count(struct resume *r, size_t size);
 
-/* How many of `size` new bytes the caller may parse now. Bytes after the committed position have
- * to wait until the bytes before it are verified. */
+/* Returns how many of `size` new bytes the caller may parse now. Bytes after the committed position
+ * have to wait until the bytes before it are verified. */
 size_t resume_limit(const struct resume *r, size_t size);
 
 /* True if all bytes before the committed position have been read, but not yet verified. */
 bool resume_is_due(const struct resume *r);
 
-/* `size` bytes have been put into the buffer. `is_added`: they are the missing end of a line. */
+/* Reports that `size` bytes have been put into the buffer. `is_added` means that they are a line
+ * feed which the caller has added. */
 void resume_filled(struct resume *r, size_t size, bool is_added);
 
 /* Hashes the buffer's bytes up to `end`, unless they are hashed already. */

@@ -14,8 +14,8 @@
 #include "clients/formats/keys.h"
 
 enum {
-    ROWS_NAME_BYTES = 512, /* name of a file, in a message */
-    ROWS_FIELD_BYTES = 80, /* name of a key's field, in a message */
+    ROWS_NAME_BYTES = 512, /* The size of a file's name in a message. */
+    ROWS_FIELD_BYTES = 80, /* The size of the name of a key's field in a message. */
 };
 
 struct rows_options {
@@ -63,14 +63,14 @@ struct rows {
 };
 
 enum rows_status {
-    ROWS_MORE, /* needs more input; at the end of the file: no record is left */
+    ROWS_MORE, /* More input is needed. At the end of the file, it means that no record is left. */
     ROWS_RECORD,
     ROWS_HEADER, /* the header of the first file */
 };
 
 struct row {
     struct input_record record; /* borrowed until the next input_room */
-    struct bytes key; /* valid until the next call; unset if it is the record */
+    struct bytes key; /* Valid until the next call. It is not set if the key is the whole record. */
 };
 
 /* `record_max` is the size of the largest record. */
@@ -102,5 +102,5 @@ int rows_next(struct rows *r, struct row *row, struct error *err);
  * field or the delimiter is wrong. */
 int rows_check_end(const struct rows *r, uint64_t records, struct error *err);
 
-/* The key's field for a message: `2` or `"city"`. Returns `text`. */
+/* Formats the key's field for a message, as `2` or `"city"`. Returns `text`. */
 const char *rows_field(const struct rows *r, char text[static ROWS_FIELD_BYTES]);

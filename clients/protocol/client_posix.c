@@ -103,7 +103,7 @@ void client_close(struct client *c)
         (void)close(c->fd);
     }
     if (c->calls > 0 && c->out.data != NULL) {
-        /* A request may have contained a cluster key. */
+        /* Wipe the send queue, because a request may have contained a cluster key. */
         explicit_bzero(c->out.data, c->out.capacity);
     }
     free(c->in.data);
@@ -112,8 +112,8 @@ void client_close(struct client *c)
     *c = (struct client){.fd = -1, .out_fd = -1};
 }
 
-/* Makes room for `size` bytes after the data, which moves to the front if needed. False
- * if there is no memory. */
+/* Ensures that `size` bytes are free at the end of the buffer, by moving its contents to the front
+ * and growing it if necessary. Returns false if there is no memory. */
 static bool reserve_buffer(struct client *c, struct client_buffer *b, size_t size)
 {
     size_t held = b->end - b->start;
@@ -148,7 +148,7 @@ static int fail_without_memory(struct error *err)
     return error_set(err, ERR_FULL, CLIENT_NO_MEMORY);
 }
 
-/* Removes `size` bytes from the front. */
+/* Discards the first `size` bytes of the buffer. */
 static void drop_front(struct client_buffer *b, size_t size)
 {
     b->start += size;
@@ -174,6 +174,7 @@ size_t client_queued(const struct client *c)
     return c->out.end - c->out.start;
 }
 
+/* Copies the bytes to `to`, and returns the position after them. */
 static uint8_t *append(uint8_t *to, struct bytes b)
 {
     if (b.size > 0) {
@@ -201,6 +202,7 @@ void client_put_payload(struct client *c, uint8_t tag, const struct writer *payl
     client_put(c, tag, writer_bytes(payload), bytes_of("", 0));
 }
 
+/* True if a send or recv that failed with this errno should be retried later. */
 static bool must_wait(int reason)
 {
     return reason == EAGAIN || reason == EWOULDBLOCK || reason == EINTR;
@@ -220,6 +222,7 @@ void client_flush(struct client *c)
             drop_front(&c->out, (size_t)sent);
         }
     }
+    /* Whatever is still queued can never be sent. */
     drop_front(&c->out, client_queued(c));
 }
 
@@ -230,6 +233,7 @@ int client_fill(struct client *c, struct error *err)
     if (!reserve_buffer(c, &c->in, CLIENT_READ_BYTES) || c->lacks_memory) {
         return fail_without_memory(err);
     }
+    /* One byte is left free, so that the caller can put a NUL after the last frame. */
     got = recv(c->fd, c->in.data + c->in.end, c->in.capacity - c->in.end - 1, 0);
     if (got == 0 || (got < 0 && errno == ECONNRESET)) {
         c->ended = true;
@@ -257,6 +261,7 @@ int client_next(struct client *c, struct frame *frame, struct error *err)
         return 0;
     }
     status = frame_peek(input, frame, &size);
+    /* `size` includes the four bytes of the length field, which `frame_max` does not. */
     if (status == FRAME_EMPTY || size > 4 + c->frame_max) {
         return error_set(err, ERR_INVALID,
                 "the program at this socket is not a compatible Weft node: it sent a frame of %zu "
@@ -294,7 +299,8 @@ void client_call_json(struct client *c, struct bytes json)
     client_put(c, SHUFFLE_TAG_CALL, writer_bytes(&w), json);
 }
 
-/* Looks for an answer in the frames received so far: 1, or 0 if there is none. */
+/* Searches the received frames for an answer to the latest request. Returns 1 if there is one, 0 if
+ * there is none yet, or a negative code. */
 static int find_answer(struct client *c, struct client_answer *answer, struct error *err)
 {
     struct shuffle_wire_result result;
@@ -302,6 +308,7 @@ static int find_answer(struct client *c, struct client_answer *answer, struct er
     int rc;
 
     while ((rc = client_next(c, &frame, err)) == 1) {
+        /* The node sends a STATE frame instead of an answer when it refuses the connection. */
         if (frame.tag == SHUFFLE_TAG_STATE) {
             struct shuffle_wire_state state;
 
@@ -322,7 +329,8 @@ static int find_answer(struct client *c, struct client_answer *answer, struct er
     return rc;
 }
 
-/* Waits until data can be sent or received, and does so. */
+/* Waits until the socket is ready, and then sends and receives as much as possible without
+ * blocking. */
 static int wait_once(struct client *c, uint64_t deadline_ms, struct error *err)
 {
     struct pollfd fds[] = {

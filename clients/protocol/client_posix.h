@@ -4,17 +4,17 @@
  * caller waits with poll and calls them when there is something to do:
  *
  *     client_put(&c, tag, head, body);       queue a frame
- *     client_flush(&c);                      send what the socket accepts
- *     client_fill(&c, err);                  receive what is there
- *     while (client_next(&c, &frame)) ...    frames, parsed in place
+ *     client_flush(&c);                      send as much as the socket accepts
+ *     client_fill(&c, err);                  receive the bytes that have arrived
+ *     while (client_next(&c, &frame)) ...    parse them into frames, in place
  *
- * The send queue grows without bound: the caller stops when `client_queued` is
+ * The send queue grows without bound, so the caller must stop when `client_queued` is
  * large enough. The receive buffer grows to the largest frame, at most `frame_max`.
  * If there is no memory for either, nothing more is sent, and client_fill and
  * client_next fail.
  *
  * Both ends request socket buffers of CLIENT_SOCKET_BYTES, limited by
- * net.core.wmem_max, so that each write and wake-up moves more. */
+ * net.core.wmem_max, so that each write and each wake-up transfers more data. */
 #pragma once
 
 #include "base/bytes.h"
@@ -24,16 +24,16 @@
 #include "clients/protocol/request.h"
 
 enum {
-    CLIENT_READ_BYTES = 128 << 10, /* per read */
+    CLIENT_READ_BYTES = 128 << 10, /* The minimum free space for each read. */
     CLIENT_SOCKET_BYTES = 512 << 10,
-    CLIENT_TIMED_OUT = 1, /* deadline passed */
+    CLIENT_TIMED_OUT = 1, /* The deadline has passed. */
     CLIENT_OUTPUT_CLOSED = 2, /* the reader of `out_fd` has closed it */
     CLIENT_BUSY = 3, /* the node's queue of new connections is full */
 };
 
 #define CLIENT_NO_MEMORY "out of memory"
 
-/* The data is from start to end. */
+/* A growable buffer, whose unconsumed bytes lie between `start` and `end`. */
 struct client_buffer {
     uint8_t *data;
     size_t start;
@@ -43,22 +43,26 @@ struct client_buffer {
 
 struct client {
     int fd;
-    int out_fd; /* an output that is watched for closure while waiting; -1 = none */
-    bool ended; /* the node has closed the connection; received data is still valid */
-    bool is_cut_off; /* the node has closed its receiving end */
+    /* A descriptor, such as standard output, whose closing by its reader ends the wait for an
+     * answer. It is -1 if none is watched. */
+    int out_fd;
+    /* The node has closed the connection. Data that was already received is still valid. */
+    bool ended;
+    bool is_cut_off; /* A send has failed, so all further output is discarded. */
     bool lacks_memory; /* a frame was lost because an allocation failed */
     size_t frame_max; /* the largest length field that the node may send */
     struct client_buffer in; /* received data */
     struct client_buffer out; /* queued output */
-    uint32_t calls; /* id of the latest CALL */
-    struct client_buffer whole; /* an answer joined from several frames */
+    uint32_t calls; /* The id of the latest CALL frame. */
+    struct client_buffer whole; /* Collects the parts of an answer that spans several frames. */
 };
 
-/* Connects to the node at `path`. ERR_NOT_FOUND: no node answers there. ERR_DENIED:
- * no permission. CLIENT_BUSY: the node exists but accepts no connection now; try again. */
+/* Connects to the node at `path`. Returns ERR_NOT_FOUND if no node answers there, and ERR_DENIED if
+ * permission is denied. CLIENT_BUSY means that the node is running but accepts no connection at the
+ * moment, so the caller should try again. */
 int client_connect(struct client *c, const char *path, struct error *err);
 
-/* Uses a connected socket, which client_close closes. */
+/* Initializes the client with a connected socket, which it then owns. */
 void client_adopt(struct client *c, int fd);
 
 /* Hands the socket over to the caller. Nothing may have been sent or received on it. */
@@ -75,19 +79,20 @@ void client_put(struct client *c, uint8_t tag, struct bytes head, struct bytes b
 /* Queues a frame whose payload is in a writer, which must not have failed. */
 void client_put_payload(struct client *c, uint8_t tag, const struct writer *payload);
 
-/* Returns room for `size` bytes at the end of the send queue, for callers that build frames
- * themselves, or NULL if there is no memory. The room is valid until the next call.
- * client_packed adds the bytes written there to the queue. */
+/* For callers that build frames in place. client_room reserves `size` bytes at the end of the send
+ * queue, or returns NULL if there is no memory. The pointer is valid until the next call.
+ * client_packed then appends the first `size` of those bytes to the queue. */
 uint8_t *client_room(struct client *c, size_t size);
 void client_packed(struct client *c, size_t size);
 
+/* Returns the number of bytes in the send queue. */
 size_t client_queued(const struct client *c);
 
 /* Sends what the socket accepts now. If the node has closed its receiving end, output is
  * discarded from then on; received data can still be read. */
 void client_flush(struct client *c);
 
-/* Receives once, without waiting. */
+/* Reads from the socket once, without waiting. Sets `ended` at the end of the connection. */
 int client_fill(struct client *c, struct error *err);
 
 /* Parses the next frame. Returns 1, 0 if no complete frame has arrived, or ERR_INVALID if the
@@ -95,15 +100,16 @@ int client_fill(struct client *c, struct error *err);
  * of the buffer follows it. */
 int client_next(struct client *c, struct frame *frame, struct error *err);
 
-/* Monotonic time in milliseconds. */
+/* Returns the monotonic time in milliseconds. */
 uint64_t client_now_ms(void);
 
-/* Milliseconds until `deadline_ms`, for poll; -1 for UINT64_MAX, which means no
- * deadline. */
+/* Returns the milliseconds until `deadline_ms` as a timeout for poll. A deadline of UINT64_MAX
+ * means that there is none, and yields -1. */
 int client_left_ms(uint64_t deadline_ms);
 
 /* An answer to a CALL. `json` is borrowed until the next answer. */
 struct client_answer {
+    /* The exit code that a command should return for this answer. */
     uint8_t exit;
     bool last; /* no more answers follow */
     struct bytes json;
@@ -113,8 +119,8 @@ struct client_answer {
 void client_call(struct client *c, const struct request *request);
 void client_call_json(struct client *c, struct bytes json);
 
-/* Waits for the next answer to the latest CALL: 0, CLIENT_TIMED_OUT, CLIENT_OUTPUT_CLOSED,
- * or ERR_IO if the node closed the connection first. */
+/* Waits for the next answer to the latest CALL. Returns 0, CLIENT_TIMED_OUT, CLIENT_OUTPUT_CLOSED,
+ * or a negative code, which is ERR_IO if the node has closed the connection. */
 int client_answer(
         struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err);
 

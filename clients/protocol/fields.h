@@ -6,5 +6,6 @@
 /* Returns the JSON text of a field's value, which is empty if there is no such field. */
 struct bytes fields_find(struct bytes object, const char *name);
 
-/* Reads a string of digits, as ids and epochs are written. False if it is anything else. */
+/* Reads a field whose value is a string of digits, which is how ids and epochs are written. Returns
+ * false for any other value. */
 bool fields_digits(struct bytes object, const char *name, uint64_t *number);

@@ -135,7 +135,7 @@ char *request_format(const struct request *r)
     json_write(&w, ",\"wait\":");
     json_write_number(&w, r->wait);
     add_flag(&w, ",\"ttl\":", r->ttl);
-    if (r->keep) { /* unknown to nodes of earlier releases */
+    if (r->keep) { /* Nodes of earlier releases do not know this field. */
         add_flag(&w, ",\"keep\":", r->keep);
     }
     add_flag(&w, ",\"all\":", r->all);

@@ -6,8 +6,8 @@
 #include "base/error.h"
 
 enum {
-    REQUEST_KEYS_MAX = 64, /* rows in the answer to `keys` */
-    REQUEST_NODES_MAX = 5, /* ids in `nodes` */
+    REQUEST_KEYS_MAX = 64, /* The most rows that the answer to `keys` can have. */
+    REQUEST_NODES_MAX = 5, /* The most node ids that a request can list. */
 };
 
 enum request_command {
@@ -47,10 +47,10 @@ struct request {
     struct bytes prefix;
     struct bytes stage;
     struct bytes name;
-    uint64_t node; /* 0 = this node */
+    uint64_t node; /* A node's id, or 0 for the local node. */
     uint64_t nodes[REQUEST_NODES_MAX];
     size_t nodes_count;
-    uint64_t wait; /* for members: how many must be live and active */
+    uint64_t wait; /* For REQUEST_MEMBERS: the number of members that must be live and active. */
     uint64_t epoch;
     uint64_t checkpoint;
     bool ttl;
@@ -59,11 +59,11 @@ struct request {
     bool dead;
     bool force;
 
-    void *document; /* parsed by json-c; the texts above borrow from it */
+    void *document; /* The parsed json-c object, from which the strings above are borrowed. */
     uint8_t secret[REQUEST_SECRET_BYTES]; /* holds the bytes of `key` if it is a cluster key */
 };
 
-/* The command's name in JSON; NULL after the last command. */
+/* Returns the command's name in JSON, or NULL for a value after the last command. */
 const char *request_name(enum request_command command);
 
 /* Appends a node id to `nodes`. Returns ERR_INVALID if the text is not an id, if the id is already
@@ -73,5 +73,5 @@ int request_add_node(struct request *r, struct bytes text, struct error *err);
 /* Parses a node id, or returns ERR_INVALID. */
 int request_read_node(struct bytes text, uint64_t *id, struct error *err);
 
-/* The JSON of a request, which the caller frees; NULL if there is no memory. */
+/* Encodes the request as JSON, which the caller frees. Returns NULL if there is no memory. */
 char *request_format(const struct request *r);

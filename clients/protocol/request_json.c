@@ -6,7 +6,7 @@
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
 
-/* The part of the input that an error message quotes. */
+/* Returns the part of the input that an error message quotes. */
 static struct bytes excerpt(struct bytes text)
 {
     return bytes_trim_partial_utf8(bytes_of(text.data, text.size < 64 ? text.size : 64));

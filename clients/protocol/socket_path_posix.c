@@ -14,13 +14,13 @@
 
 enum {
     LOCK_PATH_BYTES = SOCKET_PATH_BYTES + sizeof(".starting"),
-    LOCK_GRACE_MS = 400, /* for `weft dev` to take its lock */
+    LOCK_GRACE_MS = 400, /* How long `weft dev` may need to take its lock. */
     POLL_MS = 20,
 };
 
 static const char root_directory[] = "/run/weft";
 
-/* /tmp/weft-UID */
+/* Formats the path /tmp/weft-UID for this user. */
 static void tmp_directory(char directory[static SOCKET_PATH_BYTES])
 {
     (void)snprintf(directory, SOCKET_PATH_BYTES, "/tmp/weft-%lu", (unsigned long)geteuid());

@@ -1,10 +1,10 @@
-/* Path and permissions of the local socket.
+/* The path and the permissions of the local socket.
  *
- * The path is `[node] socket`; by default /run/weft/weft.sock for root, otherwise
- * $XDG_RUNTIME_DIR/weft.sock, otherwise /tmp/weft-UID/weft.sock. Since every user
- * can write to /tmp, the last one is used only if its directory belongs to this
- * user and is closed to others: another user could impersonate the node otherwise.
- * `[node] socket_group` lets programs of a group connect. */
+ * The path is the setting `[node] socket`. By default it is /run/weft/weft.sock for root, and
+ * $XDG_RUNTIME_DIR/weft.sock for other users, or /tmp/weft-UID/weft.sock if that variable is not
+ * set. Every user can write to /tmp and could impersonate the node there, so /tmp/weft-UID is used
+ * only if it belongs to this user and is closed to others. The setting `[node] socket_group` lets
+ * the programs of a group connect. */
 #pragma once
 
 #include <sys/types.h>
@@ -19,13 +19,13 @@ enum {
 
 #define SOCKET_GROUP_NONE ((gid_t)-1)
 
-/* Writes the path; `configured` is `[node] socket` or "". ERR_INVALID if it is too
- * long for a socket. */
+/* Determines the socket's path. `configured` is the value of `[node] socket`, or "". Returns
+ * ERR_INVALID if the path is too long for a socket. */
 int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err);
 
-/* Like socket_path, but for a client. Jobs of cron have no XDG_RUNTIME_DIR, although the
- * user's node may have had one. So unless a node is listening in /tmp/weft-UID, they use
- * /run/user/UID/weft.sock if it exists and belongs to this user. */
+/* Like socket_path, but for a client. A cron job has no XDG_RUNTIME_DIR, although the user's node
+ * may have been started with it. Such a client therefore uses /run/user/UID/weft.sock if that
+ * socket exists and belongs to this user, unless a node is listening in /tmp/weft-UID. */
 int socket_path_find(
         const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err);
 
@@ -42,16 +42,17 @@ int socket_path_hold(const char *first, int *fd, struct error *err);
 void socket_path_release(const char *first, int fd);
 void socket_path_await(const char *first, const char *path);
 
-/* ERR_DENIED if the path is in a /tmp/weft-UID that belongs to another user or that
- * others than the group may search. A missing directory is no error. */
+/* Returns ERR_DENIED if the path is in /tmp/weft-UID, and that directory belongs to another user or
+ * can be searched by users outside its group. A missing directory is not an error. */
 int socket_path_check(const char *path, struct error *err);
 
-/* The id of `[node] socket_group`, which is a name or a number; "" gives
- * SOCKET_GROUP_NONE. ERR_NOT_FOUND if the system has no such group. */
+/* Resolves `[node] socket_group`, which is a name or a number, to a group id. An empty setting
+ * yields SOCKET_GROUP_NONE. Returns ERR_NOT_FOUND if there is no such group. */
 int socket_group(const char *configured, gid_t *group, struct error *err);
 
-/* Called before the node binds the path. Creates the directory of a default path,
- * checks it as above, and opens it to the group. Other directories must exist. */
+/* Call this before the node binds the socket. For a default path, it creates the directory, checks
+ * it with socket_path_check, and lets the group search it. The directory of any other path must
+ * already exist. */
 int socket_path_prepare(const char *path, gid_t group, struct error *err);
 
 /* Changes the group of a file or directory, unless it is SOCKET_GROUP_NONE. */

@@ -107,7 +107,7 @@ static int on_node_answer(
     return c->life.step == LIFECYCLE_BEGIN_RUN ? begin_run(d, client) : CLI_EXIT_DONE;
 }
 
-/* Requests need a connection of their own. */
+/* Performs LIFECYCLE_ASK_NODE on a new connection, because requests cannot share the sink's. */
 static int ask_node(struct driver *d)
 {
     struct client_answer answer;

@@ -8,7 +8,7 @@
 #include "clients/protocol/client_posix.h"
 
 enum {
-    FAIL_MS = 500, /* for sinks that have just started, and for the answers */
+    FAIL_MS = 500, /* How long to wait for sinks that have just started, and for the answers. */
 };
 
 static int on_event(void *context, const struct weft_event *event)

@@ -13,7 +13,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    SUGGESTION_MAX = 4096, /* bytes of a message with a command */
+    SUGGESTION_MAX = 4096, /* The size limit of a message that suggests a command. */
 };
 
 /* Returns 0 if the file can be read, and otherwise an errno value. */

@@ -19,16 +19,17 @@ struct files_options {
     struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
 };
 
-/* The number of files and their paths. Without paths, standard input is the only file. */
+/* These two return the number of files and the path of each. Without paths, standard input is the
+ * only file. */
 size_t files_count(const struct files_options *options);
 const char *files_path_at(const struct files_options *options, size_t i);
 
 bool files_is_stdin(const char *path);
 
-/* The name of a file in messages. */
+/* Returns the name by which messages refer to a file. */
 const char *files_shown_name(const char *path);
 
-/* The format in which the records are sent to the node. */
+/* Returns the format in which the records are sent to the node. */
 enum weft_format files_format(const struct files_options *options);
 
 /* True if the first bytes of each file are examined for compression and foreign formats. */

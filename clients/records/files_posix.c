@@ -16,7 +16,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    LINES_MAX = 64, /* sent at once */
+    LINES_MAX = 64, /* The most lines that are sent in one call. */
 };
 
 /* --- positions of a named source (clients/formats/resume.h) --- */
@@ -63,7 +63,7 @@ static void set_line_limit(struct files *f)
     }
 }
 
-/* `size` bytes have been written after the end of the row buffer. */
+/* Accounts for `size` bytes that have been written after the end of the row buffer. */
 static void add_bytes(struct files *f, size_t size, bool is_added_end)
 {
     size_t allowed = size;
@@ -97,8 +97,9 @@ static int verify(struct files *f, struct error *err)
     return 0;
 }
 
-/* All records before `end` in the row buffer have been sent or skipped. Unless `is_boundary`,
- * `end` lies inside a line that is being skipped, where a source cannot resume. */
+/* Notes that all records before `end` in the row buffer have been sent or skipped. Unless
+ * `is_boundary` is set, `end` lies inside a line that is being skipped, where a source cannot
+ * resume. */
 static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
 {
     uint8_t memory[RESUME_POSITION_BYTES];
@@ -222,7 +223,8 @@ int files_begin(struct files *f, struct bytes sinks, struct error *err)
     return rc;
 }
 
-/* The current file has an error. A spool restores its name if none of its records was sent. */
+/* Handles an error in the current file. A spool restores the file's name if none of its records was
+ * sent. */
 static int reject_file(struct files *f, int rc)
 {
     struct spool *spool = f->options->spool;

@@ -15,9 +15,9 @@ struct files {
     uint64_t records; /* the number of records sent */
     uint64_t bytes; /* the size of those records */
     char *sinks; /* The node's list of one vnode per sink, as decimal numbers. */
-    char *header; /* A CSV header that is still due to the sinks from `sinks_at` on, or NULL. */
+    char *header; /* A CSV header that has yet to be sent to some sinks, or NULL. */
     size_t header_bytes;
-    const char *sinks_at;
+    const char *sinks_at; /* The entry in `sinks` that receives the header next. */
     uint64_t headers; /* the number of headers that were sent as records, one per sink */
     /* The number of records at the beginning of the input that are already committed. */
     uint64_t committed;
@@ -36,21 +36,21 @@ struct files {
     /* The path of a spool file that is kept because it contains an error, or NULL. */
     const char *kept;
     size_t next; /* the index of the next file to open */
-    int fd; /* -1 = none */
+    int fd; /* The current file, or -1 if none is open. */
     struct input_file file; /* reads and decompresses `fd` */
     bool has_long_header; /* The header is too long to be sent to committing sinks. */
-    bool needs_input; /* all bytes that were read are sent */
-    bool is_idle; /* waits for another file of the spool */
+    bool needs_input; /* Everything that was read has been sent. */
+    bool is_idle; /* The spool has no file ready. */
 };
 
 void files_init(struct files *f, const struct files_options *options);
 void files_close(struct files *f);
 
-/* Opens the first file. `sinks` is the text of the node's STATE. */
+/* Opens the first file. `sinks` is the text of the node's STATE frame, which lists the sinks. */
 int files_begin(struct files *f, struct bytes sinks, struct error *err);
 
-/* Before files_begin, for a named source: skips the records that are committed under the name.
- * Returns 1 if the input has no other records, and otherwise 0 or an error as files_send does. */
+/* Skips the records that are already committed under the source's name. Call this before
+ * files_begin. Returns 1 if the input has no other records, 0 if it may have, or an error. */
 int files_pass(struct files *f, uint64_t committed, struct error *err);
 
 /* True until all committed records have been verified and skipped. */
@@ -59,12 +59,12 @@ static inline bool files_is_passing(const struct files *f)
     return f->passed < f->committed || f->resume.is_verifying;
 }
 
-/* The first `records` of the source are committed. */
+/* Reports that the source's first `records` records are committed. */
 int files_committed(struct files *f, uint64_t records, struct error *err);
 
-/* Called when poll reports input at `fd`, if `needs_input` is set. */
+/* Reads more input. Call this when `needs_input` is set and poll reports that `fd` is readable. */
 int files_read(struct files *f, struct error *err);
 
-/* Sends what has been read while the source is ready. 1 after the last record of the last
- * file, 0 before, or an error. */
+/* Sends the buffered records for as long as the source is ready. Returns 1 after the last record of
+ * the last file, 0 until then, or an error. */
 int files_send(struct files *f, struct error *err);

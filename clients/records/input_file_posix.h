@@ -34,7 +34,7 @@ struct input_file {
     int64_t peek_offset;
 };
 
-/* Without `decompresses`, all bytes are returned as they are. */
+/* Unless `decompresses` is set, the file's bytes are returned unchanged. */
 void input_file_init(struct input_file *f, int fd, const char *name, bool decompresses);
 
 /* Does not close the descriptor. Also accepts a struct that is all zeros or already closed. */

@@ -39,7 +39,7 @@ struct recv {
     uint64_t still_ms; /* the time since which the output has not been read, or 0 */
     struct error waiting; /* the node's reason for a wait */
     char *messages[RECV_MESSAGES_MAX]; /* printed after all output */
-    size_t messages_count; /* including those not kept */
+    size_t messages_count; /* This also counts the messages that were not kept. */
     int exit;
 };
 
@@ -237,8 +237,8 @@ static void on_waiting(struct recv *r, const char *text)
     progress_wait(&r->progress, client_now_ms(), bytes_text(text));
 }
 
-/* Prints "epoch 5 committed, 1,204 records before it"; without a number if the
- * checkpoint ended before its mark arrived. */
+/* Prints, for example, "epoch 5 committed, 1,204 records before it". The number of records is left
+ * out if the checkpoint ended before its mark arrived. */
 static void show_outcome(
         struct recv *r, const struct weft_event *event, enum shuffle_outcome_code outcome)
 {
@@ -383,7 +383,7 @@ static void acknowledge(struct recv *r)
 
 /* --- standard output --- */
 
-/* EPIPE is success: the reader of the output needs no more. */
+/* EPIPE counts as success, because it means that the reader needs no more output. */
 static void on_write_failed(struct recv *r, int reason)
 {
     struct error err;
@@ -398,7 +398,7 @@ static void on_write_failed(struct recv *r, int reason)
     end_with(r, bytes_text(err.text));
 }
 
-/* Called when poll reports room. */
+/* Writes some output. Call this when poll reports that the output is writable. */
 static void write_some(struct recv *r)
 {
     ssize_t written = stdout_write(&r->out, output_pending(&r->output), client_now_ms());

@@ -18,11 +18,12 @@
 #include "clients/formats/output.h"
 
 enum {
-    RECV_MESSAGES_MAX = 64, /* messages kept; further ones are counted */
+    /* The most error messages that are kept. Further messages are only counted. */
+    RECV_MESSAGES_MAX = 64,
     RECV_STILL_MS = 10000, /* how long the output may go unread before a message is printed */
-    RECV_ROTATION_MS = 500, /* between checks of the output directory's path */
-    RECV_LEFT_OUT = 1 << 8, /* a flag in the result of recv_run */
-    RECV_IS_OVER = 1 << 9, /* another such flag */
+    RECV_ROTATION_MS = 500, /* The time between two checks of the output directory's path. */
+    RECV_LEFT_OUT = 1 << 8, /* This and RECV_IS_OVER are flags in the result of recv_run. */
+    RECV_IS_OVER = 1 << 9,
 };
 
 struct cli;
@@ -30,14 +31,14 @@ struct cli;
 struct recv_options {
     const char *stage;
     uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
-    uint32_t workers; /* sinks of this node that must attach first, or 0 */
+    uint32_t workers; /* The number of sinks that must attach to this node first, or 0. */
     enum output_mode mode;
     struct committer *committer; /* NULL if the records go to standard output */
     uint32_t number; /* The sink's number before it was left out, or 0. */
-    uint64_t deadline_ms; /* of the wait for the first source */
+    uint64_t deadline_ms; /* The end of the wait for the first source. */
     bool shows_progress;
-    bool shows_count; /* of records, in the progress line */
-    bool shows_marks; /* one line on standard error a checkpoint */
+    bool shows_count; /* Show the number of records in the progress line. */
+    bool shows_marks; /* Print a line on standard error for each checkpoint. */
 };
 
 /* Attaches a sink on a connected socket, writes all records, and closes the socket. Returns the

@@ -23,8 +23,8 @@
 
 enum {
     BLOCKER_BYTES = 160,
-    BLOCKER_MS = 100, /* for the node to answer a request for the blocker */
-    BLOCKER_EVERY_MS = 1000, /* between two requests */
+    BLOCKER_MS = 100, /* The timeout of a request that asks what is blocking the source. */
+    BLOCKER_EVERY_MS = 1000, /* The time between two such requests. */
 };
 
 enum send_state {
@@ -52,7 +52,7 @@ struct send {
     bool has_committed; /* A checkpoint has committed, so the next two fields are valid. */
     uint64_t committed_records;
     uint64_t committed_epoch;
-    char *summary; /* JSON with a row for each sink node; NULL = none */
+    char *summary; /* JSON with a row for each sink node, or NULL. */
     struct error failure; /* the error message to print on exit, or "" after success */
     int exit;
 };
@@ -167,7 +167,8 @@ static void end_given_up(struct send *s)
     }
 }
 
-/* Shows why the source cannot start. If the stage has no sink, adds the command for one. */
+/* Shows why the source cannot start. If the stage has no sink, also suggests the command that
+ * starts a sink. */
 static void show_missing_sink(struct send *s, const char *text)
 {
     const struct files_options *files = &s->options->files;
@@ -334,13 +335,13 @@ static bool wants_input(const struct send *s)
     return s->state <= SENDING && s->files.needs_input && s->files.fd >= 0;
 }
 
-/* Decompressed bytes are waiting, whether or not the descriptor is readable. */
+/* True if decompressed bytes are waiting, whether or not the descriptor is readable. */
 static bool has_pending_input(const struct send *s)
 {
     return wants_input(s) && input_file_is_pending(&s->files.file);
 }
 
-/* The descriptor to wait for; -1 = none. */
+/* Returns the input descriptor to wait for, or -1 if there is none. */
 static int input_fd(const struct send *s)
 {
     return wants_input(s) ? s->files.fd : s->files.is_idle ? s->options->files.spool->wake_fd : -1;
@@ -490,7 +491,7 @@ static void print_report(const struct send *s, uint64_t took_ms)
     (void)printf("\"sinks\":%s}\n", s->summary == NULL ? "[]" : s->summary);
 }
 
-/* "1,204 records, 35.1 KiB in 4.2 s, 286/s" */
+/* Prints, for example, "1,204 records, 35.1 KiB in 4.2 s, 286/s". */
 static void print_total(const struct files *sent, uint64_t took_ms)
 {
     char records[FORMAT_TEXT_BYTES];

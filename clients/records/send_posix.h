@@ -11,7 +11,7 @@
 #include "clients/records/files_posix.h"
 
 enum {
-    SEND_GIVE_UP_MS = 1000, /* for the node to answer a FAIL */
+    SEND_GIVE_UP_MS = 1000, /* How long to wait for the node to answer a FAIL frame. */
 };
 
 struct cli;
@@ -19,7 +19,7 @@ struct cli;
 struct send_options {
     struct files_options files;
     uint32_t sinks; /* the number of sinks to wait for */
-    uint64_t deadline_ms; /* of the wait for sinks; UINT64_MAX = never */
+    uint64_t deadline_ms; /* The end of the wait for sinks, or UINT64_MAX for no limit. */
     bool is_json; /* print a report on standard output */
     bool shows_progress;
     const char *socket; /* the node's socket, for requests during a stall */

@@ -20,8 +20,8 @@ enum {
 };
 
 struct stdout_file {
-    int fd; /* standard output, or its pipe opened again; -1 = closed */
-    size_t write_max; /* bytes of one write that cannot block */
+    int fd; /* Standard output, or its reopened pipe. It is -1 after closing. */
+    size_t write_max; /* The largest write that cannot block. */
     bool may_grow; /* The output is a pipe that is smaller than STDOUT_PIPE_BYTES. */
     size_t taken_bytes; /* bytes that the pipe has accepted since `since_ms` */
     uint64_t since_ms;

@@ -16,7 +16,7 @@ enum {
     BEGIN_BYTES = 4096, /* how much of each of the other files is examined */
 };
 
-/* The path of standard input if it is a file, or NULL. */
+/* Returns the path of standard input if it is a file, and otherwise NULL. */
 static const char *redirected(char path[static PATH_MAX])
 {
     struct stat st;
@@ -43,7 +43,7 @@ static void print_file(const char *path, FILE *out)
 /* Why a file was rejected. `magic` is NULL for a file that is fine. */
 struct rejection {
     enum compression compression;
-    const struct magic *magic; /* of the decompressed content */
+    const struct magic *magic; /* The type of the decompressed content. */
 };
 
 /* Prints a pipeline that turns the file into lines, such as `xz -dc a.xz` or

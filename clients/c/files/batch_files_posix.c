@@ -111,8 +111,8 @@ static int each_entry(const struct batch_files *f, int (*visit)(void *context, c
 
 struct scan {
     struct bytes stage;
-    uint64_t highest; /* epoch of a final name */
-    uint64_t lowest; /* of an unfinished file */
+    uint64_t highest; /* The highest epoch of a committed file. */
+    uint64_t lowest; /* The lowest epoch of an unfinished file. */
 };
 
 static int scan_entry(void *context, const char *name)
@@ -259,7 +259,7 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
     if (count == 0) {
         return 0;
     }
-    /* The marker comes first, so that a crash cannot hide a removal. */
+    /* Advance the marker before removing files, so that a crash cannot hide a removal. */
     last = file_of_batch(f, &f->names[count - 1]);
     epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &last);
     for (size_t i = 0; i < count; i++) {
@@ -410,7 +410,7 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
     return rc == 0 ? 1 : rc;
 }
 
-/* True if a file begins with the same bytes as the open one. */
+/* Checks whether a file begins with the same header as the open file. */
 static int has_same_header(
         const struct batch_files *f, const struct batch_name *name, struct error *err)
 {

@@ -4,11 +4,13 @@
  * reads them in the order of their epochs, and removes them when it has processed them. All
  * integers are little-endian:
  *
- *   bytes 89 57 42 01               no text begins with them
- *   header_length u32, header       of CSV records; empty = there is none
+ *   bytes 89 57 42 01               a magic number that no text file begins with
+ *   header_length u32, header       the CSV header, which is empty if there is none
  *   length u32, bytes               each record, as in DATA frames of format 1
  *
- * So a record may contain line feeds. A lock on the directory admits one program at a time.
+ * Because records are prefixed with their length, they may contain line feeds. A lock on the
+ * directory admits one program at a time.
+ *
  * Functions return 0, or a negative code with a message. */
 #pragma once
 
@@ -17,7 +19,7 @@
 #include "clients/c/files/commit_files.h"
 
 enum {
-    BATCH_HEAD_BYTES = 8, /* before the header */
+    BATCH_HEAD_BYTES = 8, /* The size of the magic number and the header's length. */
     BATCH_HEADER_MAX = 1 << 20,
 };
 
@@ -32,7 +34,7 @@ struct batch_name {
 struct batch_files {
     const char *path; /* borrowed */
     const char *stage; /* borrowed */
-    int fd; /* of the directory */
+    int fd; /* The open directory. */
     struct batch_name *names; /* the known committed files, in order */
     size_t names_count;
     size_t names_first; /* The index of the next file to open. Earlier files are not removed yet. */
@@ -45,7 +47,7 @@ struct batch_files {
     char *header; /* The open file's CSV header as a string, which is empty if there is none. */
 };
 
-/* The directory exists. Opens no file yet. */
+/* Opens the directory, which must exist. Does not open a batch file yet. */
 int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err);
 void batch_files_close(struct batch_files *f);
 
@@ -57,15 +59,16 @@ int batch_files_scan(
 /* Appends the files that have been committed after the known ones to `names`. */
 int batch_files_list(struct batch_files *f, struct error *err);
 
-/* The committed files of a directory. */
+/* The disk usage of the committed files of a directory. */
 struct batch_usage {
     uint64_t bytes;
-    /* The name of the middle one of the files that the program may read, or "" if there are
-     * none. */
+    /* The name of the middle file among the readable files, or "" if there are none. Once this file
+     * is gone, the program has removed half of the batches. */
     char middle[COMMIT_NAME_BYTES];
 };
 
-/* The program may read the files up to epoch `ready`, and may remove them meanwhile. */
+/* Measures the committed files. The program may read the files up to epoch `ready`, and may remove
+ * them during the measurement. */
 int batch_files_measure(const char *path, const char *stage, uint64_t ready,
         struct batch_usage *usage, struct error *err);
 

@@ -8,10 +8,10 @@
 /* --- names --- */
 
 enum {
-    SINK_BYTES = 2 * 21 + 1, /* of NODE.NUMBER, with the NUL */
+    SINK_BYTES = 2 * 21 + 1, /* The size of NODE.NUMBER, including the NUL. */
 };
 
-/* NODE or NODE.NUMBER. */
+/* Formats the part of a name that identifies the sink: NODE or NODE.NUMBER. */
 static void format_sink(const struct commit_file *file, char text[static SINK_BYTES])
 {
     if (file->worker == 0) {
@@ -48,7 +48,7 @@ static void set_stage(struct commit_file *file, struct bytes stage)
     file->stage[stage.size] = '\0';
 }
 
-/* Names have epochs with leading zeros. */
+/* Strips the leading zeros with which an epoch is padded in a name. */
 static struct bytes without_zeros(struct bytes digits)
 {
     while (digits.size > 1 && digits.data[0] == '0') {
@@ -70,9 +70,8 @@ static bool parse_epoch(
     return bytes_to_u64(without_zeros(bytes_cut(rest, '-')), &file->epoch);
 }
 
-/* A name is accepted only if this program would have written it the same way.
- *
- * NODE.CHECKPOINT or NODE.NUMBER.CHECKPOINT. */
+/* The name must end with NODE.CHECKPOINT or NODE.NUMBER.CHECKPOINT. It is accepted only if this
+ * program would have written it in exactly the same way. */
 bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name)
 {
     struct bytes rest = bytes_text(name);
@@ -92,7 +91,7 @@ bool commit_files_parse(struct commit_file *file, struct bytes stage, const char
     return file->worker != 1 && strcmp(written, name) == 0;
 }
 
-/* NODE or NODE.NUMBER. */
+/* The name must end with NODE or NODE.NUMBER. */
 bool commit_files_parse_final(struct commit_file *file, struct bytes stage, const char *name)
 {
     struct bytes rest = bytes_text(name);
@@ -111,7 +110,7 @@ bool commit_files_parse_final(struct commit_file *file, struct bytes stage, cons
     return file->worker != 1 && strcmp(written, name) == 0;
 }
 
-/* Copies the first `size` bytes of a name. False if they are too many for a valid name. */
+/* Copies the first `size` bytes of a name. Returns false if no valid name is that long. */
 static bool copy_stem(const char *name, size_t size, char stem[static COMMIT_NAME_BYTES])
 {
     if (size >= COMMIT_NAME_BYTES) {
@@ -273,8 +272,8 @@ int commit_files_mark(
     return 0;
 }
 
-/* The segment may contain later records before it is renamed: after a crash it is removed
- * in any case, since its epoch was aborted. */
+/* After an abort, makes the segment the current file again. It is safe to append the later records
+ * before the rename, because an aborted segment is removed after a crash anyway. */
 static void resume(struct commit_files *f)
 {
     if (f->has_current) {
@@ -284,7 +283,7 @@ static void resume(struct commit_files *f)
     f->has_current = true;
 }
 
-/* The segment only needs its final name, which a later pass assigns in the right order. */
+/* Leaves a committed segment for a later pass, which assigns final names in the right order. */
 static void leave(struct commit_files *f)
 {
     add_file_step(f, COMMIT_LEAVE, &f->marked, NULL);

@@ -1,4 +1,4 @@
-/* Exactly-once output into files: two-phase commit, side of the sink.
+/* Exactly-once output into files: the sink's side of a two-phase commit.
  *
  *              records                 MARK                  committed
  *   (no file) ─────────► current file ──────► marked segment ─────────► final name
@@ -6,7 +6,7 @@
  *                             └────── aborted ──────┘
  *
  * Each record is written to the current file. At a checkpoint's MARK the file is synced
- * and renamed to a marked segment, and only then the MARK is echoed: the sink has voted
+ * and renamed to a marked segment, and only then is the MARK echoed: the sink has voted
  * for the commit. Later records go into a new current file. When the epoch has committed,
  * the segment gets its final name. If the checkpoint was aborted, the segment becomes the
  * current file again, with the later records at its end, so that they belong to the next
@@ -32,7 +32,7 @@
  *
  * sink_dir_posix.h decides where these files are stored, and may add a suffix to final names.
  *
- * This core decides, and an adaptor performs its steps in order:
+ * This module performs no I/O. Each event produces steps, which the caller performs in order:
  *
  *     commit_files_mark(&files, checkpoint, epoch, &err);     an event
  *     while (commit_files_next(&files, &step)) ...            its steps
@@ -49,21 +49,22 @@
 #define COMMIT_MARKER_SUFFIX ".since"
 
 enum {
-    COMMIT_NAME_BYTES = SHUFFLE_STAGE_MAX + 4 * 21 + 2, /* with the NUL */
-    COMMIT_STEPS_MAX = 5, /* of one event */
-    COMMIT_WAITING_MAX = 64, /* committed segments that wait for an earlier one */
+    /* The size of a file name, including its NUL. */
+    COMMIT_NAME_BYTES = SHUFFLE_STAGE_MAX + 4 * 21 + 2,
+    COMMIT_STEPS_MAX = 5, /* The most steps that one event can produce. */
+    COMMIT_WAITING_MAX = 64, /* How many committed segments may wait for an earlier segment. */
 };
 
 enum commit_step_kind {
-    COMMIT_CREATE, /* the current file `name` */
-    COMMIT_CHECK, /* fail if `name` exists: it will be a final name */
-    COMMIT_SYNC, /* the current file `name` */
+    COMMIT_CREATE, /* create the current file `name` */
+    COMMIT_CHECK, /* fail if the future final name `name` already exists */
+    COMMIT_SYNC, /* sync the current file `name` */
     COMMIT_MARK, /* rename the current file `name` to the marked segment `to` */
     COMMIT_APPEND, /* add the content of the current file `name` to the segment `to` */
     COMMIT_RESUME, /* rename the segment `name` to the current file `to`, replacing it */
     COMMIT_PUBLISH, /* rename the segment `name` to `to`, and fail if that exists */
     COMMIT_LEAVE, /* unlock the segment `name`, which is settled later */
-    COMMIT_REMOVE, /* the unfinished file `name` */
+    COMMIT_REMOVE, /* remove the unfinished file `name` */
     COMMIT_SYNC_DIRECTORY,
     COMMIT_ECHO, /* return the MARK to the node */
 };
@@ -85,15 +86,17 @@ struct commit_step {
     struct commit_file file; /* The segment of COMMIT_PUBLISH. */
 };
 
+/* These two format the name of a file while it is unfinished, and after it is committed. */
 void commit_files_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
 void commit_files_final_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
 
 struct commit_files {
     struct commit_file current;
     struct commit_file marked;
-    bool has_current; /* the file exists */
-    bool has_marked;
-    bool is_marked; /* an outcome is expected, with or without a file */
+    bool has_current; /* The current file exists. */
+    bool has_marked; /* The marked segment exists. */
+    /* A mark awaits its outcome. There is no segment if no records preceded that mark. */
+    bool is_marked;
     uint64_t earliest; /* The epoch of the first unsettled segment, or UINT64_MAX. */
     size_t waiting; /* The number of committed segments that wait for `earliest`. */
     /* the highest epoch of a file that got its final name, or 0 */
@@ -103,11 +106,12 @@ struct commit_files {
     size_t steps_count;
 };
 
-/* `stage` is valid (asserted). `run` is a random number. */
+/* `stage` must be a valid name (asserted). `run` is a random number that makes the current file's
+ * name unique. */
 void commit_files_init(struct commit_files *f, struct bytes stage, uint64_t node, uint64_t run);
 
-/* The node has given this sink a number, before any record. Until the next pass, its segments
- * wait as if there were an earlier one. */
+/* Call this when the node has assigned a number to the sink, before any record. Until the next
+ * pass, committed segments wait, because an earlier sink with that number may have left files. */
 void commit_files_set_worker(struct commit_files *f, uint64_t worker);
 
 /* Call this when records have arrived, and write them after performing the steps. */
@@ -123,7 +127,7 @@ int commit_files_mark(
 void commit_files_outcome(
         struct commit_files *f, uint64_t checkpoint, enum shuffle_outcome_code code);
 
-/* True if each record is committed. */
+/* True if every record that was written has been committed. */
 bool commit_files_is_settled(const struct commit_files *f);
 
 /* --- the files of earlier runs ---
@@ -150,12 +154,12 @@ bool commit_files_parse_marker(struct commit_file *file, struct bytes stage, con
 /* True if a pass visits `a` before `b`. */
 bool commit_files_precedes(const struct commit_file *a, const struct commit_file *b);
 
-/* The order of the files in a directory of batches (batch_files_posix.h): by epoch, whatever
- * their nodes. */
+/* True if `a` comes before `b` in a directory of batches (batch_files_posix.h), where files are
+ * ordered by epoch regardless of their node. */
 bool commit_files_is_earlier(const struct commit_file *a, const struct commit_file *b);
 
-/* True for the current file of this run, and for its segment without an outcome: a pass
- * skips them. */
+/* True if the file is this run's current file, or its segment that awaits an outcome. A pass skips
+ * both. */
 bool commit_files_owns(const struct commit_files *f, const struct commit_file *file);
 
 /* Publishes or removes a file that an earlier run has left. The outcome must be known. */
@@ -166,8 +170,8 @@ void commit_files_settle(
  * because programs write them differently. */
 bool commit_files_same_columns(const char *a, const char *b);
 
-/* A pass has ended. `earliest` is the epoch of the first segment of this node that it could
- * not settle, or UINT64_MAX. */
+/* Call this at the end of a pass. `earliest` is the epoch of this node's first segment that the
+ * pass could not settle, or UINT64_MAX. */
 void commit_files_passed(struct commit_files *f, uint64_t earliest);
 
 /* --- steps --- */

@@ -8,7 +8,7 @@
 #include "base/files/writeback_posix.h"
 
 enum {
-    APPEND_BYTES = 1 << 30, /* per call; the system copies up to 2 GiB */
+    APPEND_BYTES = 1 << 30, /* The most bytes to copy in one call. The system's limit is 2 GiB. */
 };
 
 void commit_files_bind(struct commit_directory *d, struct sink_dir *dir)
@@ -26,7 +26,7 @@ void commit_files_release(struct commit_directory *d)
 
 /* --- headers --- */
 
-/* Moves all bytes of the file by `by`, the last ones first. */
+/* Moves the file's contents `by` bytes towards its end, beginning with the last bytes. */
 static int shift(int fd, size_t by)
 {
     static const size_t PART_BYTES = 1 << 20;
@@ -110,7 +110,8 @@ static int resume_segment(struct commit_directory *d, const char *name, struct e
     return 0;
 }
 
-/* Closing the segment would destroy its records if someone had deleted it. */
+/* Restores the segment before closing it, in case it was deleted. Its records would otherwise be
+ * lost. */
 static int leave_segment(struct commit_directory *d, struct error *err)
 {
     int rc = sink_dir_keep(d->dir, &d->marked, err);

@@ -15,10 +15,12 @@ struct commit_directory {
     struct sink_file current;
     struct sink_file marked; /* the marked segment, or the file that is being settled */
     struct bytes header; /* the first bytes of each file; borrowed, or empty */
-    size_t blank_bytes; /* a header of this size is replaced when a longer one is known */
-    size_t current_header_bytes; /* at the beginning of the current file */
+    /* The size of an empty header, which is replaced once a real one is known. */
+    size_t blank_bytes;
+    size_t current_header_bytes; /* The size of the header in the current file. */
     size_t marked_header_bytes;
-    size_t pending_bytes; /* for base/files/writeback_posix.h */
+    /* Bytes that have not been written back yet (base/files/writeback_posix.h). */
+    size_t pending_bytes;
     bool is_full; /* a step or a write has failed for lack of room on the disk */
 };
 

@@ -70,7 +70,8 @@ int sink_dir_list_entries(const struct sink_dir *dir, int fd,
     return rc;
 }
 
-/* Unfinished files only move into the subdirectory, so this order misses none that is moving. */
+/* The directory is listed before its subdirectory. Unfinished files only ever move into the
+ * subdirectory, so this order cannot miss a file that is being moved. */
 int sink_dir_list(const struct sink_dir *dir,
         int (*visit)(void *context, const char *name, bool is_legacy), void *context,
         struct error *err)

@@ -35,14 +35,14 @@
 enum {
     SINK_DIR_SUFFIX_MAX = 32,
     SINK_DIR_NAME_BYTES = COMMIT_NAME_BYTES + SINK_DIR_SUFFIX_MAX,
-    /* Two files each for writing and settling, and the run marker. */
+    /* Two files for writing, two for settling, and the run marker. */
     SINK_DIR_TRACKED_MAX = 5,
 };
 
 /* An unfinished file that this process has opened and locked. */
 struct sink_file {
     int fd; /* -1 if no file is open */
-    bool is_legacy; /* It is in an output directory, not in the subdirectory. */
+    bool is_legacy; /* The file is in the output directory itself, not in the subdirectory. */
     char name[SINK_DIR_NAME_BYTES];
 };
 
@@ -74,7 +74,7 @@ void sink_dir_track(struct sink_dir *dir, struct sink_file *file);
 /* Creates the directory if it is missing, and checks that files can be created in it. */
 int sink_dir_open(struct sink_dir *dir, struct error *err);
 
-/* Also closes the tracked files, which stay on disk. */
+/* Closes the directory and the tracked files, which stay on disk. */
 void sink_dir_close(struct sink_dir *dir);
 
 /* Switches to the directory that is now at the path, if an output directory has been rotated.
@@ -136,16 +136,18 @@ int sink_dir_publish(
 /* Records that `file` has been published, in the marker of the latest commit. */
 void sink_dir_note_latest(const struct sink_dir *dir, const struct commit_file *file);
 
-/* For a clean exit from an output directory, which must then contain only committed files: moves
- * that marker into an extended attribute. A file system without them loses the marker. */
+/* Moves the marker of the latest commit into an extended attribute, because an output directory
+ * must contain only committed files after a clean exit. On a file system without extended
+ * attributes, the marker is lost. */
 void sink_dir_hide_latest(const struct sink_dir *dir);
 
-/* Reads that marker, from its file or else its attribute. Its epoch is 0 if there is none. */
+/* Reads the marker of the latest commit from its file, or else from the extended attribute. Its
+ * epoch is 0 if there is none. */
 int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struct error *err);
 
 /* --- messages --- */
 
-/* What precedes the name of the file in its path below the directory: ".weft/" or nothing. */
+/* Returns the file's location within the directory, which is ".weft/" or "". */
 const char *sink_dir_prefix(const struct sink_dir *dir, const struct sink_file *file);
 
 /* Report errno, which is preserved, as "cannot ACTION PATH: cause". Both return ERR_IO. */

@@ -8,11 +8,11 @@
 #include "clients/c/files/sink_dir_internal_posix.h"
 
 enum {
-    COPY_BYTES = 1 << 30, /* per call of sendfile */
-    /* The time that `mv out out.1; mkdir out` gets for its second command. */
+    COPY_BYTES = 1 << 30, /* The most bytes to copy in one call of sendfile. */
+    /* How long to wait for the second command of `mv out out.1; mkdir out`. */
     VACANT_MS = 250,
     VACANT_POLL_MS = 10,
-    OLD_PATH_BYTES = 200, /* in a message */
+    OLD_PATH_BYTES = 200, /* The size of the old directory's path in a message. */
 };
 
 /* --- moving files into the subdirectory --- */
@@ -151,7 +151,7 @@ static int move_unfinished(struct sink_dir *dir, const struct sink_dir *old, str
     return sink_dir_list(old, move_unlocked, &rotation, err);
 }
 
-/* Finds the present path of an open directory. False if the directory has been removed. */
+/* Finds the current path of an open directory. Returns false if it has been removed. */
 static bool locate_directory(int fd, char path[static OLD_PATH_BYTES])
 {
     char link[32];
@@ -201,8 +201,8 @@ static int fail_rotation(int old_fd, const char *cause, struct error *err)
             cause, old_path);
 }
 
-/* Creating the directory at once would make the user's `mkdir out` fail, and would make
- * `mv new out` move the replacement into our directory. */
+/* Waits briefly for the user to put a directory at the path. Creating it at once would make the
+ * user's `mkdir out` fail, and would make `mv new out` move the replacement into our directory. */
 static void wait_while_vacant(const char *path)
 {
     for (int waited_ms = 0; waited_ms < VACANT_MS && access(path, F_OK) != 0;
@@ -221,7 +221,8 @@ static int rotate(struct sink_dir *dir, struct error *err)
     if (refers_to(AT_FDCWD, dir->path, 0, dir->fd)) {
         return 0;
     }
-    /* A later sync would reach only the new directory. The old one may have been removed. */
+    /* Sync the old directory now, because later syncs reach only the new directory. Errors are
+     * ignored, because the old directory may have been removed. */
     (void)sink_dir_sync(dir, NULL);
     dir->fd = -1;
     dir->hidden_fd = -1;

@@ -84,9 +84,9 @@ enum lifecycle_run {
     LIFECYCLE_RUN_COMPLETE, /* An earlier program has received the end of the input. */
 };
 
-/* Everything in which the drivers differ. */
+/* The options in which `weft recv` and batches differ. */
 struct lifecycle_options {
-    /* One program reads all files and stores the latest epoch that it has read: see settle.h. */
+    /* A single program reads all files, and stores the latest epoch that it has read (settle.h). */
     bool is_sole;
     /* The sink keeps run markers. Otherwise LIFECYCLE_BEGIN_RUN is omitted. */
     bool has_runs;
@@ -123,7 +123,9 @@ struct lifecycle {
      * UINT64_MAX unless the driver sets it. */
     uint64_t deadline_ms;
 
+    /* The step that the driver must perform next. */
     enum lifecycle_step step;
+    /* The epoch and cut whose outcome LIFECYCLE_PROBE or LIFECYCLE_CHECK_CUT must request. */
     struct commit_file question;
     enum lifecycle_wait wait;
     uint64_t wake_ms;
@@ -155,7 +157,8 @@ void lifecycle_refused(struct lifecycle *l, uint64_t now_ms, const char *reason)
 /* The attached sink has received an event, so earlier refusals no longer count. */
 void lifecycle_accepted(struct lifecycle *l);
 
-/* The marker's epoch is 0 if there is none. `highest` is the highest epoch of a committed file. */
+/* Reports the directory's marker, whose epoch is 0 if there is none. `highest` is the highest epoch
+ * of a committed file. */
 void lifecycle_directory_read(
         struct lifecycle *l, uint64_t now_ms, const struct commit_file *marker, uint64_t highest);
 

@@ -82,8 +82,9 @@ void settle_listed(struct settle *s)
 
 /* --- settling one file --- */
 
-/* Files get their final names in order, so the files after an unsettled one have to wait. For a
- * sole program these are all later files, and otherwise only the files of the same sink. */
+/* Files get their final names in order, so the files after an unsettled file have to wait. If a
+ * single program reads the directory, all later files wait. Otherwise only the later files of the
+ * same sink do. */
 static void skip_later_files(struct settle *s)
 {
     if (s->is_sole) {
@@ -123,7 +124,8 @@ void settle_locked(struct settle *s, enum settle_lock lock)
     }
 }
 
-/* Rule: a sole program must never be given an epoch that it may already have read. */
+/* Rule: a program that is the only reader must never be given an epoch that it may already have
+ * read. */
 static int check_unread(const struct settle *s, uint64_t epoch, struct error *err)
 {
     if (!s->is_sole || epoch > s->readable) {

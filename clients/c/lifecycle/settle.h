@@ -12,8 +12,8 @@
  * A file that was never marked is removed without a request. A file that another process has
  * locked is skipped, or left for the next pass if the files of this sink must wait for it.
  *
- * This is a core. The driver performs `step` on `file`, and reports the result with the function
- * that the step's comment names. Times are monotonic milliseconds. */
+ * This module performs no I/O. The driver performs `step` on `file`, and reports the result with
+ * the function that the step's comment names. Times are monotonic milliseconds. */
 #pragma once
 
 #include "clients/c/files/commit_files.h"
@@ -52,7 +52,7 @@ enum settle_left {
     SETTLE_LEFT_NONE,
     SETTLE_LEFT_BUSY, /* Another process has the file open. */
     SETTLE_LEFT_PENDING, /* The node does not know the outcome yet. */
-    SETTLE_LEFT_FORGOTTEN, /* The node will never know the outcome again. */
+    SETTLE_LEFT_FORGOTTEN, /* The outcome is too old to be in the node's log. */
 };
 
 struct settle {
@@ -63,7 +63,8 @@ struct settle {
      * waits for the earlier files of all nodes. It is an error if its outcome is forgotten, or if
      * it is committed with an epoch that the program may already have read. */
     bool is_sole;
-    /* The epoch up to which a sole program may have read files. The driver advances it. */
+    /* With `is_sole`, the program may have read the files up to this epoch. The driver advances
+     * it. */
     uint64_t readable;
 
     enum settle_step step;
@@ -71,7 +72,7 @@ struct settle {
     enum settle_left reason; /* Valid only during SETTLE_LEAVE. */
     /* The time of the next pass, or UINT64_MAX if a pass would find nothing to do. */
     uint64_t due_ms;
-    /* The reason for the last file that the latest pass has left. */
+    /* Why the latest pass left its last unsettled file, or SETTLE_LEFT_NONE. */
     enum settle_left left;
 
     /* The best candidate during SETTLE_LIST. Valid only if has_next is set. */
@@ -99,7 +100,8 @@ void settle_offer(struct settle *s, const char *name);
 void settle_listed(struct settle *s);
 void settle_locked(struct settle *s, enum settle_lock lock);
 
-/* Fails only for a sole program, which would skip the file's records or read them twice. */
+/* Reports the outcome of the file's epoch. Fails only with `is_sole`, if the program would skip the
+ * file's records or read them twice. */
 int settle_answered(struct settle *s, enum outcome outcome, struct error *err);
 
 void settle_performed(struct settle *s, uint64_t now_ms);
@@ -112,7 +114,7 @@ void settle_stop(struct settle *s);
 /* The node has given the sink a number, so the sink inherits the files with that number. */
 void settle_set_worker(struct settle *s, uint64_t worker);
 
-/* Passes an outcome to commit_files_outcome, whose steps the driver performs next. Fails if a sole
- * program may already have read the committed epoch. */
+/* Passes an outcome to commit_files_outcome, whose steps the driver performs next. With `is_sole`,
+ * fails if the program may already have read the committed epoch. */
 int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t checkpoint,
         enum shuffle_outcome_code code, struct error *err);

@@ -33,9 +33,9 @@ struct run {
     struct filter_outcome outcome; /* counts the input as it is buffered */
     bool has_exited;
     bool has_reported_lingering;
-    int to; /* the program's standard input; -1 = closed */
+    int to; /* The pipe to the program's standard input, or -1 once it is closed. */
     int unread_fd; /* the program's end of that pipe, which shows what it has not read */
-    int from; /* the program's standard output; -1 = closed */
+    int from; /* The pipe from the program's standard output, or -1 once it is closed. */
     char terminator; /* the byte that ends each record */
     char *input; /* the bytes from `start` to `end` have yet to be written */
     size_t start;

@@ -331,7 +331,7 @@ static char **command_of(const struct cli *cli)
     return command;
 }
 
-/* A third of the limit, rounded up. */
+/* Returns a third of --max-bytes, rounded up. */
 static uint64_t part_bytes_of(const struct cli *cli)
 {
     const struct cli_value *max = &cli->flag[CLI_MAX_BYTES];

@@ -19,10 +19,10 @@ enum {
     FILE_MODE = 0666,
     RETRY_MS = 1000,
     RETRY_MAX_MS = 60000,
-    WAIT_MS = 50, /* between two checks for room or for a lock */
-    /* The time from a signal for the program to the signal for the pipe. */
+    WAIT_MS = 50, /* The pause between two checks for room or for a lock. */
+    /* How long after the program a shutdown may signal the pipe. */
     SHUTDOWN_MS = 1000,
-    UNREAD_EVERY_MS = 60000, /* between two reports of unread input */
+    UNREAD_EVERY_MS = 60000, /* The minimum time between two reports of unread input. */
     /* timeout(1) and shells use this exit code and all higher ones for their own errors. */
     EXIT_TIMED_OUT = 124,
 };

@@ -20,10 +20,11 @@
 #include "clients/records/pipe/descendants_posix.h"
 
 enum {
-    TERM_MS = 2000, /* from SIGTERM to SIGKILL */
-    KILL_MS = 5000, /* from SIGKILL until the supervisor gives up */
-    CHECK_MS = 20, /* between two checks for processes that have exited */
-    FILES_MAX = 4096, /* closed one by one if the kernel lacks close_range */
+    TERM_MS = 2000, /* The time from SIGTERM to SIGKILL. */
+    KILL_MS = 5000, /* The time from SIGKILL until the supervisor gives up. */
+    CHECK_MS = 20, /* The pause between two checks for processes that have exited. */
+    /* How many descriptors are closed one by one if the kernel lacks close_range. */
+    FILES_MAX = 4096,
 };
 
 static const char TITLE[] = "(supervisor)";
@@ -183,7 +184,8 @@ static void stop_all(struct watch *w)
     }
 }
 
-/* The byte stays in the socket, because several supervisors share the lifeline. */
+/* Returns true if the pipe has asked to leave the processes running. The byte is only peeked at,
+ * because several supervisors share the lifeline. */
 static bool says_leave(int fd)
 {
     char byte;

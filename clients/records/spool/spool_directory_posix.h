@@ -13,9 +13,9 @@
 
 /* What a file lease reveals about the writers of a file. */
 enum spool_leases {
-    SPOOL_LEASES_COMPLETE, /* a local file system: it reveals all writers */
-    SPOOL_LEASES_PARTIAL, /* a shared one: it misses writers on other hosts */
-    SPOOL_LEASES_USELESS, /* NFS and SMB also refuse it if there is no writer */
+    SPOOL_LEASES_COMPLETE, /* On a local file system, a lease reveals all writers. */
+    SPOOL_LEASES_PARTIAL, /* On a shared file system, it misses writers on other hosts. */
+    SPOOL_LEASES_USELESS, /* NFS and SMB refuse a lease even if there is no writer. */
 };
 
 enum spool_leases spool_directory_leases(int fd);

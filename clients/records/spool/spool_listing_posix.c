@@ -66,7 +66,7 @@ static bool is_own_file(const char *name)
            bytes_starts_with(text, bytes_text(SPOOL_TAKEN_PREFIX));
 }
 
-/* Needs no system call, so that ignored files cost very little. */
+/* Classifies an entry without a system call, so that ignored files cost very little. */
 static enum spool_state classify(const struct spool_listing *l, const struct dirent *found)
 {
     const char *name = found->d_name;
@@ -173,7 +173,7 @@ static enum spool_state observe(struct spool_entry *entry, const struct stat *fi
                                     : SPOOL_NOT_REGULAR;
 }
 
-/* The state of an entry after stat or open has failed with errno. */
+/* Returns the state of an entry for which stat or open has just failed. */
 static enum spool_state explain_failure(int directory, struct spool_entry *entry)
 {
     struct stat link;

@@ -54,7 +54,7 @@ struct spool_entry {
     int error; /* the errno of SPOOL_UNREADABLE and SPOOL_UNMOVABLE */
     struct spool_version version;
     uint64_t appeared_ms; /* when the name was first listed */
-    uint64_t stable_ms; /* when `version` was first seen; 0 = never */
+    uint64_t stable_ms; /* When `version` was first seen, or 0 if it has not been. */
     uint16_t reported; /* one bit for each state that has been reported */
     bool has_changed; /* more than one version has been seen */
     bool is_initial; /* it was in the first listing */
@@ -62,14 +62,14 @@ struct spool_entry {
 
 struct spool_listing {
     /* The caller sets these three before each refresh. */
-    const char *include; /* a shell pattern; NULL = all names */
+    const char *include; /* A shell pattern that selects files, or NULL for all files. */
     bool is_trusted; /* every file is known to be complete */
     bool is_followed; /* the command keeps running, so waiting is cheap */
 
     enum spool_leases leases;
     struct spool_entry *entries; /* sorted by name */
     size_t count;
-    uint64_t listed_ms; /* when the latest refresh began; 0 = never */
+    uint64_t listed_ms; /* When the latest refresh began, or 0 before the first. */
 };
 
 struct spool_version spool_listing_version(const struct stat *file);

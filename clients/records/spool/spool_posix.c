@@ -103,7 +103,8 @@ void spool_end_source(struct spool *s)
 
 /* --- taking files --- */
 
-/* The number of records before the file with this index. All earlier files have been read. */
+/* Returns the number of records before the file with this index. All earlier files must have been
+ * read. */
 static uint64_t records_before(const struct spool *s, size_t index)
 {
     return index == 0 ? s->committed : spool_taken_at(&s->taken, index - 1)->end;
@@ -161,7 +162,8 @@ static int secure_rename(struct spool *s, struct error *err)
     return rc;
 }
 
-/* A producer that reuses a name can open the file just before it is renamed. */
+/* Gives the file its name back if it has a writer. A producer that reuses a name can open the file
+ * just before it is renamed. */
 static bool return_to_writer(struct spool *s)
 {
     const struct spool_file *file = spool_taken_at(&s->taken, s->taken.count - 1);

@@ -33,7 +33,7 @@
 struct spool {
     const char *path; /* borrowed */
     int fd; /* the directory, which is locked */
-    int lock_fd; /* a lock file; -1 = none is needed */
+    int lock_fd; /* A lock file, or -1 if none is needed. */
     int wake_fd; /* an eventfd, readable after spool_wake */
     char source[SHUFFLE_STAGE_MAX + 1]; /* the source's name */
     bool has_own_name; /* the directory stores the source's name */
@@ -41,8 +41,9 @@ struct spool {
     struct error lock_failure; /* why the directory is not locked, or "" */
 
     /* The owner sets these after spool_open. */
-    const char *include; /* a shell pattern that selects files; NULL = all */
-    bool is_of_pipe; /* files are complete, and announced by spool_wake */
+    const char *include; /* A shell pattern that selects files, or NULL for all files. */
+    /* A pipe writes the files, so they are complete and announced by spool_wake. */
+    bool is_of_pipe;
     struct spool_report report;
 
     /* These are shared between threads. */
@@ -60,7 +61,7 @@ struct spool {
 
     /* Files that are taken. */
     struct spool_taken taken;
-    size_t opened; /* how many of them have been opened */
+    size_t opened; /* The number of taken files that have been opened. */
     uint64_t committed; /* records committed under the source's name */
     uint64_t to_skip; /* committed records not yet found in the taken files */
     size_t planned; /* upcoming files that the plan covers */
@@ -96,23 +97,25 @@ int spool_wait_ms(const struct spool *s, int timeout_ms);
  * or if the name is in use or unknown. */
 bool spool_return(struct spool *s);
 
-/* The current file has been read to its end, and contained this many records. */
+/* Reports that the current file has been read to its end, and contained `records` records. */
 int spool_end(struct spool *s, uint64_t records, struct error *err);
 
-/* This many records are committed under the source's name. Removes the files that held them. */
+/* Reports that `records` records are committed under the source's name, and removes the files that
+ * held them. */
 int spool_committed(struct spool *s, uint64_t records, struct error *err);
 
 /* The source has ended. If the directory stores the source's name, this removes it, so that the
  * next command counts as another source. */
 void spool_end_source(struct spool *s);
 
-/* After the end of the input: fails if a file that should have been sent was not. */
+/* Call this after the end of the input. Fails if a file that should have been sent was not. */
 int spool_check_all_sent(const struct spool *s, struct error *err);
 
-/* The total size of the files. Another thread may call this for the spool of a pipe. */
+/* Returns the total size of the files. Another thread may call this for the spool of a pipe. */
 uint64_t spool_bytes(const struct spool *s);
 
-/* No more files will arrive, or their writer has failed. Another thread may call this. */
+/* Reports that no more files will arrive. `is_fine` is false if their writer has failed. Another
+ * thread may call this. */
 void spool_finish(struct spool *s, bool is_fine);
 
 /* Tells the sender at once that a file has been added. Another thread may call this. */

@@ -7,14 +7,15 @@
 
 enum {
     NAMED_MAX = 5, /* entries with a line of their own, per reason and period */
-    LINES_MAX = 8, /* including summary lines */
+    LINES_MAX = 8, /* The most lines per reason and period, including summary lines. */
     PERIOD_MS = 10 * 60 * 1000,
     /* A follower does not report uploads that finish within this time. */
     GRACE_MS = 2000,
     LINE_BYTES = 1024,
 };
 
-/* A message is: before, the path, after. A summary is: a number, then plural. */
+/* A message consists of `before`, the path and `after`. A summary consists of a number and
+ * `plural`. */
 static const struct {
     const char *before;
     const char *after;

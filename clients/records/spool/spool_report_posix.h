@@ -8,11 +8,12 @@
 #include "clients/records/spool/spool_listing_posix.h"
 
 struct spool_report {
-    /* Prints one message; NULL = print nothing. `is_problem` is false for a mere notice. */
+    /* Prints one message. `is_problem` is false for a mere notice. If this function is NULL,
+     * nothing is printed. */
     void (*print)(void *context, bool is_problem, const char *text);
     void *context;
     uint64_t period_ms; /* when the current period began */
-    uint8_t lines[SPOOL_STATES]; /* printed in this period */
+    uint8_t lines[SPOOL_STATES]; /* The number of lines printed for each state in this period. */
 };
 
 void spool_report_line(const struct spool_report *r, bool is_problem, const char *format, ...)

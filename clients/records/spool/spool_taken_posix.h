@@ -13,10 +13,10 @@
 #define SPOOL_UNNUMBERED UINT64_MAX
 
 struct spool_file {
-    uint64_t begin; /* RECORDS */
-    uint64_t end; /* RECORDS of the next file; UINT64_MAX until it is read */
+    uint64_t begin; /* The number of records before this file, which is RECORDS in its name. */
+    uint64_t end; /* RECORDS of the next file, or UINT64_MAX until this file has been read. */
     uint64_t serial;
-    struct spool_version version; /* when it was opened for sending */
+    struct spool_version version; /* The file's version when it was opened for sending. */
     char name[SPOOL_NAME_BYTES];
 };
 
@@ -52,5 +52,6 @@ void spool_taken_pop(struct spool_taken *t);
  * in use. */
 bool spool_taken_undo(struct spool_taken *t, int directory);
 
-/* The name that the file had before it was taken, or its present name if that is unknown. */
+/* Returns the name that the file had before it was taken, or its current name if that is
+ * unknown. */
 const char *spool_taken_former_name(const struct spool_file *file);
