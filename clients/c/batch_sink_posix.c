@@ -34,7 +34,7 @@ enum {
 
 /* --- progress reports for the program --- */
 
-static void signal_fd(int fd)
+static void notify_eventfd(int fd)
 {
     const uint64_t one = 1;
 
@@ -42,37 +42,37 @@ static void signal_fd(int fd)
     }
 }
 
-void batch_sink_read(struct batch_sink *s, struct batch_news *news)
+void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress)
 {
     uint64_t count;
 
-    while (read(s->news_fd, &count, sizeof(count)) < 0 && errno == EINTR) {
+    while (read(s->progress_fd, &count, sizeof(count)) < 0 && errno == EINTR) {
     }
     (void)pthread_mutex_lock(&s->mutex);
-    *news = s->news;
+    *progress = s->progress;
     (void)pthread_mutex_unlock(&s->mutex);
 }
 
 static void set_reason(struct batch_sink *s, const char *reason)
 {
     (void)pthread_mutex_lock(&s->mutex);
-    (void)error_set(&s->news.reason, 0, "%s", reason);
+    (void)error_set(&s->progress.reason, 0, "%s", reason);
     (void)pthread_mutex_unlock(&s->mutex);
 }
 
 static void set_state(struct batch_sink *s, enum batch_sink_state state)
 {
     (void)pthread_mutex_lock(&s->mutex);
-    s->news.state = state;
+    s->progress.state = state;
     (void)pthread_mutex_unlock(&s->mutex);
-    signal_fd(s->news_fd);
+    notify_eventfd(s->progress_fd);
 }
 
 static void add_loss(struct batch_sink *s, const char *text)
 {
     (void)pthread_mutex_lock(&s->mutex);
-    if (s->news.lost++ == 0) {
-        (void)error_set(&s->news.loss, 0, "%s", text);
+    if (s->progress.lost++ == 0) {
+        (void)error_set(&s->progress.loss, 0, "%s", text);
     }
     (void)pthread_mutex_unlock(&s->mutex);
 }
@@ -86,16 +86,16 @@ static void update_ready(struct batch_sink *s)
     uint64_t ready;
 
     for (size_t i = 0; i < 2; i++) {
-        s->highest = published[i] > s->highest ? published[i] : s->highest;
+        s->highest_epoch = published[i] > s->highest_epoch ? published[i] : s->highest_epoch;
     }
-    ready = s->highest < before ? s->highest : before;
-    if (ready > s->committer.life.settle.readable) {
-        s->committer.life.settle.readable = ready;
-        s->full_ms = 0;
+    ready = s->highest_epoch < before ? s->highest_epoch : before;
+    if (ready > s->committer.lifecycle.settle.readable) {
+        s->committer.lifecycle.settle.readable = ready;
+        s->full_disk_pause_ms = 0;
         (void)pthread_mutex_lock(&s->mutex);
-        s->news.ready = ready;
+        s->progress.ready = ready;
         (void)pthread_mutex_unlock(&s->mutex);
-        signal_fd(s->news_fd);
+        notify_eventfd(s->progress_fd);
     }
 }
 
@@ -111,7 +111,7 @@ static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
             {node.fd, node.events, 0},
     };
 
-    (void)poll(fds, 2, client_left_ms(until_ms));
+    (void)poll(fds, 2, client_remaining_ms(until_ms));
     return fds[0].revents != 0;
 }
 
@@ -123,7 +123,7 @@ static int lock_directory(struct batch_sink *s)
     uint64_t deadline_ms = client_now_ms() + LOCK_MS;
 
     while (flock(s->dir.fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        if (client_left_ms(deadline_ms) == 0) {
+        if (client_remaining_ms(deadline_ms) == 0) {
             return error_set(&s->error, ERR_DENIED,
                     "another program is reading the batches in %.300s; each program needs its own "
                     "directory",
@@ -137,7 +137,7 @@ static int lock_directory(struct batch_sink *s)
 }
 
 /* Removes the batches that were already processed, and finds the batches that are ready. */
-static int clean(struct batch_sink *s)
+static int remove_processed_batches(struct batch_sink *s)
 {
     struct commit_files *files = &s->files.files;
     struct batch_files found;
@@ -159,7 +159,7 @@ static int clean(struct batch_sink *s)
         rc = batch_files_scan(&found, &files->published, &files->earliest, &s->error);
     }
     batch_files_close(&found);
-    s->committer.life.settle.readable = s->after;
+    s->committer.lifecycle.settle.readable = s->after;
     if (rc == 0) {
         update_ready(s);
     }
@@ -173,16 +173,16 @@ static int prepare(struct batch_sink *s)
     if (rc == 0) {
         rc = lock_directory(s);
     }
-    return rc == 0 ? clean(s) : rc;
+    return rc == 0 ? remove_processed_batches(s) : rc;
 }
 
 /* --- records --- */
 
-static int measure(struct batch_sink *s)
+static int measure_directory(struct batch_sink *s)
 {
     struct stat current;
     int rc = batch_files_measure(
-            s->path, s->stage, s->committer.life.settle.readable, &s->usage, &s->error);
+            s->path, s->stage, s->committer.lifecycle.settle.readable, &s->usage, &s->error);
 
     if (fstat(s->files.current.fd, &current) == 0) {
         s->usage.bytes += (uint64_t)current.st_size;
@@ -192,14 +192,14 @@ static int measure(struct batch_sink *s)
 
 /* Accounts for `size` more bytes. At the limit, it measures the directory again, because the
  * program may have removed batches. */
-static int take_room(struct batch_sink *s, size_t size)
+static int account_bytes(struct batch_sink *s, size_t size)
 {
     uint64_t max_bytes = atomic_load(&s->max_bytes);
     int rc = 0;
 
     size += s->files.files.has_current ? 0 : s->files.header.size;
     if (s->usage.bytes + size > max_bytes && !s->files.files.is_marked) {
-        rc = measure(s);
+        rc = measure_directory(s);
         s->is_at_limit = s->usage.bytes + size > max_bytes && s->usage.middle[0] != '\0';
     }
     s->usage.bytes += size;
@@ -210,7 +210,7 @@ static int take_room(struct batch_sink *s, size_t size)
 static int write_records(struct batch_sink *s, struct bytes frame)
 {
     size_t count;
-    int rc = take_room(s, frame.size);
+    int rc = account_bytes(s, frame.size);
 
     if (!shuffle_records_count(frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count)) {
         return error_set(&s->error, ERR_INVALID, "the node sent a truncated record");
@@ -223,17 +223,17 @@ static int write_records(struct batch_sink *s, struct bytes frame)
 /* Files get an empty header until a source sends one. */
 static int clear_header(struct batch_sink *s)
 {
-    batch_files_head(0, s->blank);
-    s->files.header = bytes_of(s->blank, sizeof(s->blank));
+    batch_files_head(0, s->empty_head);
+    s->files.header = bytes_of(s->empty_head, sizeof(s->empty_head));
     return 0;
 }
 
-static void note_mixed(struct batch_sink *s)
+static void report_mixed_columns(struct batch_sink *s)
 {
     struct error err;
 
-    if (!s->has_mixed) {
-        s->has_mixed = true;
+    if (!s->has_mixed_columns) {
+        s->has_mixed_columns = true;
         (void)error_set(&err, 0,
                 "a batch of %s mixes records from sources with different columns; send them to "
                 "different stages",
@@ -257,7 +257,7 @@ static int set_header(struct batch_sink *s, const char *text)
                 &s->error, ERR_FULL, "not enough memory for a CSV header of %zu bytes", size);
     }
     if (is_other && s->files.files.has_current) {
-        note_mixed(s);
+        report_mixed_columns(s);
     }
     batch_files_head(size, head);
     memcpy(head + BATCH_HEAD_BYTES, text, size);
@@ -303,7 +303,7 @@ static int on_batch_event(void *context, const struct weft_event *event)
 {
     struct batch_sink *s = context;
 
-    lifecycle_accepted(&s->committer.life);
+    lifecycle_accepted(&s->committer.lifecycle);
     switch (event->type) {
     case WEFT_WAITING:
         set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
@@ -336,17 +336,17 @@ static int on_end(struct batch_sink *s)
         return error_set(&s->error, ERR_INVALID,
                 "the node ended the input before the last records were committed");
     }
-    if (run_file_complete(&s->committer.run, s->news.lost > 0 ? RUN_ENDED_WITH_LOSS : RUN_ENDED,
+    if (run_file_complete(&s->committer.run, s->progress.lost > 0 ? RUN_ENDED_WITH_LOSS : RUN_ENDED,
                 &s->error) != 0) {
         return ERR_IO;
     }
     while (weft_sink_flush(s->sink),
-            weft_sink_poll(s->sink).fd >= 0 && client_left_ms(deadline_ms) > 0) {
+            weft_sink_poll(s->sink).fd >= 0 && client_remaining_ms(deadline_ms) > 0) {
         if (pause_thread(s, deadline_ms)) {
             return CLOSED;
         }
     }
-    lifecycle_input_ended(&s->committer.life, client_now_ms(), s->news.lost > 0);
+    lifecycle_input_ended(&s->committer.lifecycle, client_now_ms(), s->progress.lost > 0);
     return 0;
 }
 
@@ -394,9 +394,9 @@ static void count_ended(struct batch_sink *s)
     uint64_t ended;
 
     if (s->sources > 0 && s->status.fd >= 0 &&
-            client_answer(&s->status, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
+            client_wait_answer(&s->status, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
             fields_digits(answer.json, "ended", &ended)) {
-        s->ended = ended < s->sources ? (uint32_t)ended : s->sources - 1;
+        s->ended_sources = ended < s->sources ? (uint32_t)ended : s->sources - 1;
     }
 }
 
@@ -406,10 +406,10 @@ static uint64_t next_attempt_ms(struct batch_sink *s)
     if (s->is_at_limit) {
         return UINT64_MAX;
     }
-    s->full_ms = s->full_ms == 0                ? FULL_MS
-                 : 2 * s->full_ms < FULL_MAX_MS ? 2 * s->full_ms
-                                                : FULL_MAX_MS;
-    return client_now_ms() + s->full_ms;
+    s->full_disk_pause_ms = s->full_disk_pause_ms == 0                ? FULL_MS
+                            : 2 * s->full_disk_pause_ms < FULL_MAX_MS ? 2 * s->full_disk_pause_ms
+                                                                      : FULL_MAX_MS;
+    return client_now_ms() + s->full_disk_pause_ms;
 }
 
 /* True once the program has removed half of the batches, which it removes in order. */
@@ -423,13 +423,13 @@ static bool has_made_room(const struct batch_sink *s)
 static int wait_for_room(struct batch_sink *s, const char *why)
 {
     uint64_t until_ms = next_attempt_ms(s);
-    int rc = s->is_at_limit ? 0 : measure(s);
+    int rc = s->is_at_limit ? 0 : measure_directory(s);
 
     commit_files_init(&s->files.files, bytes_text(s->stage), 0, 0);
-    settle_request_pass(&s->committer.life.settle);
+    settle_request_pass(&s->committer.lifecycle.settle);
     while (rc == 0 && (rc = settle_if_due(s)) == 0 && !has_made_room(s) &&
-            client_left_ms(until_ms) != 0) {
-        if (s->status.fd < 0 || client_fill(&s->status, NULL) != 0 || s->status.ended) {
+            client_remaining_ms(until_ms) != 0) {
+        if (s->status.fd < 0 || client_receive(&s->status, NULL) != 0 || s->status.ended) {
             status_report(&s->status, s->socket, s->stage, why);
         }
         rc = pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
@@ -453,7 +453,7 @@ static int on_no_room(struct batch_sink *s)
     s->was_detached = true;
     s->is_at_limit = false;
     s->files.is_full = false;
-    lifecycle_detached(&s->committer.life);
+    lifecycle_detached(&s->committer.lifecycle);
     return rc;
 }
 
@@ -473,7 +473,7 @@ static int on_lost(struct batch_sink *s)
     }
     (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
     detach_batch_sink(s);
-    lifecycle_refused(&s->committer.life, client_now_ms(), why.text);
+    lifecycle_refused(&s->committer.lifecycle, client_now_ms(), why.text);
     return 0;
 }
 
@@ -510,7 +510,7 @@ static int receive(struct batch_sink *s)
             return rc;
         }
         weft_sink_flush(s->sink);
-        if (pause_thread(s, s->committer.life.settle.due_ms)) {
+        if (pause_thread(s, s->committer.lifecycle.settle.due_ms)) {
             return CLOSED;
         }
     }
@@ -525,9 +525,9 @@ static bool connect_node(struct batch_sink *s, struct client *client)
     int rc = stream_connect(client, s->socket, &err);
 
     if (rc == ERR_NOT_FOUND || rc == ERR_FULL) {
-        lifecycle_node_absent(&s->committer.life, client_now_ms(), err.text);
+        lifecycle_node_absent(&s->committer.lifecycle, client_now_ms(), err.text);
     } else if (rc != 0) {
-        lifecycle_refused(&s->committer.life, client_now_ms(), err.text);
+        lifecycle_refused(&s->committer.lifecycle, client_now_ms(), err.text);
     }
     return rc == 0;
 }
@@ -546,7 +546,7 @@ static int begin_run(struct batch_sink *s, struct client *client)
  * connection. */
 static int ask_node(struct batch_sink *s)
 {
-    struct lifecycle *l = &s->committer.life;
+    struct lifecycle *l = &s->committer.lifecycle;
     struct client_answer answer;
     struct client client;
     int rc;
@@ -574,14 +574,14 @@ static int settle_step(struct batch_sink *s)
     int rc = settle_if_due(s);
 
     if (rc == 0) {
-        lifecycle_settled(&s->committer.life, client_now_ms());
+        lifecycle_settled(&s->committer.lifecycle, client_now_ms());
     }
     return rc;
 }
 
 static struct weft_sink *open_sink(const struct batch_sink *s)
 {
-    bool can_share = s->committer.life.node.can_share;
+    bool can_share = s->committer.lifecycle.node.can_share;
 
     return sink_open(NULL, s->node_fd,
             &(struct sink_options){.kind = can_share ? SINK_SHARED : SINK_COMMITTING,
@@ -589,14 +589,14 @@ static struct weft_sink *open_sink(const struct batch_sink *s)
                     .sources = s->sources,
                     .format = WEFT_WHOLE,
                     .since = can_share ? run_file_epoch(&s->committer.run) : WEFT_NO_EPOCH,
-                    .ended = s->ended});
+                    .ended = s->ended_sources});
 }
 
 /* Attaches a sink, and writes its records until it is lost or the input has ended. */
 static int attach_batch_sink(struct batch_sink *s)
 {
     struct client client;
-    int rc = measure(s);
+    int rc = measure_directory(s);
 
     if (rc != 0 || !connect_node(s, &client)) {
         return rc;
@@ -616,7 +616,7 @@ static int attach_batch_sink(struct batch_sink *s)
 
 static int wait_for_node(struct batch_sink *s)
 {
-    struct lifecycle *l = &s->committer.life;
+    struct lifecycle *l = &s->committer.lifecycle;
 
     set_reason(s, l->message.text);
     if (pause_thread(s, l->wake_ms)) {
@@ -628,7 +628,7 @@ static int wait_for_node(struct batch_sink *s)
 
 static int perform_step(struct batch_sink *s)
 {
-    const struct lifecycle *l = &s->committer.life;
+    const struct lifecycle *l = &s->committer.lifecycle;
 
     switch (l->step) {
     case LIFECYCLE_ASK_NODE:
@@ -661,7 +661,7 @@ static void *run_sink_thread(void *context)
     struct batch_sink *s = context;
     int rc = prepare(s);
 
-    while (rc == 0 && s->committer.life.step != LIFECYCLE_ENDED) {
+    while (rc == 0 && s->committer.lifecycle.step != LIFECYCLE_ENDED) {
         rc = perform_step(s);
     }
     commit_files_release(&s->files);
@@ -684,7 +684,7 @@ static char *copy(const char *text, bool *is_copied)
 
 static void close_files(struct batch_sink *s)
 {
-    const int fds[] = {s->news_fd, s->close_fd, s->status.fd};
+    const int fds[] = {s->progress_fd, s->close_fd, s->status.fd};
 
     for (size_t i = 0; i < 3; i++) {
         if (fds[i] >= 0) {
@@ -719,19 +719,19 @@ struct batch_sink *batch_sink_open(
     s->path = copy(path, &is_copied);
     s->sources = sources;
     s->after = after;
-    s->news.ready = after;
+    s->progress.ready = after;
     atomic_init(&s->max_bytes, WEFT_BATCHES_MAX_BYTES);
     s->status.fd = -1;
     s->node_fd = -1;
-    s->news_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    s->progress_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     s->close_fd = eventfd(0, EFD_CLOEXEC);
     sink_dir_init(&s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
     commit_files_bind(&s->files, &s->dir);
     s->files.blank_bytes = BATCH_HEAD_BYTES;
     committer_init(&s->committer, lifecycle_batch_options(sources), s->socket, &s->files);
-    (void)error_set(&s->news.reason, 0, "reading the batch directory");
+    (void)error_set(&s->progress.reason, 0, "reading the batch directory");
     (void)pthread_mutex_init(&s->mutex, NULL);
-    if (!is_copied || s->news_fd < 0 || s->close_fd < 0 ||
+    if (!is_copied || s->progress_fd < 0 || s->close_fd < 0 ||
             !thread_start(&s->thread, run_sink_thread, s)) {
         free_sink(s);
         return NULL;
@@ -748,7 +748,7 @@ void batch_sink_close(struct batch_sink *s, bool is_child)
         close_files(s);
         return;
     }
-    signal_fd(s->close_fd);
+    notify_eventfd(s->close_fd);
     (void)pthread_join(s->thread, NULL);
     (void)pthread_mutex_destroy(&s->mutex);
     free_sink(s);

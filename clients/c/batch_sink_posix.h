@@ -33,7 +33,7 @@ enum batch_sink_state {
 };
 
 /* The progress that the thread publishes to the program. */
-struct batch_news {
+struct batch_progress {
     enum batch_sink_state state;
     /* The program may read the files up to this epoch. It starts at `after`. */
     uint64_t ready;
@@ -52,7 +52,7 @@ struct batch_sink {
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
 
     /* The fields from here to `error` belong to the thread. */
-    uint32_t ended; /* Unnamed sources that had ended when the sink last detached. */
+    uint32_t ended_sources; /* Unnamed sources that had ended when the sink last detached. */
     struct sink_dir dir;
     struct commit_directory files;
     struct committer committer;
@@ -60,24 +60,25 @@ struct batch_sink {
     int node_fd; /* the sink's socket */
     uint64_t records; /* Records and bytes that the current sink has written. */
     uint64_t bytes;
-    uint64_t highest; /* The highest epoch of a file that has its final name. */
+    uint64_t highest_epoch; /* The highest epoch of a file that has its final name. */
     char *header; /* The latest CSV header, or NULL. */
     uint8_t *head; /* The bytes that begin each file while `header` is set. */
-    uint8_t blank[BATCH_HEAD_BYTES]; /* The bytes that begin a file without a CSV header. */
-    bool has_mixed; /* A file that mixes records with different columns has been reported. */
+    uint8_t empty_head[BATCH_HEAD_BYTES]; /* The bytes that begin a file without a CSV header. */
+    /* A file that mixes records with different columns has been reported. */
+    bool has_mixed_columns;
     /* The latest measurement of the directory, plus the bytes written since. */
     struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */
     bool was_detached; /* The sink has detached for lack of room at least once. */
     /* The length of the latest pause for a full disk. A new batch resets it to 0. */
-    uint64_t full_ms;
+    uint64_t full_disk_pause_ms;
     struct client status; /* The connection that tells the node why the sink is detached. */
     struct error error;
 
     pthread_t thread;
-    pthread_mutex_t mutex; /* protects `news` */
-    struct batch_news news;
-    int news_fd; /* An eventfd that becomes readable when `news` changes. */
+    pthread_mutex_t mutex; /* protects `progress` */
+    struct batch_progress progress;
+    int progress_fd; /* An eventfd that becomes readable when `progress` changes. */
     int close_fd; /* An eventfd that becomes readable when the thread must exit. */
 };
 
@@ -94,5 +95,5 @@ void batch_sink_close(struct batch_sink *s, bool is_child);
  * directory begins a new run. Returns 0 or an error. */
 int batch_sink_end(struct batch_sink *s, struct error *err);
 
-/* Copies the thread's progress, and makes `news_fd` unreadable until the next change. */
-void batch_sink_read(struct batch_sink *s, struct batch_news *news);
+/* Copies the thread's progress, and makes `progress_fd` unreadable until the next change. */
+void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress);

@@ -114,18 +114,18 @@ static int check_usable(struct weft_batches *b)
 struct weft_poll weft_batches_poll(const struct weft_batches *b)
 {
     return (struct weft_poll){
-            .fd = b == NULL || b->sink == NULL ? -1 : b->sink->news_fd, .events = POLLIN};
+            .fd = b == NULL || b->sink == NULL ? -1 : b->sink->progress_fd, .events = POLLIN};
 }
 
 /* Reports why there is no further batch. Returns WEFT_AGAIN if there may be one later. */
-static int report_no_batch(struct weft_batches *b, const struct batch_news *news)
+static int report_no_batch(struct weft_batches *b, const struct batch_progress *progress)
 {
-    switch (news->state) {
+    switch (progress->state) {
     case BATCH_SINK_RUNNING:
-        b->error = news->reason;
+        b->error = progress->reason;
         return WEFT_AGAIN;
     case BATCH_SINK_FAILED:
-        b->error = news->reason;
+        b->error = progress->reason;
         return WEFT_ERROR;
     case BATCH_SINK_ENDED:
         break;
@@ -134,8 +134,8 @@ static int report_no_batch(struct weft_batches *b, const struct batch_news *news
         return WEFT_ERROR;
     }
     b->is_over = true;
-    b->error = news->loss;
-    return news->lost > 0 ? WEFT_ERROR : WEFT_END;
+    b->error = progress->loss;
+    return progress->lost > 0 ? WEFT_ERROR : WEFT_END;
 }
 
 /* Opens the next file up to epoch `ready`, if there is one. */
@@ -164,25 +164,25 @@ static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
 static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
     uint64_t deadline_ms = stream_deadline_ms(b->timeout_ms);
-    struct pollfd news_fd = {b->sink->news_fd, POLLIN, 0};
-    struct batch_news news;
+    struct pollfd progress_fd = {b->sink->progress_fd, POLLIN, 0};
+    struct batch_progress progress;
 
     for (;;) {
         int rc = WEFT_AGAIN;
 
-        batch_sink_read(b->sink, &news);
-        b->lost = news.lost;
-        *ready = news.ready;
-        if (news.ready > b->taken) {
-            rc = open_next(b, news.ready, number);
+        batch_sink_read_progress(b->sink, &progress);
+        b->lost = progress.lost;
+        *ready = progress.ready;
+        if (progress.ready > b->taken) {
+            rc = open_next(b, progress.ready, number);
         }
         if (rc == WEFT_AGAIN) {
-            rc = report_no_batch(b, &news);
+            rc = report_no_batch(b, &progress);
         }
-        if (rc != WEFT_AGAIN || client_left_ms(deadline_ms) == 0) {
+        if (rc != WEFT_AGAIN || client_remaining_ms(deadline_ms) == 0) {
             return rc;
         }
-        (void)poll(&news_fd, 1, client_left_ms(deadline_ms));
+        (void)poll(&progress_fd, 1, client_remaining_ms(deadline_ms));
     }
 }
 
@@ -215,7 +215,7 @@ int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
     int rc = next(b, number, &ready);
 
     if (rc == WEFT_OK) {
-        *number = batch_files_alike(&b->files, ready, &b->error);
+        *number = batch_files_same_header_until(&b->files, ready, &b->error);
         b->taken = *number;
         rc = *number == 0 ? WEFT_ERROR : WEFT_OK;
     }
@@ -231,7 +231,7 @@ int weft_batches_repeat(struct weft_batches *b)
         return rc;
     }
     epoch = b->taken;
-    batch_files_repeat(&b->files);
+    batch_files_rewind(&b->files);
     return batch_files_next(&b->files, &epoch, &b->error) < 0 ? WEFT_ERROR : WEFT_OK;
 }
 

@@ -11,12 +11,13 @@ enum {
 };
 
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
-        struct commit_directory *own)
+        struct commit_directory *own_files)
 {
-    *c = (struct committer){.socket = socket, .own = own};
-    lifecycle_init(&c->life, options, own->dir->path, own->dir->stage, &own->files);
-    commit_files_bind(&c->earlier, own->dir);
-    run_file_init(&c->run, own->dir);
+    *c = (struct committer){.socket = socket, .own_files = own_files};
+    lifecycle_init(
+            &c->lifecycle, options, own_files->dir->path, own_files->dir->stage, &own_files->files);
+    commit_files_bind(&c->earlier, own_files->dir);
+    run_file_init(&c->run, own_files->dir);
 }
 
 /* --- before the sink attaches --- */
@@ -30,14 +31,14 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
             getrandom(&random, sizeof(random), 0) != sizeof(random)) {
         return false;
     }
-    lifecycle_node_answered(&c->life, &node, random);
+    lifecycle_node_answered(&c->lifecycle, &node, random);
     return true;
 }
 
 int committer_check_history(struct committer *c, struct error *err)
 {
-    struct lifecycle *l = &c->life;
-    struct sink_dir *dir = c->own->dir;
+    struct lifecycle *l = &c->lifecycle;
+    struct sink_dir *dir = c->own_files->dir;
 
     if (l->step == LIFECYCLE_READ_DIRECTORY) {
         struct commit_file marker;
@@ -57,8 +58,8 @@ int committer_check_history(struct committer *c, struct error *err)
 
 int committer_begin_run(struct committer *c, struct client *client, struct error *err)
 {
-    struct lifecycle *l = &c->life;
-    int rc = run_file_begin(&c->run, l->options.is_sole, client, &l->node, err);
+    struct lifecycle *l = &c->lifecycle;
+    int rc = run_file_begin(&c->run, l->options.is_single_reader, client, &l->node, err);
 
     if (rc < 0) {
         return rc;
@@ -86,10 +87,10 @@ static int list_files(struct committer *c, struct error *err)
     commit_files_release(&c->earlier);
     rc = sink_dir_follow(c->earlier.dir, err);
     if (rc == 0) {
-        rc = sink_dir_list(c->earlier.dir, offer_file, &c->life.settle, err);
+        rc = sink_dir_list(c->earlier.dir, offer_file, &c->lifecycle.settle, err);
     }
     if (rc == 0) {
-        settle_listed(&c->life.settle);
+        settle_listed(&c->lifecycle.settle);
     }
     return rc;
 }
@@ -99,14 +100,14 @@ static int lock_file(struct committer *c, struct error *err)
     char name[COMMIT_NAME_BYTES];
     int rc;
 
-    commit_files_name(&c->life.settle.file, name);
+    commit_files_name(&c->lifecycle.settle.file, name);
     rc = sink_dir_lock(c->earlier.dir, &c->earlier.marked, name, err);
     if (rc < 0) {
         return rc;
     }
-    settle_locked(&c->life.settle, rc == SINK_LOCKED ? SETTLE_LOCK_TAKEN
-                                   : rc == SINK_HELD ? SETTLE_LOCK_BUSY
-                                                     : SETTLE_LOCK_GONE);
+    settle_locked(&c->lifecycle.settle, rc == SINK_LOCKED ? SETTLE_LOCK_TAKEN
+                                        : rc == SINK_HELD ? SETTLE_LOCK_BUSY
+                                                          : SETTLE_LOCK_GONE);
     return 0;
 }
 
@@ -114,23 +115,23 @@ static int finish_file(struct committer *c, enum shuffle_outcome_code code, stru
 {
     int rc;
 
-    commit_files_settle(&c->earlier.files, &c->life.settle.file, code);
+    commit_files_settle(&c->earlier.files, &c->lifecycle.settle.file, code);
     rc = commit_files_perform(&c->earlier, err);
     if (rc == 0) {
-        settle_performed(&c->life.settle, client_now_ms());
+        settle_performed(&c->lifecycle.settle, client_now_ms());
     }
     return rc;
 }
 
 static int leave_file(struct committer *c, struct error *err)
 {
-    struct settle *s = &c->life.settle;
+    struct settle *s = &c->lifecycle.settle;
     struct sink_dir *dir = c->earlier.dir;
     struct sink_file *file = &c->earlier.marked;
 
     /* A legacy file that stays for good must not remain among the committed files. A file whose
      * outcome is pending is not moved, because an older recv may be waiting for it. */
-    if (s->reason == SETTLE_LEFT_FORGOTTEN && sink_dir_keep(dir, file, err) != 0) {
+    if (s->reason == SETTLE_LEFT_FORGOTTEN && sink_dir_restore(dir, file, err) != 0) {
         return ERR_IO;
     }
     (void)error_set(&c->left, 0, "%.300s/%s%s is still unfinished: %s", dir->path,
@@ -144,7 +145,7 @@ static int leave_file(struct committer *c, struct error *err)
 
 static int perform_settle_step(struct committer *c, struct error *err)
 {
-    struct settle *s = &c->life.settle;
+    struct settle *s = &c->lifecycle.settle;
 
     switch (s->step) {
     case SETTLE_LIST:
@@ -167,7 +168,7 @@ static int perform_settle_step(struct committer *c, struct error *err)
 
 int committer_settle(struct committer *c, struct error *err)
 {
-    struct settle *s = &c->life.settle;
+    struct settle *s = &c->lifecycle.settle;
     int rc = 0;
 
     settle_start(s, client_now_ms());
@@ -188,13 +189,13 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
     int rc;
 
     if (event->type == WEFT_MARK) {
-        rc = commit_files_mark(&c->own->files, event->checkpoint, event->epoch, err);
+        rc = commit_files_mark(&c->own_files->files, event->checkpoint, event->epoch, err);
     } else if (event->type == WEFT_COMMITTED || event->type == WEFT_ABORTED) {
-        rc = settle_own_outcome(&c->life.settle, event->epoch, event->checkpoint,
+        rc = settle_own_outcome(&c->lifecycle.settle, event->epoch, event->checkpoint,
                 event->type == WEFT_COMMITTED ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED,
                 err);
     } else {
         return 0;
     }
-    return rc == 0 ? commit_files_perform(c->own, err) : rc;
+    return rc == 0 ? commit_files_perform(c->own_files, err) : rc;
 }

@@ -11,19 +11,20 @@
 #include "clients/c/weft.h"
 
 struct committer {
-    struct lifecycle life;
+    struct lifecycle lifecycle;
     const char *socket; /* The node's socket; borrowed, or NULL for the default path. */
-    struct commit_directory *own; /* The files that the sink is writing; borrowed. */
+    struct commit_directory *own_files; /* The files that the sink is writing; borrowed. */
     struct commit_directory earlier; /* Settles the files of earlier runs, one at a time. */
     struct run_file run;
     /* A message that names the last file which a pass could not settle, and the reason. Valid only
-     * while `life.settle.left` is set. */
+     * while `lifecycle.settle.left` is set. */
     struct error left;
 };
 
-/* `own` must already be bound to its directory, which must be opened before the first step. */
+/* `own_files` must already be bound to its directory, which must be opened before the first
+ * step. */
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
-        struct commit_directory *own);
+        struct commit_directory *own_files);
 
 /* Completes LIFECYCLE_ASK_NODE with the node's answer. Returns false, and leaves the step
  * unchanged, if the answer does not contain the node's id, which is part of every file name. */

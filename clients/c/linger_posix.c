@@ -66,7 +66,7 @@ static bool start_linger_thread(struct linger *l)
     return l->is_running;
 }
 
-void linger_begin(struct linger *l)
+void linger_schedule(struct linger *l)
 {
     l->is_due = true;
     if (l->is_running) {

@@ -47,7 +47,7 @@ static inline void linger_unlock(struct linger *l)
 
 /* Schedules a call of `flush`, or calls it at once if no thread can be started. The caller holds
  * the lock. */
-void linger_begin(struct linger *l);
+void linger_schedule(struct linger *l);
 
 /* Stops the thread. The caller must not hold the lock. */
 void linger_close(struct linger *l);

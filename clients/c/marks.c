@@ -12,17 +12,17 @@ void marks_add(struct marks *marks, const struct shuffle_wire_mark *wire)
     marks->count++;
 }
 
-const struct mark *marks_find(const struct marks *marks, uint64_t checkpoint)
+const struct mark *marks_find(const struct marks *marks, uint64_t cut_id)
 {
     for (size_t i = marks->count; i > 0; i--) {
-        if (marks->items[i - 1].wire.cut_id == checkpoint) {
+        if (marks->items[i - 1].wire.cut_id == cut_id) {
             return &marks->items[i - 1];
         }
     }
     return NULL;
 }
 
-struct mark *marks_due(struct marks *marks, uint64_t acked)
+struct mark *marks_next_to_echo(struct marks *marks, uint64_t acked)
 {
     for (size_t i = 0; i < marks->count; i++) {
         if (!marks->items[i].is_echoed) {

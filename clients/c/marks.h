@@ -24,8 +24,8 @@ struct marks {
 void marks_add(struct marks *marks, const struct shuffle_wire_mark *wire);
 
 /* Returns the mark of this checkpoint, or NULL. */
-const struct mark *marks_find(const struct marks *marks, uint64_t checkpoint);
+const struct mark *marks_find(const struct marks *marks, uint64_t cut_id);
 
 /* Returns the oldest mark that has not been echoed, provided that at most `acked` records precede
  * it. Otherwise returns NULL. */
-struct mark *marks_due(struct marks *marks, uint64_t acked);
+struct mark *marks_next_to_echo(struct marks *marks, uint64_t acked);

@@ -133,7 +133,7 @@ struct weft_poll weft_node_poll(const struct weft_node *n)
     }
     return (struct weft_poll){
             .fd = n->client.fd,
-            .events = client_queued(&n->client) > 0 ? POLLIN | POLLOUT : POLLIN,
+            .events = client_queued_bytes(&n->client) > 0 ? POLLIN | POLLOUT : POLLIN,
     };
 }
 
@@ -171,8 +171,8 @@ int weft_node_answer(struct weft_node *n, const char **json)
         return n == NULL ? WEFT_ERROR : WEFT_END;
     }
     deadline_ms = stream_deadline_ms(n->timeout_ms);
-    rc = n->is_endless ? client_answer(&n->client, deadline_ms, &answer, &n->error)
-                       : client_answer_whole(&n->client, deadline_ms, &answer, &n->error);
+    rc = n->is_endless ? client_wait_answer(&n->client, deadline_ms, &answer, &n->error)
+                       : client_wait_full_answer(&n->client, deadline_ms, &answer, &n->error);
     if (rc == CLIENT_TIMED_OUT) {
         (void)fail_request(n, "the node did not answer in time");
         return WEFT_AGAIN;
@@ -203,7 +203,7 @@ int weft_node_wait(struct weft_node *n)
         if (rc != ERR_NOT_FOUND && rc != ERR_FULL) {
             return WEFT_ERROR;
         }
-        if (client_left_ms(deadline_ms) == 0) {
+        if (client_remaining_ms(deadline_ms) == 0) {
             return WEFT_AGAIN;
         }
         (void)poll(NULL, 0, CONNECT_PAUSE_MS);

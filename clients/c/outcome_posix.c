@@ -8,7 +8,7 @@ int outcome_request(struct client *client, const struct commit_file *file, uint6
     client_call(client,
             &(struct request){
                     .command = REQUEST_OUTCOME, .epoch = file->epoch, .checkpoint = file->cut_id});
-    return client_answer(client, deadline_ms, answer, err);
+    return client_wait_answer(client, deadline_ms, answer, err);
 }
 
 enum outcome outcome_ask(const char *socket, const struct commit_file *file, uint64_t timeout_ms)

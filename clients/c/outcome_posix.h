@@ -6,7 +6,7 @@
 #include "clients/protocol/client_posix.h"
 
 /* Requests the outcome of the file's checkpoint on an open connection. Returns the same as
- * client_answer. */
+ * client_wait_answer. */
 int outcome_request(struct client *client, const struct commit_file *file, uint64_t deadline_ms,
         struct client_answer *answer, struct error *err);
 

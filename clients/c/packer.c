@@ -38,7 +38,7 @@ uint64_t packer_hash(struct bytes key)
 
 bool packer_add_hashed(struct packer *p, uint64_t hash, struct bytes body)
 {
-    uint8_t *at = packer_place(p, SHUFFLE_HASHED_HEAD_BYTES, body.size);
+    uint8_t *at = packer_reserve(p, SHUFFLE_HASHED_HEAD_BYTES, body.size);
     struct writer w;
 
     if (at == NULL) {
@@ -51,7 +51,7 @@ bool packer_add_hashed(struct packer *p, uint64_t hash, struct bytes body)
 
 bool packer_add_laminar(struct packer *p, uint64_t peer, uint32_t vnode, struct bytes body)
 {
-    uint8_t *at = packer_place(p, SHUFFLE_LAMINAR_HEAD_BYTES, body.size);
+    uint8_t *at = packer_reserve(p, SHUFFLE_LAMINAR_HEAD_BYTES, body.size);
     struct writer w;
 
     if (at == NULL) {

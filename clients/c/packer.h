@@ -50,7 +50,7 @@ static inline uint8_t *packer_u32(uint8_t *at, uint32_t value)
 
 /* Reserves room for the next record, or returns NULL if it does not fit. Only a frame's first
  * record may exceed PACKER_ROOM_BYTES. */
-static inline uint8_t *packer_place(struct packer *p, size_t head_bytes, size_t body_bytes)
+static inline uint8_t *packer_reserve(struct packer *p, size_t head_bytes, size_t body_bytes)
 {
     uint8_t *at = p->frame + p->size;
     size_t size = head_bytes + body_bytes;
@@ -68,7 +68,7 @@ static inline uint8_t *packer_place(struct packer *p, size_t head_bytes, size_t 
  * record, it returns false if the record does not fit. */
 static inline bool packer_add_whole(struct packer *p, struct bytes body)
 {
-    uint8_t *at = packer_place(p, SHUFFLE_WHOLE_HEAD_BYTES, body.size);
+    uint8_t *at = packer_reserve(p, SHUFFLE_WHOLE_HEAD_BYTES, body.size);
 
     if (at == NULL) {
         return false;
@@ -81,7 +81,7 @@ static inline bool packer_add_whole(struct packer *p, struct bytes body)
 /* Adds a record in format 2. `key` must point into `body`. */
 static inline bool packer_add_keyed(struct packer *p, struct bytes body, struct bytes key)
 {
-    uint8_t *at = packer_place(p, SHUFFLE_KEYED_HEAD_BYTES, body.size);
+    uint8_t *at = packer_reserve(p, SHUFFLE_KEYED_HEAD_BYTES, body.size);
 
     if (at == NULL) {
         return false;

@@ -53,7 +53,7 @@ static int take_marker(struct marker_search *search)
     if (rc == 0) {
         rc = sink_dir_list(r->dir, lock_marker, search, search->err);
     }
-    if (rc == 1 && sink_dir_keep(r->dir, &r->marker, search->err) != 0) {
+    if (rc == 1 && sink_dir_restore(r->dir, &r->marker, search->err) != 0) {
         return ERR_IO;
     }
     return rc;
@@ -126,7 +126,7 @@ static bool knows_latest(struct run_file *r, struct client *client, uint64_t *de
            fields_digits(answer.json, "decided", decided) && *decided >= r->next;
 }
 
-int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
+int run_file_begin(struct run_file *r, bool is_single_reader, struct client *client,
         const struct outcome_node *node, struct error *err)
 {
     uint64_t decided = node->decided;
@@ -136,12 +136,12 @@ int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
     if (!r->is_counting || r->marker.fd >= 0) {
         return 0;
     }
-    rc = resume_run(r, is_sole ? 0 : node->id, err);
+    rc = resume_run(r, is_single_reader ? 0 : node->id, err);
     if (rc != 0 || r->is_resumed) {
         return rc;
     }
     if (!knows_latest(r, client, &decided)) {
-        return client_left_ms(r->deadline_ms) > 0 ? 1 : 0;
+        return client_remaining_ms(r->deadline_ms) > 0 ? 1 : 0;
     }
     return create_marker(r, node->id, decided, err);
 }

@@ -33,7 +33,7 @@ enum {
 
 /* The format of the message that a run is being resumed. Its argument is the directory, and the
  * caller appends the marker's path. */
-#define RUN_FILE_CONTINUES                                                                         \
+#define RUN_FILE_RESUMING                                                                          \
     "resuming an unfinished job in %s; to start a new job instead, stop this "                     \
     "command and delete "
 
@@ -65,13 +65,14 @@ void run_file_init(struct run_file *r, struct sink_dir *dir);
 int run_file_migrate(struct run_file *r, uint64_t node, struct error *err);
 
 /* Begins a run, or resumes the run of a program that has exited. That program must have used the
- * same node, unless the directory belongs to a single program (`is_sole`). `node` has answered on
- * the connection `client`. Call this before each attach; a run that has already begun is kept.
+ * same node, unless the directory belongs to a single program (`is_single_reader`). `node` has
+ * answered on the connection `client`. Call this before each attach; a run that has already begun
+ * is kept.
  *
  * Returns 1 if the node may lack the latest epochs, as after joining; the caller then tries again
  * soon. After RUN_LATEST_MS the sink attaches without a marker, and sources that ended earlier are
  * not counted. */
-int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
+int run_file_begin(struct run_file *r, bool is_single_reader, struct client *client,
         const struct outcome_node *node, struct error *err);
 
 /* Returns the value for `since` in struct sink_options. */

@@ -59,13 +59,13 @@ static void put_grant(struct weft_sink *s)
                     .limit = s->acked_bytes + SINK_WINDOW_BYTES,
                     .record_max = SHUFFLE_RECORD_MAX,
             });
-    client_put_payload(&s->stream.client, SHUFFLE_TAG_GRANT, &w);
+    client_queue_payload(&s->stream.client, SHUFFLE_TAG_GRANT, &w);
     s->granted_records = s->acked_records;
     s->granted_bytes = s->acked_bytes;
 }
 
 /* Sends a GRANT if the node has not been told about all acknowledged records. */
-static void grant_rest(struct weft_sink *s)
+static void grant_if_pending(struct weft_sink *s)
 {
     if (s->acked_records > s->granted_records) {
         put_grant(s);
@@ -78,13 +78,13 @@ static void echo_marks(struct weft_sink *s)
 {
     struct mark *due;
 
-    while ((due = marks_due(&s->stream.marks, s->acked_records)) != NULL) {
+    while ((due = marks_next_to_echo(&s->stream.marks, s->acked_records)) != NULL) {
         uint8_t payload[SHUFFLE_MARK_BYTES];
         struct writer w = writer_of(payload, sizeof(payload));
 
-        grant_rest(s);
+        grant_if_pending(s);
         shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &due->wire);
-        client_put_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);
+        client_queue_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);
         due->is_echoed = true;
     }
 }
@@ -97,10 +97,10 @@ static void end_if_acked(struct weft_sink *s)
     if (!s->is_drained || s->acked_records < s->records || stream_result(&s->stream) != WEFT_OK) {
         return;
     }
-    grant_rest(s);
+    grant_if_pending(s);
     shuffle_wire_encode(
             &w, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = s->acked_records});
-    client_put_payload(&s->stream.client, SHUFFLE_TAG_DONE, &w);
+    client_queue_payload(&s->stream.client, SHUFFLE_TAG_DONE, &w);
     s->stream.state = STREAM_ENDED;
 }
 
@@ -121,7 +121,7 @@ void weft_sink_acknowledge(struct weft_sink *s, uint64_t records, uint64_t size)
 void weft_sink_flush(struct weft_sink *s)
 {
     if (s != NULL && stream_check_process(&s->stream) == WEFT_OK) {
-        grant_rest(s);
+        grant_if_pending(s);
         client_flush(&s->stream.client);
     }
 }
@@ -339,7 +339,7 @@ void weft_sink_on_event(struct weft_sink *s, weft_event_function *function, void
 static void on_first_source(struct weft_sink *s)
 {
     if (s->stream.state == STREAM_ATTACHING) {
-        stream_run(&s->stream, "no record has arrived yet");
+        stream_set_running(&s->stream, "no record has arrived yet");
         (void)stream_notify(
                 &s->stream, &(struct weft_event){.type = WEFT_STARTED}, bytes_of(NULL, 0));
     }
@@ -456,7 +456,7 @@ static int find_records(struct weft_sink *s, struct shuffle_wire_data *data)
     int rc = 0;
 
     while (stream_result(st) == WEFT_OK && !s->is_drained &&
-            (rc = client_next(&st->client, &frame, &err)) == 1) {
+            (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
         if (on_frame(s, &frame, data)) {
             return 1;
         }
@@ -473,7 +473,7 @@ struct weft_poll weft_sink_poll(const struct weft_sink *s)
 {
     short events = 0;
 
-    if (s != NULL && client_queued(&s->stream.client) > 0) {
+    if (s != NULL && client_queued_bytes(&s->stream.client) > 0) {
         events |= POLLOUT;
     }
     if (s != NULL && !s->holds_records && !s->is_drained && !s->stream.client.ended &&
@@ -497,7 +497,7 @@ int weft_sink_advance(struct weft_sink *s)
     }
     c = &s->stream.client;
     client_flush(c);
-    if ((weft_sink_poll(s).events & POLLIN) != 0 && client_fill(c, NULL) != 0) {
+    if ((weft_sink_poll(s).events & POLLIN) != 0 && client_receive(c, NULL) != 0) {
         c->ended = true;
     }
     return stream_result(&s->stream);
@@ -557,7 +557,7 @@ static int flush_last_frames(struct weft_sink *s)
 {
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
 
-    while (client_flush(&s->stream.client), client_queued(&s->stream.client) > 0) {
+    while (client_flush(&s->stream.client), client_queued_bytes(&s->stream.client) > 0) {
         if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
             return WEFT_AGAIN;
         }

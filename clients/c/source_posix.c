@@ -95,7 +95,7 @@ static bool is_position_due(const struct weft_source *s)
 
 static bool has_unsent_data(const struct weft_source *s)
 {
-    return s->packer.records > s->packer.first || client_queued(&s->stream.client) > 0 ||
+    return s->packer.records > s->packer.first || client_queued_bytes(&s->stream.client) > 0 ||
            is_position_due(s);
 }
 
@@ -141,7 +141,7 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
         stream_on_state(st, payload);
         return;
     }
-    stream_run(st, "the sinks have not accepted the records yet");
+    stream_set_running(st, "the sinks have not accepted the records yet");
     (void)stream_notify(st, &(struct weft_event){.type = WEFT_STARTED}, state.text);
 }
 
@@ -290,10 +290,10 @@ static void receive(struct weft_source *s)
     struct stream *st = &s->stream;
     struct error err;
     struct frame frame;
-    int rc = client_fill(&st->client, &err);
+    int rc = client_receive(&st->client, &err);
 
     while (rc == 0 && stream_result(st) == WEFT_OK &&
-            (rc = client_next(&st->client, &frame, &err)) == 1) {
+            (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
         on_frame(s, &frame);
         rc = 0;
     }
@@ -316,14 +316,14 @@ static void queue_position(struct weft_source *s)
                     .records = s->unsent.records,
                     .position = bytes_of(s->unsent.data, s->unsent.size),
             });
-    client_put_payload(&s->stream.client, SHUFFLE_TAG_POSITION, &w);
+    client_queue_payload(&s->stream.client, SHUFFLE_TAG_POSITION, &w);
     s->unsent.size = 0;
 }
 
 /* Queues the open frame, followed by the newest position. */
 static void close_frame(struct weft_source *s)
 {
-    client_packed(&s->stream.client, packer_close(&s->packer));
+    client_queue_reserved(&s->stream.client, packer_close(&s->packer));
     s->packer.capacity = 0;
     if (is_position_due(s)) {
         queue_position(s);
@@ -340,7 +340,7 @@ static int advance(struct weft_source *s)
     return stream_result(&s->stream);
 }
 
-static struct weft_poll wanted(const struct weft_source *s)
+static struct weft_poll poll_events(const struct weft_source *s)
 {
     if (stream_result(&s->stream) != WEFT_OK) {
         return (struct weft_poll){.fd = -1};
@@ -354,7 +354,7 @@ static struct weft_poll wanted(const struct weft_source *s)
 /* Waits until the socket is ready, and then sends and receives once. */
 static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 {
-    int rc = stream_wait(&s->stream, wanted(s), deadline_ms);
+    int rc = stream_wait(&s->stream, poll_events(s), deadline_ms);
 
     return rc == WEFT_OK ? advance(s) : rc;
 }
@@ -362,7 +362,8 @@ static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 static bool is_ready(const struct weft_source *s)
 {
     return s->stream.state == STREAM_RUNNING && s->input == SOURCE_INPUT_OPEN &&
-           !s->stream.client.is_cut_off && client_queued(&s->stream.client) < SOURCE_QUEUE_BYTES;
+           !s->stream.client.is_send_closed &&
+           client_queued_bytes(&s->stream.client) < SOURCE_QUEUE_BYTES;
 }
 
 /* This function and put_item are inline, because they run for every record. */
@@ -392,7 +393,7 @@ static int add_in_next_frame(struct weft_source *s, const struct item *item)
         room = PACKER_ROOM_BYTES;
     }
     close_frame(s);
-    memory = client_room(&s->stream.client, room);
+    memory = client_reserve(&s->stream.client, room);
     if (memory == NULL) {
         return stream_fail(&s->stream, CLIENT_NO_MEMORY);
     }
@@ -499,7 +500,7 @@ static int flush(struct weft_source *s)
         return WEFT_ERROR;
     }
     close_frame(s);
-    while (rc == WEFT_OK && client_queued(&s->stream.client) > 0) {
+    while (rc == WEFT_OK && client_queued_bytes(&s->stream.client) > 0) {
         rc = exchange_frames(s, deadline_ms);
     }
     return rc;
@@ -566,7 +567,7 @@ static void put_drain(struct weft_source *s)
                     .next = s->packer.records,
                     .flags = SHUFFLE_FLAG_DRAIN,
             });
-    client_put_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);
+    client_queue_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);
     s->input = SOURCE_INPUT_DRAINING;
 }
 
@@ -604,7 +605,7 @@ static void put_failure(struct weft_source *s, const char *reason)
                     .code = SHUFFLE_FAIL_SOURCE_LOST,
                     .text = bytes_text(s->stream.waiting.text),
             });
-    client_put_payload(&s->stream.client, SHUFFLE_TAG_FAIL, &w);
+    client_queue_payload(&s->stream.client, SHUFFLE_TAG_FAIL, &w);
     s->input = SOURCE_INPUT_FAILING;
 }
 
@@ -625,7 +626,7 @@ static inline bool lock_source(struct weft_source *s)
 static inline int unlock_source(struct weft_source *s, int rc)
 {
     if (s->stream.timeout_ms != 0 && !s->linger.is_due && has_unsent_data(s)) {
-        linger_begin(&s->linger);
+        linger_schedule(&s->linger);
     }
     linger_unlock(&s->linger);
     return rc;
@@ -750,7 +751,7 @@ void weft_source_set_header(struct weft_source *s, const void *header, size_t si
     }
     if (s->has_grant) { /* Older nodes would close the connection. */
         close_frame(s);
-        client_put(
+        client_queue_frame(
                 &s->stream.client, SHUFFLE_TAG_HEADER, bytes_of(header, size), bytes_of(NULL, 0));
     }
     (void)unlock_source(s, WEFT_OK);
@@ -782,7 +783,7 @@ int weft_source_advance(struct weft_source *s)
 /* The next two functions take no lock, because a source in an event loop has no thread. */
 struct weft_poll weft_source_poll(const struct weft_source *s)
 {
-    return s == NULL ? (struct weft_poll){.fd = -1} : wanted(s);
+    return s == NULL ? (struct weft_poll){.fd = -1} : poll_events(s);
 }
 
 int weft_source_is_ready(const struct weft_source *s)
@@ -793,7 +794,7 @@ int weft_source_is_ready(const struct weft_source *s)
 /* --- life cycle --- */
 
 /* The flush function of `linger`. */
-static bool send_rest(void *owner)
+static bool flush_lingering(void *owner)
 {
     struct weft_source *s = owner;
 
@@ -801,7 +802,7 @@ static bool send_rest(void *owner)
         close_frame(s);
         client_flush(&s->stream.client);
     }
-    return stream_result(&s->stream) != WEFT_OK || client_queued(&s->stream.client) == 0;
+    return stream_result(&s->stream) != WEFT_OK || client_queued_bytes(&s->stream.client) == 0;
 }
 
 static struct weft_source *open_source(const char *path, int fd, const char *stage, uint32_t sinks,
@@ -810,7 +811,7 @@ static struct weft_source *open_source(const char *path, int fd, const char *sta
     struct weft_source *s = calloc(1, sizeof(*s));
 
     if (s != NULL) {
-        s->linger = (struct linger){.flush = send_rest, .owner = s};
+        s->linger = (struct linger){.flush = flush_lingering, .owner = s};
         s->format = format;
         s->has_name = name != NULL && name[0] != '\0';
         s->awaits_answer = name != NULL;

@@ -23,7 +23,7 @@ int stream_connect(struct client *c, const char *path, struct error *err)
     char found[SOCKET_PATH_BYTES];
     int rc;
 
-    *c = (struct client){.fd = -1, .out_fd = -1};
+    *c = (struct client){.fd = -1, .watched_fd = -1};
     if (path == NULL) {
         path = found;
         rc = find_socket(found, err);
@@ -67,7 +67,7 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
         (void)stream_fail(st, "the name of the stage is too long: %.64s…", stage);
         return;
     }
-    client_put_payload(&st->client, SHUFFLE_TAG_ATTACH, &w);
+    client_queue_payload(&st->client, SHUFFLE_TAG_ATTACH, &w);
     (void)error_set(&st->waiting, 0, "the node has not answered yet");
 }
 
@@ -146,18 +146,18 @@ bool stream_notify_mark(struct stream *st, const struct shuffle_wire_mark *mark)
             bytes_of(NULL, 0));
 }
 
-void stream_run(struct stream *st, const char *waits_for)
+void stream_set_running(struct stream *st, const char *waits_for)
 {
     st->state = STREAM_RUNNING;
-    (void)error_set(&st->usual, 0, "%s", waits_for);
-    st->waiting = st->usual;
+    (void)error_set(&st->default_waiting, 0, "%s", waits_for);
+    st->waiting = st->default_waiting;
 }
 
 /* Handles the node's report that a stalled stream is making progress again. */
 static void resume(struct stream *st)
 {
-    if (st->state == STREAM_RUNNING && strcmp(st->waiting.text, st->usual.text) != 0) {
-        st->waiting = st->usual;
+    if (st->state == STREAM_RUNNING && strcmp(st->waiting.text, st->default_waiting.text) != 0) {
+        st->waiting = st->default_waiting;
         (void)stream_notify(st, &(struct weft_event){.type = WEFT_WAITING}, bytes_of(NULL, 0));
     }
 }
@@ -219,7 +219,7 @@ int stream_wait(struct stream *st, struct weft_poll what, uint64_t deadline_ms)
 {
     struct pollfd fd = {what.fd, what.events, 0};
 
-    if (poll(&fd, 1, client_left_ms(deadline_ms)) != 0) {
+    if (poll(&fd, 1, client_remaining_ms(deadline_ms)) != 0) {
         return WEFT_OK;
     }
     st->error = st->waiting;

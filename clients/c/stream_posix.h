@@ -28,7 +28,7 @@ struct stream {
     struct marks marks;
     struct error error; /* reason of the last error or timeout */
     struct error waiting; /* what the stream waits for */
-    struct error usual; /* what a running stream waits for if no other reason is known */
+    struct error default_waiting; /* what a running stream waits for if no other reason is known */
 };
 
 /* Shuts the connection down, even if other processes have inherited the socket. In a forked child,
@@ -61,7 +61,7 @@ bool stream_notify(struct stream *st, const struct weft_event *event, struct byt
 bool stream_notify_mark(struct stream *st, const struct shuffle_wire_mark *mark);
 
 /* Enters STREAM_RUNNING. `waits_for` becomes the default reason for a timeout. */
-void stream_run(struct stream *st, const char *waits_for);
+void stream_set_running(struct stream *st, const char *waits_for);
 
 /* These two handle the frames that both sources and sinks receive. */
 void stream_on_state(struct stream *st, struct bytes payload);

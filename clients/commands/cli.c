@@ -400,7 +400,7 @@ static int check_names(const struct cli *cli, struct error *err)
     bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE;
     const char *stage = has_stage ? cli->arguments[0] : "laminar";
 
-    if (key->given && key->number == 0 && !cli_is_numbers(key) && !cli->flag[CLI_CSV].given) {
+    if (key->given && key->number == 0 && !cli_is_number_list(key) && !cli->flag[CLI_CSV].given) {
         return error_set(err, ERR_INVALID,
                 "--key-field is \"%s\", but must be a field number from 1 or a list such as 2,3; "
                 "columns have names only with --csv",
@@ -592,7 +592,7 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     return rc;
 }
 
-bool cli_is_numbers(const struct cli_value *value)
+bool cli_is_number_list(const struct cli_value *value)
 {
     struct bytes list = bytes_text(value->text == NULL ? "" : value->text);
     uint64_t number;
@@ -623,7 +623,7 @@ uint64_t cli_timeout_ms(const struct cli *cli)
     if (cli->flag[CLI_TIMEOUT].given) {
         return cli->flag[CLI_TIMEOUT].number;
     }
-    return cli->flag[CLI_WAIT].given ? CLI_FOR_EVER : cli_verbs[cli->verb].timeout_ms;
+    return cli->flag[CLI_WAIT].given ? CLI_NO_TIMEOUT : cli_verbs[cli->verb].timeout_ms;
 }
 
 bool cli_is_json(const struct cli *cli)

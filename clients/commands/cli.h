@@ -114,7 +114,7 @@ enum cli_flag_id {
 enum {
     CLI_SETS_MAX = 64, /* how often --set may be given */
     CLI_DEV_NODES_MAX = 16,
-    CLI_FOR_EVER = 0, /* no timeout */
+    CLI_NO_TIMEOUT = 0, /* no timeout */
 };
 
 /* How a flag's value is read. */
@@ -145,7 +145,7 @@ struct cli_verb {
     const char *arguments; /* The arguments as the usage line shows them, or "". */
     size_t arguments_min;
     size_t arguments_max;
-    uint64_t timeout_ms; /* The default of --timeout, or CLI_FOR_EVER. */
+    uint64_t timeout_ms; /* The default of --timeout, or CLI_NO_TIMEOUT. */
     uint64_t flags; /* flags specific to this verb: bit n is enum cli_flag_id n */
     const char *summary; /* one line, in the list of verbs */
     const char *detail; /* paragraphs, which the help wraps, or "" */
@@ -174,7 +174,7 @@ struct cli {
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
 
 /* True if the value of a CLI_FIELD is a list of numbers. */
-bool cli_is_numbers(const struct cli_value *value);
+bool cli_is_number_list(const struct cli_value *value);
 
 /* True if this exit code of a pipe's program means success: it is 0, or listed in --ok-exit. */
 bool cli_is_ok_exit(const struct cli *cli, uint8_t code);

@@ -32,11 +32,11 @@ int cmd_keys_change(const struct cli *cli); /* add, use, remove, rotate */
 /* Opens /dev/null in place of each closed standard stream. Otherwise the next file to be opened,
  * such as the node's socket, would get that descriptor. The access mode is the opposite of the
  * stream's, so that using the stream still fails. */
-void cmd_hold_closed_files(void);
+void cmd_fill_closed_stdio(void);
 
 /* Installs handlers that exit with CLI_EXIT_SIGNAL plus the signal's number. The first process
  * of a container needs them, because signals have no default action there. */
-void cmd_end_by_signals(void);
+void cmd_exit_on_signals(void);
 
 /* Blocks SIGINT and SIGTERM and returns a signalfd for them, or -1 if the system does not allow
  * that. After cmd_release_signals, these signals terminate the process again, including a signal
@@ -55,8 +55,8 @@ int cmd_fail(int exit, const char *format, ...) __attribute__((format(printf, 2,
  * code. */
 int cmd_fail_answer(const struct client_answer *answer);
 
-/* Sends a request on a new connection, waits for the answer, and checks it with answer_fits for
- * `field`. On success, returns 0 and the caller closes the client. Otherwise prints a message
+/* Sends a request on a new connection, waits for the answer, and checks it with answer_has_field
+ * for `field`. On success, returns 0 and the caller closes the client. Otherwise prints a message
  * and returns the exit code. */
 int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
         uint64_t deadline_ms, struct client *client, struct client_answer *answer);
@@ -80,7 +80,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
 uint64_t cmd_deadline_ms(const struct cli *cli);
 
 /* True for a terminal that understands escape sequences. */
-bool cmd_has_escapes(FILE *out);
+bool cmd_supports_ansi(FILE *out);
 
 /* Returns the terminal's width in characters, or $COLUMNS or 80 if it does not report one. */
 size_t cmd_terminal_width(FILE *out);

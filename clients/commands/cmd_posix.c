@@ -23,7 +23,7 @@ enum {
 };
 
 /* This relies on open returning the lowest free descriptor. */
-void cmd_hold_closed_files(void)
+void cmd_fill_closed_stdio(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
         if (fcntl(fd, F_GETFD) == -1) {
@@ -32,17 +32,17 @@ void cmd_hold_closed_files(void)
     }
 }
 
-static void end_at_once(int number)
+static void exit_on_signal(int number)
 {
     _exit(CLI_EXIT_SIGNAL + number);
 }
 
-void cmd_end_by_signals(void)
+void cmd_exit_on_signals(void)
 {
     static const int numbers[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
     for (size_t i = 0; getpid() == 1 && i < sizeof(numbers) / sizeof(int); i++) {
-        (void)signal(numbers[i], end_at_once);
+        (void)signal(numbers[i], exit_on_signal);
     }
 }
 
@@ -180,7 +180,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
         return rc;
     }
     while ((rc = client_connect(client, path, &err)) != 0 &&
-            client_left_ms(retry_until_ms(cli, rc, began_ms, deadline_ms)) != 0) {
+            client_remaining_ms(retry_until_ms(cli, rc, began_ms, deadline_ms)) != 0) {
         report_wait(cli, rc, &err, client_now_ms() - began_ms, &is_reported);
         (void)poll(NULL, 0, CMD_RETRY_MS);
     }
@@ -208,13 +208,13 @@ uint64_t cmd_deadline_ms(const struct cli *cli)
     uint64_t timeout_ms = cli_timeout_ms(cli);
     uint64_t now_ms = client_now_ms();
 
-    if (timeout_ms == CLI_FOR_EVER || timeout_ms > UINT64_MAX - now_ms) {
+    if (timeout_ms == CLI_NO_TIMEOUT || timeout_ms > UINT64_MAX - now_ms) {
         return UINT64_MAX;
     }
     return now_ms + timeout_ms;
 }
 
-bool cmd_has_escapes(FILE *out)
+bool cmd_supports_ansi(FILE *out)
 {
     const char *term = getenv("TERM");
 
@@ -239,7 +239,7 @@ size_t cmd_terminal_width(FILE *out)
 struct columns_style cmd_style(FILE *out)
 {
     const char *no_color = getenv("NO_COLOR");
-    bool is_terminal = cmd_has_escapes(out);
+    bool is_terminal = cmd_supports_ansi(out);
 
     return (struct columns_style){
             .is_coloured = is_terminal && (no_color == NULL || *no_color == '\0'),

@@ -125,10 +125,10 @@ int cmd_ask(const struct cli *cli, const struct request *request, const char *fi
         return code;
     }
     client_call(client, request);
-    rc = client_answer_whole(client, deadline_ms, answer, &err);
+    rc = client_wait_full_answer(client, deadline_ms, answer, &err);
     if (rc != 0) {
         code = fail_call(cli, rc, &err);
-    } else if (!answer_fits(answer->json, field)) {
+    } else if (!answer_has_field(answer->json, field)) {
         code = cmd_fail_answer(answer);
     }
     if (code != CLI_EXIT_DONE) {
@@ -184,7 +184,7 @@ static int wait_for_end(struct client *client, uint64_t deadline_ms)
     int rc = 0;
 
     while (rc == 0) {
-        rc = client_answer(client, deadline_ms, &more, NULL);
+        rc = client_wait_answer(client, deadline_ms, &more, NULL);
     }
     return rc == CLIENT_TIMED_OUT ? rc : 0;
 }
@@ -323,10 +323,10 @@ static int watch(const struct cli *cli, struct client *client, uint64_t deadline
     uint64_t printed = 0;
     struct client_answer answer = {0};
 
-    client->out_fd = STDOUT_FILENO;
+    client->watched_fd = STDOUT_FILENO;
     while (!answer.last) {
         struct error err;
-        int rc = client_answer(client, deadline_ms, &answer, &err);
+        int rc = client_wait_answer(client, deadline_ms, &answer, &err);
 
         if (rc == CLIENT_TIMED_OUT) {
             return cmd_timed_out(cli);
@@ -341,7 +341,7 @@ static int watch(const struct cli *cli, struct client *client, uint64_t deadline
                               "changes were read too slowly"
                             : err.text);
         }
-        if (!answer_fits(answer.json, kind_of(cli)->field)) {
+        if (!answer_has_field(answer.json, kind_of(cli)->field)) {
             return cmd_fail_answer(&answer);
         }
         print_json(answer.json);

@@ -12,7 +12,7 @@
 void progress_init(struct progress *p, bool is_wanted, bool is_typed)
 {
     *p = (struct progress){.is_wanted = is_wanted,
-            .has_line = is_wanted && !is_typed && cmd_has_escapes(stderr),
+            .has_line = is_wanted && !is_typed && cmd_supports_ansi(stderr),
             .is_typed = is_typed};
 }
 

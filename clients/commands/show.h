@@ -1,6 +1,6 @@
 /* Text output: validates a node's JSON answers and renders them for people.
  *
- * The caller has checked the whole answer with answer_fits. */
+ * The caller has checked the whole answer with answer_has_field. */
 #pragma once
 
 #include <stdio.h>
@@ -11,7 +11,7 @@
 struct json_object;
 
 /* Returns true if the answer is an object with a string in `field`, or an array of such objects. */
-bool answer_fits(struct bytes json, const char *field);
+bool answer_has_field(struct bytes json, const char *field);
 
 enum {
     ANSWER_TEXT_BYTES = 512,

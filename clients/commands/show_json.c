@@ -27,7 +27,7 @@ static bool has_string(struct json_object *object, const char *field)
     return json_object_is_type(json_field(object, field), json_type_string);
 }
 
-bool answer_fits(struct bytes json, const char *field)
+bool answer_has_field(struct bytes json, const char *field)
 {
     struct json_object *answer = json_parse(json);
     bool fits = json_object_is_type(answer, json_type_array) || has_string(answer, field);
@@ -86,7 +86,7 @@ static struct bytes text_of(
 }
 
 /* True unless the field is absent, null, empty or 0. */
-static bool has(struct json_object *object, const char *name)
+static bool has_value(struct json_object *object, const char *name)
 {
     return json_text(object, name).size > 0 || json_number(object, name) > 0;
 }
@@ -101,7 +101,7 @@ static void next_name(const char *template, char name[static NAME_BYTES])
 
 /* Prints a template. `{name}` is the value of a field. A part in brackets is printed
  * only if its first field has a value. */
-static void put(FILE *out, struct json_object *object, const char *template)
+static void print_template(FILE *out, struct json_object *object, const char *template)
 {
     while (*template != '\0') {
         size_t plain = strcspn(template, "{[]");
@@ -116,7 +116,7 @@ static void put(FILE *out, struct json_object *object, const char *template)
             template = strchr(template, '}');
         } else if (*template == '[') {
             next_name(template, name);
-            template = has(object, name) ? template : strchr(template, ']');
+            template = has_value(object, name) ? template : strchr(template, ']');
         }
         template += *template != '\0';
     }
@@ -206,7 +206,7 @@ static void cell_name(struct columns *c, struct json_object *member, const char 
 {
     char text[FORMAT_TEXT_BYTES];
 
-    columns_cell(c, text_of(member, has(member, field) ? field : "gossip_id", text));
+    columns_cell(c, text_of(member, has_value(member, field) ? field : "gossip_id", text));
 }
 
 static void cell_state(struct columns *c, struct json_object *member, const char *field)
@@ -285,13 +285,13 @@ static const char *explain_not_live(struct json_object *member)
 /* Prints, for example, "; node 3 (loom, 10.0.0.3:7741) is dead (last heard 12.0 s ago)". */
 static void put_missing(struct json_object *member, FILE *out)
 {
-    put(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
+    print_template(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
     if (!json_flag(member, "live")) {
-        put(out, member, explain_not_live(member));
+        print_template(out, member, explain_not_live(member));
     } else if (json_flag(member, "suspended")) {
         (void)fputs("suspended", out);
     } else {
-        put(out, member, has(member, "state") ? "{state}" : "joining");
+        print_template(out, member, has_value(member, "state") ? "{state}" : "joining");
     }
 }
 
@@ -328,7 +328,7 @@ static void put_voters(struct json_object *voters, FILE *out)
     for (size_t i = 0; i < json_count(voters); i++) {
         struct json_object *voter = json_item(voters, i);
 
-        put(out, voter, i == 0 ? "{id}" : ", {id}");
+        print_template(out, voter, i == 0 ? "{id}" : ", {id}");
         (void)fputs(json_flag(voter, "present") ? "" : " (absent)", out);
     }
 }
@@ -343,14 +343,14 @@ void show_forgotten(struct json_object *answer, const struct columns_style *styl
     put_nodes(out, "", not_voters,
             json_count(not_voters) == 1 ? " was not a voter\n" : " were not voters\n");
     if (json_flag(answer, "recovered")) {
-        put(out, answer, "recovered by force; commits resume after epoch {epoch}\n");
+        print_template(out, answer, "recovered by force; commits resume after epoch {epoch}\n");
     }
     if (json_count(voters) > 0) {
         (void)fputs("voters: ", out);
         put_voters(voters, out);
         (void)fputc('\n', out);
     } else {
-        put(out, answer, "the cluster has no voters yet[: {voters_obstacle}]\n");
+        print_template(out, answer, "the cluster has no voters yet[: {voters_obstacle}]\n");
     }
 }
 
@@ -383,10 +383,11 @@ static void put_checkpoint(struct json_object *checkpoint, FILE *out)
 {
     bool is_running = json_flag(checkpoint, "running");
 
-    if (has(checkpoint, "last_outcome")) {
-        put(out, checkpoint, "checkpoint epoch {epoch} {last_outcome} in {last_duration_us}");
+    if (has_value(checkpoint, "last_outcome")) {
+        print_template(
+                out, checkpoint, "checkpoint epoch {epoch} {last_outcome} in {last_duration_us}");
         (void)fputs(is_running ? ", the next is running\n" : "\n", out);
-        put(out, checkpoint, "[           {last_reason}\n]");
+        print_template(out, checkpoint, "[           {last_reason}\n]");
     } else if (is_running) {
         (void)fputs("checkpoint the first one is running\n", out);
     }
@@ -399,13 +400,13 @@ static void put_commits(struct json_object *commits, FILE *out)
     if (commits == NULL) {
         return;
     }
-    put(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
-    if (has(commits, "history")) {
-        put(out, commits, "           history  {history}\n           voters   ");
+    print_template(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
+    if (has_value(commits, "history")) {
+        print_template(out, commits, "           history  {history}\n           voters   ");
         put_voters(json_field(commits, "voters"), out);
         (void)fputc('\n', out);
     }
-    put(out, commits, "[           voters   none yet: {voters_obstacle}\n]");
+    print_template(out, commits, "[           voters   none yet: {voters_obstacle}\n]");
 }
 
 /* Adds a cell with the strings of an array, separated by spaces. */
@@ -476,8 +477,8 @@ static void put_obstacles(FILE *out, struct json_object *stages)
     for (size_t i = 0; i < json_count(stages); i++) {
         struct json_object *stage = json_item(stages, i);
 
-        if (has(stage, "obstacle")) {
-            put(out, stage, "{name} {obstacle}\n");
+        if (has_value(stage, "obstacle")) {
+            print_template(out, stage, "{name} {obstacle}\n");
         }
     }
 }
@@ -485,13 +486,13 @@ static void put_obstacles(FILE *out, struct json_object *stages)
 static void put_programs(FILE *out, struct json_object *programs)
 {
     for (size_t i = 0; i < json_count(programs); i++) {
-        put(out, json_item(programs, i), "{stage}, for {age_ms}: {status}\n");
+        print_template(out, json_item(programs, i), "{stage}, for {age_ms}: {status}\n");
     }
 }
 
 void show_info(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    put(out, answer,
+    print_template(out, answer,
             "node       {id} {name}, {state} for {uptime_ms}\n"
             "           version {version}, generation {generation}\n"
             "cluster    {cluster}, leader {leader}\n");
@@ -499,7 +500,7 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
         (void)fputs("health     ", out);
         show_health(json_field(answer, "health"), style, out);
     }
-    put(out, json_field(answer, "gossip"),
+    print_template(out, json_field(answer, "gossip"),
             "gossip     {addr}, {dialect}, protocol {protocol}, {rounds} "
             "rounds\n"
             "           members  {live} live, {dead} dead[, {deaths} "
@@ -509,16 +510,16 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
             "           received {received.packets} packets, {received.bytes}; Syns: "
             "{syns_received.v0} in v0, {syns_received.v1} in v1\n");
     put_dropped(json_field(answer, "gossip"), out);
-    put(out, json_field(answer, "gossip.encryption"), "[encryption key {key}\n]");
+    print_template(out, json_field(answer, "gossip.encryption"), "[encryption key {key}\n]");
     put_dropped(json_field(answer, "gossip.encryption"), out);
-    put(out, json_field(answer, "shuffle"),
+    print_template(out, json_field(answer, "shuffle"),
             "shuffle    {addr}, {connections} connections\n"
             "           sent     {sent.frames} frames, {sent.bytes}\n"
             "           received {received.frames} frames, {received.bytes}\n");
     put_dropped(json_field(answer, "shuffle"), out);
     put_checkpoint(json_field(answer, "checkpoint"), out);
     put_commits(json_field(answer, "commits"), out);
-    put(out, answer,
+    print_template(out, answer,
             "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; keys of others "
             "{memory.remote_bytes} of {memory.max_remote_bytes}\n"
             "loop       longest turn {loop.longest_turn_us}, latest round {loop.latest_round_ms} "
@@ -536,11 +537,13 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
 void show_barrier(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     (void)style;
-    put(out, answer, "epoch {epoch} {outcome} by leader {leader} on {participants_count} node");
+    print_template(
+            out, answer, "epoch {epoch} {outcome} by leader {leader} on {participants_count} node");
     (void)fputs(json_number(answer, "participants_count") == 1 ? "" : "s", out);
-    put(out, answer, json_field(answer, "duration_us") == NULL ? "" : " in {duration_us}");
+    print_template(
+            out, answer, json_field(answer, "duration_us") == NULL ? "" : " in {duration_us}");
     put_nodes(out, ", without ", json_field(answer, "left_out"), " (suspended)");
-    put(out, answer, "[: {reason}]\n");
+    print_template(out, answer, "[: {reason}]\n");
 }
 
 static void cell_outcome(struct columns *c, struct json_object *checkpoint, const char *field)
@@ -610,6 +613,6 @@ void show_health(struct json_object *answer, const struct columns_style *style, 
 {
     (void)style;
     (void)fputs(json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
-    put(out, answer, has(answer, "reason") ? "{reason}" : "{state}");
-    put(out, answer, "[; {commit_trouble}]\n");
+    print_template(out, answer, has_value(answer, "reason") ? "{reason}" : "{state}");
+    print_template(out, answer, "[; {commit_trouble}]\n");
 }

@@ -104,7 +104,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
 };
 
 const struct cli_verb cli_verbs[CLI_VERBS] = {
-    [CLI_DEV] = {"dev", "", 0, 0, CLI_FOR_EVER, BIT(CLI_NODES) | BIT(CLI_DIR),
+    [CLI_DEV] = {"dev", "", 0, 0, CLI_NO_TIMEOUT, BIT(CLI_NODES) | BIT(CLI_DIR),
         "start a cluster on this machine, for trying Weft out",
         "The cluster needs no configuration, and runs until you press Ctrl-C. Its settings, "
         "data and logs are kept in DIR (default: weft-dev) and reused at the next start.\n\n"
@@ -112,7 +112,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "weft-dev/2.ini to a command, or set WEFT_CONFIG to that file. You can kill any node "
         "and start it again with weft run; Ctrl-C stops that node too.",
         "weft dev --nodes 5"},
-    [CLI_RUN] = {"run", "", 0, 0, CLI_FOR_EVER, 0,
+    [CLI_RUN] = {"run", "", 0, 0, CLI_NO_TIMEOUT, 0,
         "run one node in the foreground",
         "Settings are read from the configuration file, from WEFT_* environment variables and "
         "from --set; later ones take precedence. Exactly-once delivery requires the setting "
@@ -154,14 +154,14 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "Lists only this node's entries, unless you pass --node or --all. With PREFIX, only the "
         "entries whose names begin with it are listed.",
         "weft kv ls shuffle: --all"},
-    [CLI_KV_WATCH] = {"kv watch", "[PREFIX]", 0, 1, CLI_FOR_EVER,
+    [CLI_KV_WATCH] = {"kv watch", "[PREFIX]", 0, 1, CLI_NO_TIMEOUT,
         BIT(CLI_COUNT),
         "print KV entries as they change",
         "Prints the current entries whose names begin with PREFIX, and then every change, as "
         "one JSON object per line. The value is null if an entry was deleted or its node has "
         "gone.",
         "weft kv watch shuffle: --count 1"},
-    [CLI_SEND] = {"send", "STAGE [FILE…]", 1, MANY, CLI_FOR_EVER,
+    [CLI_SEND] = {"send", "STAGE [FILE…]", 1, MANY, CLI_NO_TIMEOUT,
         BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) |
             BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_SKIP_LINES) | BIT(CLI_JSON) | BIT(CLI_NULL) |
             BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW) |
@@ -186,7 +186,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "files. Both --name and --from require exactly-once sinks, such as weft recv "
         "--commit-to.",
         "printf 'red\\ngreen\\nred\\n' | weft send words"},
-    [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_FOR_EVER,
+    [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |
             BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS),
         "receive this node's share of a stage's records",
@@ -199,7 +199,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "named DIR/STAGE-EPOCH-NODE, where EPOCH is the number of the commit. After a crash, "
         "run the command again with the same DIR.",
         "weft recv words | sort | uniq -c"},
-    [CLI_PIPE] = {"pipe", "STAGE STAGE --dir DIR [FLAG…] -- PROGRAM [ARGUMENT…]", 3, MANY, CLI_FOR_EVER,
+    [CLI_PIPE] = {"pipe", "STAGE STAGE --dir DIR [FLAG…] -- PROGRAM [ARGUMENT…]", 3, MANY, CLI_NO_TIMEOUT,
         BIT(CLI_DIR) | BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) |
             BIT(CLI_DELIMITER) | BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_JSON) |
             BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) | BIT(CLI_MAX_BYTES) | BIT(CLI_OK_EXIT) |
@@ -264,7 +264,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "It is safe to repeat the command. The exit code is 1 if a listed node is running, or "
         "if the majority is lost and --force is missing.",
         "weft forget node 7"},
-    [CLI_SIM] = {"sim", "FILE", 1, 1, CLI_FOR_EVER,
+    [CLI_SIM] = {"sim", "FILE", 1, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SEED) | BIT(CLI_RUNS) | BIT(CLI_UNTIL) | BIT(CLI_ONLY) |
             BIT(CLI_TRACE),
         "simulate a cluster and its failures",
@@ -276,7 +276,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "reproduces it.",
         "printf '[scenario]\\nnodes=3\\nduration=1m\\n[events]\\nat=30s kill 2\\n' | weft sim "
         "/dev/stdin"},
-    [CLI_KEYS_GEN] = {"keys gen", "", 0, 0, CLI_FOR_EVER, 0,
+    [CLI_KEYS_GEN] = {"keys gen", "", 0, 0, CLI_NO_TIMEOUT, 0,
         "generate a cluster key for encrypting traffic between nodes",
         "Copy the file to every node, and set security.key_file to its path.",
         "weft keys gen > weft.key"},
@@ -307,13 +307,13 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "Generates a new key, installs it on all nodes, switches to it, and removes all other "
         "keys. No record is lost.",
         "weft keys rotate"},
-    [CLI_CHECK_CONFIG] = {"check-config", "[FILE]", 0, 1, CLI_FOR_EVER,
+    [CLI_CHECK_CONFIG] = {"check-config", "[FILE]", 0, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SHOW),
         "check a node's configuration for errors",
         "Checks FILE, or the settings that weft run would use. Each error is printed on one "
         "line, with its location. The exit code is 78 if there are errors.",
         "weft check-config --show"},
-    [CLI_VERSION] = {"version", "", 0, 0, CLI_FOR_EVER, BIT(CLI_VERBOSE) | BIT(CLI_LICENSES),
+    [CLI_VERSION] = {"version", "", 0, 0, CLI_NO_TIMEOUT, BIT(CLI_VERBOSE) | BIT(CLI_LICENSES),
         "print the version of Weft",
         "",
         "weft version --verbose"},

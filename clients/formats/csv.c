@@ -111,10 +111,10 @@ static struct bytes trim(struct bytes text, struct csv_format format)
     return text;
 }
 
-/* Writes a field's text to `room` without quotes and escapes. Inside quotes, two quotes stand
+/* Writes a field's text to `scratch` without quotes and escapes. Inside quotes, two quotes stand
  * for one and a quote that is not doubled ends the quoted part. Any text after it is copied
  * literally. */
-static struct bytes decode(struct bytes field, uint8_t escape, uint8_t *room)
+static struct bytes decode(struct bytes field, uint8_t escape, uint8_t *scratch)
 {
     bool is_quoted = field.data[0] == '"';
     size_t size = 0;
@@ -125,17 +125,17 @@ static struct bytes decode(struct bytes field, uint8_t escape, uint8_t *room)
 
         if ((escape != 0 && c == escape && has_next) ||
                 (is_quoted && c == '"' && has_next && field.data[i + 1] == '"')) {
-            room[size++] = field.data[++i];
+            scratch[size++] = field.data[++i];
         } else if (is_quoted && c == '"') {
             is_quoted = false;
         } else {
-            room[size++] = c;
+            scratch[size++] = c;
         }
     }
-    return bytes_of(room, size);
+    return bytes_of(scratch, size);
 }
 
-struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *room)
+struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *scratch)
 {
     struct bytes text = trim(field, format);
     bool is_quoted = text.size >= 2 && text.data[0] == '"';
@@ -143,14 +143,14 @@ struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *ro
 
     if (format.escape != 0 && text.size > 0 &&
             memchr(text.data, format.escape, text.size) != NULL) {
-        return decode(text, format.escape, room);
+        return decode(text, format.escape, scratch);
     }
     if (!is_quoted) {
         return text;
     }
     quote = memchr(text.data + 1, '"', text.size - 1);
     return quote == text.data + text.size - 1 ? bytes_of(text.data + 1, text.size - 2)
-                                              : decode(text, 0, room);
+                                              : decode(text, 0, scratch);
 }
 
 void csv_header_init(struct csv_header *h, struct bytes record, struct csv_format format)

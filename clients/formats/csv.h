@@ -37,8 +37,8 @@ bool csv_next_field(struct csv_fields *f, struct bytes *field);
 bool csv_field(struct bytes record, uint64_t number, struct csv_format format, struct bytes *field);
 
 /* Returns a field's text without quotes and escapes. The result is borrowed from the field, or is
- * written to `room`, which must be at least as large as the field. */
-struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *room);
+ * written to `scratch`, which must be at least as large as the field. */
+struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *scratch);
 
 /* The columns of a file, from its first record. */
 struct csv_header {

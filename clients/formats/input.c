@@ -148,7 +148,7 @@ static enum input_status check_unfinished(struct input *in, bool has_end, size_t
     if (!in->ended || (*size == 0 && !in->is_skipping)) {
         return INPUT_MORE;
     }
-    return in->csv.state == CSV_QUOTED ? INPUT_CUT : INPUT_RECORD;
+    return in->csv.state == CSV_QUOTED ? INPUT_TRUNCATED : INPUT_RECORD;
 }
 
 /* Reads the next line or CSV record. */
@@ -171,7 +171,7 @@ static enum input_status next_text(struct input *in, struct input_record *record
         in->feeds += in->csv.feeds;
         in->last_feeds = in->csv.feeds;
         record->fields = in->csv.delimiters + 1;
-        record->is_odd = csv_end_has_irregular_quotes(&in->csv);
+        record->has_irregular_quotes = csv_end_has_irregular_quotes(&in->csv);
         csv_end_next(&in->csv);
     }
     in->csv.at = 0;
@@ -188,7 +188,7 @@ static enum input_status next_raw(struct input *in, struct input_record *record)
         return INPUT_TOO_LONG;
     }
     if (r.failed || r.rest.size < size) {
-        return in->ended && in->start < in->end ? INPUT_CUT : INPUT_MORE;
+        return in->ended && in->start < in->end ? INPUT_TRUNCATED : INPUT_MORE;
     }
     record->vnode = vnode;
     return emit_record(in, record, INPUT_RAW_HEAD_BYTES, size, 0);

@@ -39,7 +39,7 @@ enum input_status {
     INPUT_RECORD,
     INPUT_MORE, /* More input is needed. After input_end, it means that no record is left. */
     INPUT_TOO_LONG, /* above `line_max` or INPUT_RAW_MAX */
-    INPUT_CUT, /* the file ends inside a raw record or a quoted field */
+    INPUT_TRUNCATED, /* the file ends inside a raw record or a quoted field */
     INPUT_MISQUOTED, /* text follows the closing quote of a field with line feeds */
 };
 
@@ -64,7 +64,7 @@ struct input_record {
     struct bytes body; /* borrowed until the next input_room */
     uint32_t vnode; /* raw records only */
     uint64_t fields; /* number of fields; CSV records only */
-    bool is_odd; /* CSV records only: see csv_end_has_irregular_quotes */
+    bool has_irregular_quotes; /* CSV records only: see csv_end_has_irregular_quotes */
 };
 
 /* A `line_max` of 0 selects raw records. Lines end with a line feed, unless the caller changes

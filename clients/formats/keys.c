@@ -51,13 +51,13 @@ void keys_init(struct keys *k, const struct keys_options *options)
 static void reserve_key(struct keys *k, size_t record_bytes)
 {
     k->record_max = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
-    k->room = xrealloc(k->room, k->record_max);
+    k->scratch = xrealloc(k->scratch, k->record_max);
 }
 
 void keys_close(struct keys *k)
 {
     csv_header_close(&k->header);
-    free(k->room);
+    free(k->scratch);
     free(k->fields);
     free(k->joined.data);
     *k = (struct keys){0};
@@ -73,7 +73,7 @@ bool keys_are_whole(const struct keys_options *options)
     return options->name == NULL && options->numbers == NULL && options->field == 0;
 }
 
-bool keys_are_parts(const struct keys_options *options)
+bool keys_are_substrings(const struct keys_options *options)
 {
     return options->kind == KEYS_FIELD && options->numbers == NULL;
 }
@@ -153,7 +153,7 @@ static inline bool find_field(
 
     if (k->options.kind == KEYS_CSV) {
         is_found = csv_field(record, number, format, &field);
-        *text = csv_value(field, format, k->room);
+        *text = csv_value(field, format, k->scratch);
         return is_found;
     }
     record = bytes_line(record);
@@ -213,7 +213,7 @@ static bool has_more_text(const struct keys *k, struct bytes record)
     bool has_text = false;
 
     for (uint64_t i = 1; csv_next_field(&fields, &field); i++) {
-        has_text |= i > k->columns && csv_value(field, k->options.format, k->room).size > 0;
+        has_text |= i > k->columns && csv_value(field, k->options.format, k->scratch).size > 0;
     }
     return has_text;
 }
@@ -239,14 +239,14 @@ static enum keys_status find_csv(
 static enum keys_status find_json(struct keys *k, struct bytes record, struct bytes *key)
 {
     struct bytes list = bytes_text(k->options.name);
-    enum keys_status status = keys_json_find(record, list, k->room, key);
+    enum keys_status status = keys_json_find(record, list, k->scratch, key);
 
     if (status != KEYS_MISSING || memchr(list.data, ',', list.size) == NULL) {
         return status;
     }
     k->joined.size = 0;
     do {
-        status = keys_json_find(record, take_part(&list), k->room, key);
+        status = keys_json_find(record, take_part(&list), k->scratch, key);
         append_key_part(k, *key);
     } while (status == KEYS_FOUND && list.size > 0);
     *key = status == KEYS_FOUND ? joined(k) : bytes_of(NULL, 0);
@@ -255,7 +255,7 @@ static enum keys_status find_json(struct keys *k, struct bytes record, struct by
 
 enum keys_status keys_find(struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
-    if (record.size > k->record_max || k->room == NULL) {
+    if (record.size > k->record_max || k->scratch == NULL) {
         reserve_key(k, record.size);
     }
     switch (k->options.kind) {

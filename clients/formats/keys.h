@@ -62,8 +62,8 @@ struct keys {
     uint64_t last; /* the highest number in `fields` */
     struct csv_header header; /* the header of the first file */
     uint64_t columns; /* The number of fields in each CSV record, or 0 if it is not known yet. */
-    uint8_t *room; /* A buffer for a key whose quotes or escapes have been removed. */
-    size_t record_max; /* the size of `room` */
+    uint8_t *scratch; /* A buffer for a key whose quotes or escapes have been removed. */
+    size_t record_max; /* the size of `scratch` */
     struct writer joined; /* the latest key of several fields; it grows as needed */
 };
 
@@ -71,15 +71,15 @@ struct keys {
 bool keys_are_whole(const struct keys_options *options);
 
 /* Returns true if the key is a literal substring of the record. */
-bool keys_are_parts(const struct keys_options *options);
+bool keys_are_substrings(const struct keys_options *options);
 
 enum keys_status {
     KEYS_FOUND,
     KEYS_UNEVEN, /* found, but the record has too few or too many fields */
     KEYS_MISSING, /* the record lacks the field; its key is empty */
-    KEYS_NO_KEY, /* the JSON value is an array or an object */
+    KEYS_NOT_SCALAR, /* the JSON value is an array or an object */
     KEYS_SURROGATE, /* the JSON string contains an unpaired surrogate */
-    KEYS_NO_OBJECT, /* the line is not a valid JSON object */
+    KEYS_NOT_OBJECT, /* the line is not a valid JSON object */
     KEYS_SHIFTED, /* a CSV record with more fields than `columns` */
 };
 

@@ -5,9 +5,9 @@
 #include "base/text/json_walk.h"
 
 /* Decodes a JSON string. Returns false if it contains an unpaired surrogate. */
-static bool decode(struct bytes string, uint8_t *room, size_t capacity, struct bytes *text)
+static bool decode(struct bytes string, uint8_t *scratch, size_t capacity, struct bytes *text)
 {
-    struct writer w = writer_of(room, capacity);
+    struct writer w = writer_of(scratch, capacity);
 
     if (memchr(string.data, '\\', string.size) == NULL) {
         *text = bytes_of(string.data + 1, string.size - 2);
@@ -23,7 +23,7 @@ static bool decode(struct bytes string, uint8_t *room, size_t capacity, struct b
 /* Finds the last member with this name, and leaves `value` empty if there is none. Returns false
  * if the text is not an object. */
 static bool find_member(
-        struct bytes object, struct bytes wanted, uint8_t *room, struct bytes *value)
+        struct bytes object, struct bytes wanted, uint8_t *scratch, struct bytes *value)
 {
     struct json_walk walk;
     struct bytes name;
@@ -34,7 +34,7 @@ static bool find_member(
         return false;
     }
     while (json_walk_next(&walk, &name, &found)) {
-        if (decode(name, room, object.size, &name) && bytes_equal(name, wanted)) {
+        if (decode(name, scratch, object.size, &name) && bytes_equal(name, wanted)) {
             *value = found;
         }
     }
@@ -42,24 +42,25 @@ static bool find_member(
 }
 
 /* Descends into nested objects until the rest of the path is the name of a member. */
-static bool find_value(struct bytes object, struct bytes path, uint8_t *room, struct bytes *value)
+static bool find_value(
+        struct bytes object, struct bytes path, uint8_t *scratch, struct bytes *value)
 {
-    bool is_object = find_member(object, path, room, value);
+    bool is_object = find_member(object, path, scratch, value);
 
     while (is_object && value->size == 0) {
         struct bytes first = bytes_cut(&path, '.');
 
-        if (first.size == 0 || !find_member(object, first, room, &object) || object.size == 0 ||
+        if (first.size == 0 || !find_member(object, first, scratch, &object) || object.size == 0 ||
                 object.data[0] != '{') {
             break;
         }
-        (void)find_member(object, path, room, value);
+        (void)find_member(object, path, scratch, value);
     }
     return is_object;
 }
 
 enum keys_status keys_json_find(
-        struct bytes record, struct bytes name, uint8_t *room, struct bytes *text)
+        struct bytes record, struct bytes name, uint8_t *scratch, struct bytes *text)
 {
     struct bytes object = bytes_line(record);
     struct bytes value;
@@ -71,16 +72,16 @@ enum keys_status keys_json_find(
     if (object.size == 0) {
         return KEYS_MISSING;
     }
-    if (!find_value(object, name, room, &value)) {
-        return KEYS_NO_OBJECT;
+    if (!find_value(object, name, scratch, &value)) {
+        return KEYS_NOT_OBJECT;
     }
     if (value.size == 0 || bytes_equal_text(value, "null")) {
         return KEYS_MISSING;
     }
     if (value.data[0] == '{' || value.data[0] == '[') {
-        return KEYS_NO_KEY;
+        return KEYS_NOT_SCALAR;
     }
-    if (value.data[0] == '"' && !decode(value, room, record.size, &value)) {
+    if (value.data[0] == '"' && !decode(value, scratch, record.size, &value)) {
         return KEYS_SURROGATE;
     }
     *text = value;

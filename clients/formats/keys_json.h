@@ -6,7 +6,7 @@
 
 #include "clients/formats/keys.h"
 
-/* `text` is borrowed from the record, or written to `room`, which has at least the record's
+/* `text` is borrowed from the record, or written to `scratch`, which has at least the record's
  * size. */
 enum keys_status keys_json_find(
-        struct bytes record, struct bytes name, uint8_t *room, struct bytes *text);
+        struct bytes record, struct bytes name, uint8_t *scratch, struct bytes *text);

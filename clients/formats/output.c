@@ -49,7 +49,7 @@ static bool reserve_output(struct output *o, size_t size)
 }
 
 /* Reserves room for a raw record, or returns NULL if it must wait for the next batch. */
-static uint8_t *place(struct output *o, size_t size)
+static uint8_t *reserve_raw(struct output *o, size_t size)
 {
     uint8_t *at;
 
@@ -103,7 +103,7 @@ static bool copy_raw(struct output *o)
         return false;
     }
     size = OUTPUT_RAW_HEAD_BYTES + record.body.size;
-    to = place(o, size);
+    to = reserve_raw(o, size);
     if (to == NULL) {
         o->records.at = at;
         return false;

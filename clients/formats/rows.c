@@ -73,8 +73,8 @@ static int refuse_quote(const struct rows *r, enum input_status status, struct e
                 line, r->name, format_count(r->input.line_max, most));
     }
     return error_set(err, ERR_INVALID, "the quote in line %llu of %s is %s; %s", line, r->name,
-            status == INPUT_CUT ? "never closed"
-                                : "closed on a later line, in the middle of a field",
+            status == INPUT_TRUNCATED ? "never closed"
+                                      : "closed on a later line, in the middle of a field",
             advice(r, input_unread(&r->input)));
 }
 
@@ -89,7 +89,7 @@ __attribute__((noinline)) static int refuse_input(
     if (in->csv.state == CSV_QUOTED || status == INPUT_MISQUOTED) {
         return refuse_quote(r, status, err);
     }
-    if (status == INPUT_CUT) {
+    if (status == INPUT_TRUNCATED) {
         return error_set(err, ERR_INVALID, "%s ends in the middle of record %llu", r->name, line);
     }
     if (in->kind == INPUT_RAW) {
@@ -117,15 +117,15 @@ __attribute__((noinline)) static int refuse_key(const struct rows *r, enum keys_
                 keys_has_header(k) ? "the header has" : "the earlier lines have",
                 (unsigned long long)k->columns, advice(r, record->body));
     }
-    if (status == KEYS_NO_OBJECT) {
+    if (status == KEYS_NOT_OBJECT) {
         (void)json_error_explain(bytes_line(record->body), err);
         return error_prefix(err, ERR_INVALID, "line %llu of %s ", line, r->name);
     }
     return error_set(err, ERR_INVALID,
-            status == KEYS_NO_KEY ? "line %llu of %s has an array or an object in its field "
-                                    "\"%s\"; a key must be a string, a number, true or false"
-                                  : "line %llu of %s has an unpaired surrogate (\\uD800 to "
-                                    "\\uDFFF) in its field \"%s\"; a key must be valid Unicode",
+            status == KEYS_NOT_SCALAR ? "line %llu of %s has an array or an object in its field "
+                                        "\"%s\"; a key must be a string, a number, true or false"
+                                      : "line %llu of %s has an unpaired surrogate (\\uD800 to "
+                                        "\\uDFFF) in its field \"%s\"; a key must be valid Unicode",
             line, r->name, k->options.name);
 }
 
@@ -266,7 +266,7 @@ static int take_header(struct rows *r, const struct row *row, bool *is_first, st
     return 0;
 }
 
-static void note_doubt(const struct rows *r, struct rows_doubt *d)
+static void note_warning(const struct rows *r, struct rows_warning *d)
 {
     if (d->count++ == 0) {
         d->line = input_last_line(&r->input);
@@ -366,13 +366,13 @@ static bool has_accent(struct bytes text)
 }
 
 /* Raw and NUL-terminated records need not be text, so their encoding is not reported. */
-void rows_note_foreign(struct rows *r, struct bytes key)
+void rows_note_bad_encoding(struct rows *r, struct bytes key)
 {
     bool is_utf8 = bytes_is_utf8(key);
 
     if (!r->options->is_raw && !r->options->ends_with_nul && (!is_utf8 || has_accent(key))) {
         r->is_decomposed = is_utf8;
-        note_doubt(r, &r->foreign);
+        note_warning(r, &r->bad_encoding);
     }
 }
 
@@ -392,7 +392,7 @@ static void check_column_order(struct rows *r, struct bytes record)
         r->first_line_hash = line;
         r->first_fields_hash = sum;
     } else if (sum == r->first_fields_hash && line != r->first_line_hash) {
-        note_doubt(r, &r->mixed);
+        note_warning(r, &r->reordered);
     }
 }
 
@@ -408,7 +408,7 @@ __attribute__((noinline)) static void check_quotes(struct rows *r, const struct 
         (void)input_field(line, r->keys.last, delimiter, &last);
     }
     if (quotes_hide_delimiter(line, (size_t)(last.data - line.data) + last.size, delimiter)) {
-        note_doubt(r, &r->quoted);
+        note_warning(r, &r->quoted);
         r->checks_quotes = false;
     }
 }
@@ -478,12 +478,12 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     }
     rows_check_key(r, row->key);
     if (found == KEYS_MISSING) {
-        note_doubt(r, &r->keyless);
+        note_warning(r, &r->keyless);
     } else if (r->checks_quotes) {
         check_quotes(r, row);
     }
-    if (found == KEYS_UNEVEN || (r->input.kind == INPUT_CSV && row->record.is_odd)) {
-        note_doubt(r, &r->odd);
+    if (found == KEYS_UNEVEN || (r->input.kind == INPUT_CSV && row->record.has_irregular_quotes)) {
+        note_warning(r, &r->irregular);
     }
     return ROWS_RECORD;
 }

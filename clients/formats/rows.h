@@ -29,7 +29,7 @@ struct rows_options {
 
 /* Counts rows that are sent although their keys may be wrong, so that the command can warn about
  * them. */
-struct rows_doubt {
+struct rows_warning {
     uint64_t count;
     uint64_t line; /* line of the first such row */
     char file[ROWS_NAME_BYTES];
@@ -41,23 +41,23 @@ struct rows {
     struct keys keys;
     const char *name; /* the file's name for messages; borrowed */
     uint64_t lines_to_skip; /* lines that remain to be skipped in this file */
-    struct rows_doubt keyless; /* records without the key's field */
+    struct rows_warning keyless; /* records without the key's field */
     uint64_t skipped; /* lines that were too long */
     /* The text in `input` may be invalid UTF-8 or contain combining accents, so its keys need
      * checking. */
     bool checks_encoding;
-    /* True if the key in `foreign` has combining accents, and false if it is not UTF-8. */
+    /* True if the key in `bad_encoding` has combining accents, and false if it is not UTF-8. */
     bool is_decomposed;
-    struct rows_doubt foreign; /* the first row whose key has an unusual encoding */
+    struct rows_warning bad_encoding; /* the first row whose key has an unusual encoding */
     uint64_t first_line_hash; /* Without a header: the hash of the first line of the first file. */
     /* The sum of the hashes of that line's fields, which does not depend on their order. */
     uint64_t first_fields_hash;
     /* Files that begin with the same fields as the first file, but in another order. */
-    struct rows_doubt mixed;
-    struct rows_doubt odd; /* rows with missing fields or misplaced quotes */
+    struct rows_warning reordered;
+    struct rows_warning irregular; /* rows with missing fields or misplaced quotes */
     /* Without --csv, the first line in which quotes seem to hide a delimiter before or inside
      * the key (clients/formats/quotes.h). Later lines are not checked, so the count is 0 or 1. */
-    struct rows_doubt quoted;
+    struct rows_warning quoted;
     /* True while `quoted` is empty and the unread input may contain a quote. */
     bool checks_quotes;
 };
@@ -86,12 +86,12 @@ void rows_filled(struct rows *r, size_t size);
 void rows_end(struct rows *r);
 
 /* rows_check_key records the first key that is not UTF-8 or has combining accents. It is inline
- * because most input needs no check, and calls rows_note_foreign otherwise. */
-void rows_note_foreign(struct rows *r, struct bytes key);
+ * because most input needs no check, and calls rows_note_bad_encoding otherwise. */
+void rows_note_bad_encoding(struct rows *r, struct bytes key);
 static inline void rows_check_key(struct rows *r, struct bytes key)
 {
-    if (r->checks_encoding && r->foreign.count == 0) {
-        rows_note_foreign(r, key);
+    if (r->checks_encoding && r->bad_encoding.count == 0) {
+        rows_note_bad_encoding(r, key);
     }
 }
 

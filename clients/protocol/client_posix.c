@@ -24,7 +24,7 @@ uint64_t client_now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-int client_left_ms(uint64_t deadline_ms)
+int client_remaining_ms(uint64_t deadline_ms)
 {
     uint64_t now_ms = client_now_ms();
 
@@ -39,7 +39,7 @@ int client_left_ms(uint64_t deadline_ms)
 
 void client_adopt(struct client *c, int fd)
 {
-    *c = (struct client){.fd = fd, .out_fd = -1, .frame_max = SHUFFLE_FRAME_MAX};
+    *c = (struct client){.fd = fd, .watched_fd = -1, .frame_max = SHUFFLE_FRAME_MAX};
     (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
     (void)fcntl(fd, F_SETFL, O_NONBLOCK);
     client_enlarge_send_buffer(fd);
@@ -60,7 +60,7 @@ void client_enlarge_send_buffer(int fd)
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
 }
 
-static int explain_no_connection(const char *path, int reason, struct error *err)
+static int fail_to_connect(const char *path, int reason, struct error *err)
 {
     if (reason == EACCES || reason == EPERM) {
         return error_set(err, ERR_DENIED,
@@ -80,19 +80,19 @@ int client_connect(struct client *c, const char *path, struct error *err)
         return ERR_DENIED;
     }
     if (strlen(path) >= sizeof(address.sun_path)) {
-        return explain_no_connection(path, ENAMETOOLONG, err);
+        return fail_to_connect(path, ENAMETOOLONG, err);
     }
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
     fd = socket(AF_UNIX, SOCK_STREAM, 0);
     if (fd < 0) {
-        return explain_no_connection(path, errno, err);
+        return fail_to_connect(path, errno, err);
     }
     client_adopt(c, fd); /* This also makes the connect below non-blocking. */
     if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
         int reason = errno;
 
         client_close(c);
-        return reason == EAGAIN ? CLIENT_BUSY : explain_no_connection(path, reason, err);
+        return reason == EAGAIN ? CLIENT_BUSY : fail_to_connect(path, reason, err);
     }
     return 0;
 }
@@ -102,54 +102,54 @@ void client_close(struct client *c)
     if (c->fd >= 0) {
         (void)close(c->fd);
     }
-    if (c->calls > 0 && c->out.data != NULL) {
+    if (c->last_call_id > 0 && c->out.data != NULL) {
         /* Wipe the send queue, because a request may have contained a cluster key. */
         explicit_bzero(c->out.data, c->out.capacity);
     }
     free(c->in.data);
     free(c->out.data);
-    free(c->whole.data);
-    *c = (struct client){.fd = -1, .out_fd = -1};
+    free(c->full_answer.data);
+    *c = (struct client){.fd = -1, .watched_fd = -1};
 }
 
 /* Ensures that `size` bytes are free at the end of the buffer, by moving its contents to the front
  * and growing it if necessary. Returns false if there is no memory. */
-static bool reserve_buffer(struct client *c, struct client_buffer *b, size_t size)
+static bool buffer_reserve(struct client *c, struct client_buffer *b, size_t size)
 {
-    size_t held = b->end - b->start;
-    size_t wanted = b->capacity == 0 ? 1 << 12 : b->capacity;
+    size_t used_bytes = b->end - b->start;
+    size_t new_capacity = b->capacity == 0 ? 1 << 12 : b->capacity;
 
     if (b->capacity - b->end >= size) {
         return true;
     }
     if (b->start > 0) {
-        memmove(b->data, b->data + b->start, held);
+        memmove(b->data, b->data + b->start, used_bytes);
         b->start = 0;
-        b->end = held;
+        b->end = used_bytes;
     }
-    while (wanted - held < size) {
-        wanted *= 2;
+    while (new_capacity - used_bytes < size) {
+        new_capacity *= 2;
     }
-    if (wanted > b->capacity) {
-        uint8_t *data = realloc(b->data, wanted);
+    if (new_capacity > b->capacity) {
+        uint8_t *data = realloc(b->data, new_capacity);
 
         if (data == NULL) {
-            c->lacks_memory = true;
+            c->is_out_of_memory = true;
             return false;
         }
         b->data = data;
-        b->capacity = wanted;
+        b->capacity = new_capacity;
     }
     return true;
 }
 
-static int fail_without_memory(struct error *err)
+static int fail_out_of_memory(struct error *err)
 {
     return error_set(err, ERR_FULL, CLIENT_NO_MEMORY);
 }
 
 /* Discards the first `size` bytes of the buffer. */
-static void drop_front(struct client_buffer *b, size_t size)
+static void buffer_consume(struct client_buffer *b, size_t size)
 {
     b->start += size;
     if (b->start == b->end) {
@@ -158,18 +158,18 @@ static void drop_front(struct client_buffer *b, size_t size)
     }
 }
 
-uint8_t *client_room(struct client *c, size_t size)
+uint8_t *client_reserve(struct client *c, size_t size)
 {
-    return reserve_buffer(c, &c->out, size) ? c->out.data + c->out.end : NULL;
+    return buffer_reserve(c, &c->out, size) ? c->out.data + c->out.end : NULL;
 }
 
-void client_packed(struct client *c, size_t size)
+void client_queue_reserved(struct client *c, size_t size)
 {
     assert(size <= c->out.capacity - c->out.end);
     c->out.end += size;
 }
 
-size_t client_queued(const struct client *c)
+size_t client_queued_bytes(const struct client *c)
 {
     return c->out.end - c->out.start;
 }
@@ -183,55 +183,56 @@ static uint8_t *append(uint8_t *to, struct bytes b)
     return to + b.size;
 }
 
-void client_put(struct client *c, uint8_t tag, struct bytes head, struct bytes body)
+void client_queue_frame(struct client *c, uint8_t tag, struct bytes head, struct bytes body)
 {
     size_t payload = head.size + body.size;
-    uint8_t *to = client_room(c, FRAME_HEADER_BYTES + payload);
+    uint8_t *to = client_reserve(c, FRAME_HEADER_BYTES + payload);
 
     if (to == NULL) {
         return;
     }
     frame_put_header(to, tag, payload);
     (void)append(append(to + FRAME_HEADER_BYTES, head), body);
-    client_packed(c, FRAME_HEADER_BYTES + payload);
+    client_queue_reserved(c, FRAME_HEADER_BYTES + payload);
 }
 
-void client_put_payload(struct client *c, uint8_t tag, const struct writer *payload)
+void client_queue_payload(struct client *c, uint8_t tag, const struct writer *payload)
 {
     assert(!payload->failed);
-    client_put(c, tag, writer_bytes(payload), bytes_of("", 0));
+    client_queue_frame(c, tag, writer_bytes(payload), bytes_of("", 0));
 }
 
 /* True if a send or recv that failed with this errno should be retried later. */
-static bool must_wait(int reason)
+static bool is_retryable(int reason)
 {
     return reason == EAGAIN || reason == EWOULDBLOCK || reason == EINTR;
 }
 
 void client_flush(struct client *c)
 {
-    while (client_queued(c) > 0 && !c->is_cut_off && !c->lacks_memory) {
-        ssize_t sent = send(c->fd, c->out.data + c->out.start, client_queued(c), MSG_NOSIGNAL);
+    while (client_queued_bytes(c) > 0 && !c->is_send_closed && !c->is_out_of_memory) {
+        ssize_t sent =
+                send(c->fd, c->out.data + c->out.start, client_queued_bytes(c), MSG_NOSIGNAL);
 
-        if (sent < 0 && must_wait(errno)) {
+        if (sent < 0 && is_retryable(errno)) {
             return;
         }
         if (sent < 0) {
-            c->is_cut_off = true;
+            c->is_send_closed = true;
         } else {
-            drop_front(&c->out, (size_t)sent);
+            buffer_consume(&c->out, (size_t)sent);
         }
     }
     /* Whatever is still queued can never be sent. */
-    drop_front(&c->out, client_queued(c));
+    buffer_consume(&c->out, client_queued_bytes(c));
 }
 
-int client_fill(struct client *c, struct error *err)
+int client_receive(struct client *c, struct error *err)
 {
     ssize_t got;
 
-    if (!reserve_buffer(c, &c->in, CLIENT_READ_BYTES) || c->lacks_memory) {
-        return fail_without_memory(err);
+    if (!buffer_reserve(c, &c->in, CLIENT_READ_BYTES) || c->is_out_of_memory) {
+        return fail_out_of_memory(err);
     }
     /* One byte is left free, so that the caller can put a NUL after the last frame. */
     got = recv(c->fd, c->in.data + c->in.end, c->in.capacity - c->in.end - 1, 0);
@@ -240,7 +241,7 @@ int client_fill(struct client *c, struct error *err)
         return 0;
     }
     if (got < 0) {
-        return must_wait(errno)
+        return is_retryable(errno)
                        ? 0
                        : error_set(err, ERR_IO, "cannot read from the node: %s", strerror(errno));
     }
@@ -248,14 +249,14 @@ int client_fill(struct client *c, struct error *err)
     return 0;
 }
 
-int client_next(struct client *c, struct frame *frame, struct error *err)
+int client_next_frame(struct client *c, struct frame *frame, struct error *err)
 {
     struct bytes input = bytes_of(c->in.data + c->in.start, c->in.end - c->in.start);
     size_t size;
     enum frame_status status;
 
-    if (c->lacks_memory) {
-        return fail_without_memory(err);
+    if (c->is_out_of_memory) {
+        return fail_out_of_memory(err);
     }
     if (input.size == 0) {
         return 0;
@@ -271,7 +272,7 @@ int client_next(struct client *c, struct frame *frame, struct error *err)
     if (status == FRAME_PARTIAL) {
         return 0;
     }
-    drop_front(&c->in, size);
+    buffer_consume(&c->in, size);
     return 1;
 }
 
@@ -280,7 +281,7 @@ void client_call(struct client *c, const struct request *request)
     char *json = request_format(request);
 
     if (json == NULL) {
-        c->lacks_memory = true;
+        c->is_out_of_memory = true;
         return;
     }
     client_call_json(c, bytes_text(json));
@@ -293,10 +294,10 @@ void client_call_json(struct client *c, struct bytes json)
     uint8_t id[4];
     struct writer w = writer_of(id, sizeof(id));
 
-    c->calls++;
-    c->whole.end = 0;
-    writer_u32le(&w, c->calls);
-    client_put(c, SHUFFLE_TAG_CALL, writer_bytes(&w), json);
+    c->last_call_id++;
+    c->full_answer.end = 0;
+    writer_u32le(&w, c->last_call_id);
+    client_queue_frame(c, SHUFFLE_TAG_CALL, writer_bytes(&w), json);
 }
 
 /* Searches the received frames for an answer to the latest request. Returns 1 if there is one, 0 if
@@ -307,7 +308,7 @@ static int find_answer(struct client *c, struct client_answer *answer, struct er
     struct frame frame = {0};
     int rc;
 
-    while ((rc = client_next(c, &frame, err)) == 1) {
+    while ((rc = client_next_frame(c, &frame, err)) == 1) {
         /* The node sends a STATE frame instead of an answer when it refuses the connection. */
         if (frame.tag == SHUFFLE_TAG_STATE) {
             struct shuffle_wire_state state;
@@ -319,7 +320,7 @@ static int find_answer(struct client *c, struct client_answer *answer, struct er
         }
         if (frame.tag == SHUFFLE_TAG_RESULT &&
                 shuffle_wire_decode(SHUFFLE_TAG_RESULT, frame.payload, &result) &&
-                result.id == c->calls) {
+                result.id == c->last_call_id) {
             answer->exit = result.exit;
             answer->last = result.last;
             answer->json = result.json;
@@ -331,13 +332,13 @@ static int find_answer(struct client *c, struct client_answer *answer, struct er
 
 /* Waits until the socket is ready, and then sends and receives as much as possible without
  * blocking. */
-static int wait_once(struct client *c, uint64_t deadline_ms, struct error *err)
+static int poll_and_transfer(struct client *c, uint64_t deadline_ms, struct error *err)
 {
     struct pollfd fds[] = {
-            {c->fd, client_queued(c) > 0 ? POLLIN | POLLOUT : POLLIN, 0},
-            {c->out_fd, 0, 0},
+            {c->fd, client_queued_bytes(c) > 0 ? POLLIN | POLLOUT : POLLIN, 0},
+            {c->watched_fd, 0, 0},
     };
-    int ready = poll(fds, 2, client_left_ms(deadline_ms));
+    int ready = poll(fds, 2, client_remaining_ms(deadline_ms));
 
     if (ready <= 0) {
         return ready == 0 ? CLIENT_TIMED_OUT : 0;
@@ -348,10 +349,10 @@ static int wait_once(struct client *c, uint64_t deadline_ms, struct error *err)
     if ((fds[0].revents & POLLOUT) != 0) {
         client_flush(c);
     }
-    return (fds[0].revents & ~POLLOUT) != 0 ? client_fill(c, err) : 0;
+    return (fds[0].revents & ~POLLOUT) != 0 ? client_receive(c, err) : 0;
 }
 
-int client_answer(
+int client_wait_answer(
         struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err)
 {
     for (;;) {
@@ -363,28 +364,28 @@ int client_answer(
         if (c->ended) {
             return error_set(err, ERR_IO, "the node closed the connection before answering");
         }
-        rc = wait_once(c, deadline_ms, err);
+        rc = poll_and_transfer(c, deadline_ms, err);
         if (rc != 0) {
             return rc;
         }
     }
 }
 
-int client_answer_whole(
+int client_wait_full_answer(
         struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err)
 {
     int rc;
 
     do {
-        rc = client_answer(c, deadline_ms, answer, err);
-        if (rc == 0 && !reserve_buffer(c, &c->whole, answer->json.size + 1)) {
-            rc = fail_without_memory(err);
+        rc = client_wait_answer(c, deadline_ms, answer, err);
+        if (rc == 0 && !buffer_reserve(c, &c->full_answer, answer->json.size + 1)) {
+            rc = fail_out_of_memory(err);
         }
         if (rc == 0) {
-            (void)append(c->whole.data + c->whole.end, answer->json);
-            c->whole.end += answer->json.size;
+            (void)append(c->full_answer.data + c->full_answer.end, answer->json);
+            c->full_answer.end += answer->json.size;
         }
     } while (rc == 0 && !answer->last);
-    answer->json = bytes_of(c->whole.data, c->whole.end);
+    answer->json = bytes_of(c->full_answer.data, c->full_answer.end);
     return rc;
 }

@@ -213,7 +213,7 @@ int socket_group(const char *configured, gid_t *group, struct error *err)
     return 0;
 }
 
-int socket_path_give(const char *path, gid_t group, struct error *err)
+int socket_path_set_group(const char *path, gid_t group, struct error *err)
 {
     if (group == SOCKET_GROUP_NONE || chown(path, (uid_t)-1, group) == 0) {
         return 0;
@@ -229,7 +229,7 @@ static bool may_search(const struct stat *st, gid_t group)
     return (st->st_mode & S_IXOTH) != 0 || (st->st_gid == group && (st->st_mode & S_IXGRP) != 0);
 }
 
-bool socket_path_is_open(const char *path, gid_t group)
+bool socket_path_group_can_search(const char *path, gid_t group)
 {
     char directory[SOCKET_PATH_BYTES];
     char *end;
@@ -254,7 +254,7 @@ static int allow_group_search(const char *directory, gid_t group, struct error *
             may_search(&st, group)) {
         return 0;
     }
-    code = socket_path_give(directory, group, err);
+    code = socket_path_set_group(directory, group, err);
     if (code == 0 && chmod(directory, 0710) != 0) {
         code = error_set(err, ERR_IO, "cannot make %s accessible to node.socket_group: %s",
                 directory, strerror(errno));

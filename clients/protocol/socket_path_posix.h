@@ -56,7 +56,7 @@ int socket_group(const char *configured, gid_t *group, struct error *err);
 int socket_path_prepare(const char *path, gid_t group, struct error *err);
 
 /* Changes the group of a file or directory, unless it is SOCKET_GROUP_NONE. */
-int socket_path_give(const char *path, gid_t group, struct error *err);
+int socket_path_set_group(const char *path, gid_t group, struct error *err);
 
 /* True if programs of the group may search the path's directory. */
-bool socket_path_is_open(const char *path, gid_t group);
+bool socket_path_group_can_search(const char *path, gid_t group);

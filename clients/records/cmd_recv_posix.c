@@ -39,7 +39,7 @@ static int connect_and_receive(const struct cli *cli, const struct recv_options 
 /* Tells the user that a run is being resumed, and which file to delete to start a new one. */
 static void show_resumed(const struct run_file *run)
 {
-    (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s%s", run->dir->path, run->dir->path,
+    (void)cmd_fail(0, RUN_FILE_RESUMING "%s/%s%s", run->dir->path, run->dir->path,
             sink_dir_prefix(run->dir, &run->marker), run->marker.name);
 }
 
@@ -52,7 +52,7 @@ static int fail_with(const struct error *err)
 static void begin_attempt(struct driver *d, uint64_t deadline_ms)
 {
     d->options.deadline_ms = deadline_ms;
-    d->committer.life.deadline_ms = deadline_ms;
+    d->committer.lifecycle.deadline_ms = deadline_ms;
     d->request_deadline_ms = deadline_ms;
     progress_init(&d->progress, d->options.shows_progress, false);
 }
@@ -66,8 +66,8 @@ static int begin_run(struct driver *d, struct client *client)
     int rc;
 
     if (d->options.sources == 0) {
-        rc = run_file_migrate(&c->run, c->life.node.id, &err);
-        lifecycle_run_begun(&c->life, client_now_ms(), LIFECYCLE_RUN_OPEN);
+        rc = run_file_migrate(&c->run, c->lifecycle.node.id, &err);
+        lifecycle_run_begun(&c->lifecycle, client_now_ms(), LIFECYCLE_RUN_OPEN);
     } else {
         rc = committer_begin_run(c, client, &err);
     }
@@ -98,13 +98,13 @@ static int on_node_answer(
         return cmd_fail_answer(answer);
     }
     rc = committer_check_history(c, &err);
-    if (!waits_for_history(&c->life)) {
+    if (!waits_for_history(&c->lifecycle)) {
         progress_clear(&d->progress);
     }
     if (rc != 0) {
         return fail_with(&err);
     }
-    return c->life.step == LIFECYCLE_BEGIN_RUN ? begin_run(d, client) : CLI_EXIT_DONE;
+    return c->lifecycle.step == LIFECYCLE_BEGIN_RUN ? begin_run(d, client) : CLI_EXIT_DONE;
 }
 
 /* Performs LIFECYCLE_ASK_NODE on a new connection, because requests cannot share the sink's. */
@@ -129,7 +129,7 @@ static int ask_node(struct driver *d)
 
 static void wait_for_node(struct driver *d)
 {
-    struct lifecycle *l = &d->committer.life;
+    struct lifecycle *l = &d->committer.lifecycle;
     uint64_t now_ms = client_now_ms();
 
     if (waits_for_history(l)) {
@@ -140,7 +140,7 @@ static void wait_for_node(struct driver *d)
             d->request_deadline_ms = now_ms + ANSWER_MS;
         }
     }
-    (void)poll(NULL, 0, client_left_ms(l->wake_ms));
+    (void)poll(NULL, 0, client_remaining_ms(l->wake_ms));
     lifecycle_woken(l);
 }
 
@@ -151,7 +151,7 @@ static int settle_step(struct driver *d)
     if (committer_settle(&d->committer, &err) != 0) {
         return fail_with(&err);
     }
-    lifecycle_settled(&d->committer.life, client_now_ms());
+    lifecycle_settled(&d->committer.lifecycle, client_now_ms());
     return CLI_EXIT_DONE;
 }
 
@@ -159,15 +159,15 @@ static int attach(struct driver *d)
 {
     struct committer *c = &d->committer;
     int result = connect_and_receive(d->cli, &d->options);
-    int code = result & ~(RECV_LEFT_OUT | RECV_IS_OVER);
+    int code = result & ~(RECV_LEFT_OUT | RECV_INPUT_ENDED);
 
     if ((result & RECV_LEFT_OUT) != 0) {
-        commit_files_release(c->own);
-        d->options.number = (uint32_t)c->own->files.marked.worker;
+        commit_files_release(c->own_files);
+        d->options.number = (uint32_t)c->own_files->files.marked.worker;
         begin_attempt(d, cmd_deadline_ms(d->cli));
-        lifecycle_detached(&c->life);
-    } else if ((result & RECV_IS_OVER) != 0) {
-        lifecycle_input_ended(&c->life, client_now_ms(), code != CLI_EXIT_DONE);
+        lifecycle_detached(&c->lifecycle);
+    } else if ((result & RECV_INPUT_ENDED) != 0) {
+        lifecycle_input_ended(&c->lifecycle, client_now_ms(), code != CLI_EXIT_DONE);
     } else {
         assert(code != CLI_EXIT_DONE); /* A sink with files ends in no other way. */
         return code;
@@ -178,7 +178,7 @@ static int attach(struct driver *d)
 
 static int run_with_files(struct driver *d)
 {
-    struct lifecycle *l = &d->committer.life;
+    struct lifecycle *l = &d->committer.lifecycle;
     struct error err;
     int code = CLI_EXIT_DONE;
 
@@ -198,7 +198,7 @@ static int run_with_files(struct driver *d)
             code = attach(d);
             break;
         case LIFECYCLE_SETTLE_LAST:
-            (void)poll(NULL, 0, client_left_ms(l->wake_ms));
+            (void)poll(NULL, 0, client_remaining_ms(l->wake_ms));
             code = settle_step(d);
             break;
         case LIFECYCLE_ENDED:

@@ -26,10 +26,10 @@ static void wait(struct weft_source *source)
 {
     uint64_t deadline_ms = client_now_ms() + FAIL_MS;
 
-    while (weft_source_advance(source) == WEFT_OK && client_left_ms(deadline_ms) > 0) {
+    while (weft_source_advance(source) == WEFT_OK && client_remaining_ms(deadline_ms) > 0) {
         struct weft_poll next = weft_source_poll(source);
 
-        (void)poll(&(struct pollfd){next.fd, next.events, 0}, 1, client_left_ms(deadline_ms));
+        (void)poll(&(struct pollfd){next.fd, next.events, 0}, 1, client_remaining_ms(deadline_ms));
     }
 }
 

@@ -29,10 +29,10 @@ enum weft_format files_format(const struct files_options *options)
 {
     const struct rows_options *rows = &options->rows;
 
-    return rows->is_raw                  ? WEFT_LAMINAR
-           : keys_are_whole(&rows->keys) ? WEFT_WHOLE
-           : keys_are_parts(&rows->keys) ? WEFT_KEYED
-                                         : WEFT_HASHED;
+    return rows->is_raw                       ? WEFT_LAMINAR
+           : keys_are_whole(&rows->keys)      ? WEFT_WHOLE
+           : keys_are_substrings(&rows->keys) ? WEFT_KEYED
+                                              : WEFT_HASHED;
 }
 
 bool files_are_checked(const struct rows_options *options)

@@ -56,7 +56,7 @@ static void set_line_limit(struct files *f)
 
     if (f->resume.is_verifying && !f->options->rows.skips_long) {
         *line_max = SHUFFLE_BODY_MAX;
-    } else if (committed_max != 0 && (files_is_passing(f) || f->sinks == NULL)) {
+    } else if (committed_max != 0 && (files_is_skipping(f) || f->sinks == NULL)) {
         *line_max = committed_max;
     } else if (!f->options->rows.is_raw) {
         *line_max = weft_source_record_max(f->source);
@@ -91,7 +91,7 @@ static int verify(struct files *f, struct error *err)
     case RESUME_MATCHES:
         break;
     }
-    f->passed = f->resume.committed_records;
+    f->committed_skipped = f->resume.committed_records;
     set_line_limit(f);
     add_bytes(f, f->withheld_bytes, false);
     return 0;
@@ -108,7 +108,7 @@ static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
         return;
     }
     resume_advance(&f->resume, &f->rows.input, end);
-    if (is_boundary && !files_is_passing(f) && f->sinks != NULL) {
+    if (is_boundary && !files_is_skipping(f) && f->sinks != NULL) {
         source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, memory));
     }
 }
@@ -159,7 +159,7 @@ static int open_spooled(struct files *f, struct error *err)
 
     f->next = 1;
     f->is_idle = rc != 1;
-    f->before = f->passed + f->records;
+    f->records_before_file = f->committed_skipped + f->records;
     if (rc == 1) {
         begin_file(f, spool->shown);
     }
@@ -229,8 +229,9 @@ static int reject_file(struct files *f, int rc)
 {
     struct spool *spool = f->options->spool;
 
-    if (spool != NULL && (f->passed + f->records > f->before || !spool_return(spool))) {
-        f->kept = spool->file;
+    if (spool != NULL && (f->committed_skipped + f->records > f->records_before_file ||
+                                 !spool_restore_name(spool))) {
+        f->kept_path = spool->file;
     }
     return rc;
 }
@@ -404,8 +405,8 @@ static int send_next(struct files *f, struct error *err)
         take_header(f, row.record.body);
     } else if (status == ROWS_RECORD && f->resume.is_verifying) {
         resume_count(&f->resume, row.record.body.size);
-    } else if (status == ROWS_RECORD && files_is_passing(f)) {
-        f->passed++;
+    } else if (status == ROWS_RECORD && files_is_skipping(f)) {
+        f->committed_skipped++;
         set_line_limit(f);
     } else if (status == ROWS_RECORD) {
         rc = send_row(f, &row, f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0, err);
@@ -425,20 +426,23 @@ static int end_of_input(struct files *f, struct error *err)
     if (f->resume.is_verifying) {
         return verify(f, err); /* It fails, because the input is too short. */
     }
-    if (f->passed < f->committed) {
+    if (f->committed_skipped < f->committed) {
         struct error reason;
 
         (void)error_set(&reason, 0, "it has %s records, and %s were committed",
-                format_count(f->passed, counts[0]), format_count(f->committed, counts[1]));
+                format_count(f->committed_skipped, counts[0]),
+                format_count(f->committed, counts[1]));
         return refuse_input(f, reason.text, err);
     }
-    rc = rows_check_end(&f->rows, f->passed + f->records - f->headers, err);
+    rc = rows_check_end(&f->rows, f->committed_skipped + f->records - f->headers, err);
     return rc == 0 ? 1 : rc;
 }
 
 static int next_spooled(struct files *f, struct error *err)
 {
-    int rc = f->is_idle ? 0 : spool_end(f->options->spool, f->passed + f->records - f->before, err);
+    int rc = f->is_idle ? 0
+                        : spool_end(f->options->spool,
+                                  f->committed_skipped + f->records - f->records_before_file, err);
 
     if (atomic_load(&f->options->spool->has_failed)) {
         return error_set(err, ERR_IO, "the pipe stopped before the end of its input");
@@ -461,7 +465,7 @@ static int next_input(struct files *f, struct error *err)
 /* Committed records are only skipped, so reading them does not have to wait for a sink. */
 static bool can_process_row(const struct files *f)
 {
-    return files_is_passing(f) || weft_source_is_ready(f->source);
+    return files_is_skipping(f) || weft_source_is_ready(f->source);
 }
 
 /* Without a position, only the sinks can tell which lines --skip-long has left out. If the next
@@ -476,7 +480,7 @@ static bool needs_line_limit(const struct files *f)
            input_unread(&f->rows.input).size > RESUME_SHORT_BYTES;
 }
 
-int files_pass(struct files *f, uint64_t committed, struct error *err)
+int files_skip_committed(struct files *f, uint64_t committed, struct error *err)
 {
     int rc = open_first(f, committed, err);
 
@@ -486,7 +490,7 @@ int files_pass(struct files *f, uint64_t committed, struct error *err)
     if (needs_line_limit(f)) {
         f->needs_input = false;
     }
-    if (rc != 0 || files_is_passing(f) || input_unread(&f->rows.input).size > 0) {
+    if (rc != 0 || files_is_skipping(f) || input_unread(&f->rows.input).size > 0) {
         return rc;
     }
     /* The remaining files may be empty, which only reading them can show. */
@@ -513,7 +517,7 @@ int files_send(struct files *f, struct error *err)
             continue;
         }
         if (f->format == WEFT_WHOLE && f->rows.lines_to_skip == 0 && !sends_one &&
-                !files_is_passing(f)) {
+                !files_is_skipping(f)) {
             send_lines(f);
         }
         if (can_process_row(f)) {

@@ -22,7 +22,7 @@ struct files {
     /* The number of records at the beginning of the input that are already committed. */
     uint64_t committed;
     /* How many of the committed records have been read and skipped. */
-    uint64_t passed;
+    uint64_t committed_skipped;
     /* Positions are computed for a named source that reads files, not a spool. */
     bool has_positions;
     struct resume resume;
@@ -32,9 +32,9 @@ struct files {
     bool is_inside_line;
     /* The first file of a named source whose last line has no line feed, or NULL. */
     const char *unterminated;
-    uint64_t before; /* records that were read before this file of the spool */
+    uint64_t records_before_file; /* records that were read before this file of the spool */
     /* The path of a spool file that is kept because it contains an error, or NULL. */
-    const char *kept;
+    const char *kept_path;
     size_t next; /* the index of the next file to open */
     int fd; /* The current file, or -1 if none is open. */
     struct input_file file; /* reads and decompresses `fd` */
@@ -51,12 +51,12 @@ int files_begin(struct files *f, struct bytes sinks, struct error *err);
 
 /* Skips the records that are already committed under the source's name. Call this before
  * files_begin. Returns 1 if the input has no other records, 0 if it may have, or an error. */
-int files_pass(struct files *f, uint64_t committed, struct error *err);
+int files_skip_committed(struct files *f, uint64_t committed, struct error *err);
 
 /* True until all committed records have been verified and skipped. */
-static inline bool files_is_passing(const struct files *f)
+static inline bool files_is_skipping(const struct files *f)
 {
-    return f->passed < f->committed || f->resume.is_verifying;
+    return f->committed_skipped < f->committed || f->resume.is_verifying;
 }
 
 /* Reports that the source's first `records` records are committed. */

@@ -33,10 +33,10 @@ struct recv {
     bool has_other_columns; /* a source had another header */
     char *header; /* the latest CSV header, or NULL */
     bool is_attached; /* the node has answered */
-    int flags; /* RECV_LEFT_OUT, RECV_IS_OVER */
+    int flags; /* RECV_LEFT_OUT, RECV_INPUT_ENDED */
     uint64_t deadline_ms;
     uint64_t rotation_due_ms; /* the next check of the output directory */
-    uint64_t still_ms; /* the time since which the output has not been read, or 0 */
+    uint64_t stalled_since_ms; /* the time since which the output has not been read, or 0 */
     struct error waiting; /* the node's reason for a wait */
     char *messages[RECV_MESSAGES_MAX]; /* printed after all output */
     size_t messages_count; /* This also counts the messages that were not kept. */
@@ -46,7 +46,7 @@ struct recv {
 /* --- messages --- */
 
 /* Keeps an error message until all output is written. */
-static void keep_message(struct recv *r, struct bytes text)
+static void defer_error(struct recv *r, struct bytes text)
 {
     if (r->messages_count < RECV_MESSAGES_MAX) {
         char *copy = xcalloc(1, text.size + 1);
@@ -59,16 +59,16 @@ static void keep_message(struct recv *r, struct bytes text)
 }
 
 /* Keeps an error message, and writes the remaining records. */
-static void finish_with(struct recv *r, struct bytes text)
+static void fail_after_output(struct recv *r, struct bytes text)
 {
-    keep_message(r, text);
+    defer_error(r, text);
     r->state = FINISHING;
 }
 
 /* Keeps an error message, and stops without writing the remaining records. */
-static void end_with(struct recv *r, struct bytes text)
+static void fail_now(struct recv *r, struct bytes text)
 {
-    keep_message(r, text);
+    defer_error(r, text);
     r->state = ENDED;
 }
 
@@ -79,7 +79,7 @@ static void report_loss(struct recv *r, const char *text)
         progress_clear(&r->progress);
         r->exit = cmd_fail(CLI_EXIT_NO, "%s", text);
     } else {
-        keep_message(r, bytes_text(text));
+        defer_error(r, bytes_text(text));
     }
 }
 
@@ -87,7 +87,7 @@ static void report_loss(struct recv *r, const char *text)
 
 static struct settle *settle_of(const struct recv *r)
 {
-    return &r->options->committer->life.settle;
+    return &r->options->committer->lifecycle.settle;
 }
 
 /* Files accept a write of any size, so no record waits. */
@@ -99,7 +99,7 @@ static void write_files(struct recv *r)
     while (output_fill(&r->output),
             (b = output_pending(&r->output)).size > 0 || output_has_records(&r->output)) {
         if (b.size > 0 && commit_files_write(r->files, b, &err) != 0) {
-            end_with(r, bytes_text(err.text));
+            fail_now(r, bytes_text(err.text));
             return;
         }
         output_written(&r->output, b.size);
@@ -108,12 +108,12 @@ static void write_files(struct recv *r)
 
 /* Applies a mark or an outcome to the files. Returns false after an error, in which case the mark
  * is not confirmed. */
-static bool settle_files_at(struct recv *r, const struct weft_event *event)
+static bool apply_event_to_files(struct recv *r, const struct weft_event *event)
 {
     struct error err;
 
     if (committer_on_event(r->options->committer, event, &err) != 0) {
-        end_with(r, bytes_text(err.text));
+        fail_now(r, bytes_text(err.text));
         return false;
     }
     return true;
@@ -140,7 +140,7 @@ static void follow_rotation(struct recv *r)
     if (now_ms >= r->rotation_due_ms && sink_dir_has_open_files(dir)) {
         r->rotation_due_ms = now_ms + RECV_ROTATION_MS;
         if (sink_dir_follow(dir, &err) != 0) {
-            end_with(r, bytes_text(err.text));
+            fail_now(r, bytes_text(err.text));
         }
     }
     if (dir->rotation.text[0] != '\0') {
@@ -160,7 +160,7 @@ static void settle_if_due(struct recv *r)
         return;
     }
     if (committer_settle(r->options->committer, &err) != 0) {
-        end_with(r, bytes_text(err.text));
+        fail_now(r, bytes_text(err.text));
     }
     report_lost_file(r);
 }
@@ -260,7 +260,7 @@ static void on_outcome(
         struct recv *r, const struct weft_event *event, enum shuffle_outcome_code outcome)
 {
     if (r->files != NULL) {
-        (void)settle_files_at(r, event);
+        (void)apply_event_to_files(r, event);
     }
     if (r->options->shows_marks && r->state != ENDED) {
         show_outcome(r, event, outcome);
@@ -292,7 +292,7 @@ static int on_sink_event(void *context, const struct weft_event *event)
         on_first_source(r);
         break;
     case WEFT_MARK:
-        return r->files == NULL || settle_files_at(r, event) ? 0 : 1;
+        return r->files == NULL || apply_event_to_files(r, event) ? 0 : 1;
     case WEFT_COMMITTED:
         on_outcome(r, event, SHUFFLE_OUTCOME_COMMITTED);
         break;
@@ -327,16 +327,16 @@ static int on_sink_event(void *context, const struct weft_event *event)
 static void on_end_of_input(struct recv *r)
 {
     if (r->files != NULL && !commit_files_is_settled(&r->files->files)) {
-        end_with(r, bytes_text("the node ended the input before the last records were committed"));
+        fail_now(r, bytes_text("the node ended the input before the last records were committed"));
         return;
     }
-    r->flags |= r->files != NULL ? RECV_IS_OVER : 0;
+    r->flags |= r->files != NULL ? RECV_INPUT_ENDED : 0;
     r->state = FINISHING;
 }
 
 /* Returns true if more records can be taken, which requires that the previous frame has been
  * copied. */
-static bool is_listening(const struct recv *r)
+static bool can_take_records(const struct recv *r)
 {
     return (r->state == WAITING || r->state == RUNNING) && !output_has_frame(&r->output);
 }
@@ -349,8 +349,9 @@ static void fill_output(struct recv *r)
         output_fill(&r->output);
     }
     if (r->output.is_malformed && r->state == RUNNING) {
-        finish_with(r, bytes_text("the node sent a truncated record; are the node and this command "
-                                  "of the same version?"));
+        fail_after_output(
+                r, bytes_text("the node sent a truncated record; are the node and this command "
+                              "of the same version?"));
     }
 }
 
@@ -361,7 +362,7 @@ static void take_records(struct recv *r)
     int rc = WEFT_OK;
 
     fill_output(r);
-    while (rc == WEFT_OK && is_listening(r)) {
+    while (rc == WEFT_OK && can_take_records(r)) {
         rc = weft_sink_take(r->sink, &records, &size);
         if (rc == WEFT_OK) {
             output_take(&r->output, bytes_of(records, size));
@@ -371,7 +372,7 @@ static void take_records(struct recv *r)
     if (rc == WEFT_END) {
         on_end_of_input(r);
     } else if (rc == WEFT_ERROR && r->state != ENDED) {
-        finish_with(r, bytes_text(weft_sink_error(r->sink)));
+        fail_after_output(r, bytes_text(weft_sink_error(r->sink)));
     }
 }
 
@@ -395,7 +396,7 @@ static void on_write_failed(struct recv *r, int reason)
         return;
     }
     (void)error_set(&err, ERR_IO, "cannot write to standard output: %s", strerror(reason));
-    end_with(r, bytes_text(err.text));
+    fail_now(r, bytes_text(err.text));
 }
 
 /* Writes some output. Call this when poll reports that the output is writable. */
@@ -405,9 +406,9 @@ static void write_some(struct recv *r)
 
     if (written >= 0) {
         output_written(&r->output, (size_t)written);
-        if (written > 0 && r->still_ms != 0) {
+        if (written > 0 && r->stalled_since_ms != 0) {
             progress_report_resumed(&r->progress, r->options->stage);
-            r->still_ms = 0;
+            r->stalled_since_ms = 0;
         }
     } else if (errno != EINTR && errno != EAGAIN) {
         on_write_failed(r, errno);
@@ -428,7 +429,7 @@ static void on_deadline(struct recv *r)
         (void)error_set(&err, ERR_NOT_FOUND, "timed out before any source of %s started%s%s",
                 r->options->stage, r->waiting.text[0] == '\0' ? "" : ": ", r->waiting.text);
     }
-    end_with(r, bytes_text(err.text));
+    fail_now(r, bytes_text(err.text));
     r->exit = CLI_EXIT_TIMED_OUT;
 }
 
@@ -461,8 +462,9 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
             r->rotation_due_ms < until_ms) {
         until_ms = r->rotation_due_ms;
     }
-    if (r->still_ms != 0 && !r->progress.is_reported && r->still_ms + RECV_STILL_MS < until_ms) {
-        until_ms = r->still_ms + RECV_STILL_MS;
+    if (r->stalled_since_ms != 0 && !r->progress.is_reported &&
+            r->stalled_since_ms + RECV_STALLED_MS < until_ms) {
+        until_ms = r->stalled_since_ms + RECV_STALLED_MS;
     }
 
     watched_fds(r, fds);
@@ -472,7 +474,7 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
     }
     weft_sink_flush(r->sink);
     watched_fds(r, fds);
-    return poll(fds, WATCHED, progress_left_ms(&r->progress, client_left_ms(until_ms)));
+    return poll(fds, WATCHED, progress_left_ms(&r->progress, client_remaining_ms(until_ms)));
 }
 
 static void wait_and_act(struct recv *r)
@@ -492,7 +494,7 @@ static void wait_and_act(struct recv *r)
     } else if (reader != 0) {
         on_write_failed(r, (reader & POLLNVAL) != 0 ? EBADF : EPIPE);
     }
-    if (r->state == WAITING && client_left_ms(r->deadline_ms) == 0) {
+    if (r->state == WAITING && client_remaining_ms(r->deadline_ms) == 0) {
         on_deadline(r);
     }
 }
@@ -501,10 +503,10 @@ static void wait_and_act(struct recv *r)
 static void check_reader(struct recv *r, uint64_t now_ms)
 {
     if (r->progress.has_line || output_pending(&r->output).size == 0) {
-        r->still_ms = 0;
-    } else if (r->still_ms == 0) {
-        r->still_ms = now_ms;
-    } else if (now_ms >= r->still_ms + RECV_STILL_MS) {
+        r->stalled_since_ms = 0;
+    } else if (r->stalled_since_ms == 0) {
+        r->stalled_since_ms = now_ms;
+    } else if (now_ms >= r->stalled_since_ms + RECV_STALLED_MS) {
         progress_stall(&r->progress, "waiting for the program that reads standard output");
     }
 }
@@ -549,7 +551,7 @@ static void receive_all(struct recv *r)
 }
 
 /* Sends the last frames, for at most a second. */
-static void send_the_rest(struct recv *r)
+static void flush_final_frames(struct recv *r)
 {
     uint64_t deadline_ms = client_now_ms() + 1000;
     struct weft_poll node;
@@ -557,10 +559,10 @@ static void send_the_rest(struct recv *r)
     acknowledge(r);
     weft_sink_flush(r->sink);
     while ((node = weft_sink_poll(r->sink), (node.events & POLLOUT) != 0) &&
-            client_left_ms(deadline_ms) > 0) {
+            client_remaining_ms(deadline_ms) > 0) {
         struct pollfd fd = {node.fd, POLLOUT, 0};
 
-        (void)poll(&fd, 1, client_left_ms(deadline_ms));
+        (void)poll(&fd, 1, client_remaining_ms(deadline_ms));
         weft_sink_flush(r->sink);
     }
 }
@@ -590,7 +592,7 @@ static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
             .number = options->number,
     };
 
-    if (c != NULL && c->life.node.can_share) {
+    if (c != NULL && c->lifecycle.node.can_share) {
         sink.kind = SINK_SHARED;
     } else if (options->workers > 1) {
         sink.kind = SINK_FIXED_WORKER;
@@ -608,7 +610,7 @@ int recv_run(int fd, const struct recv_options *options)
     struct recv r = {
             .options = options,
             .sink = attach_sink(fd, options),
-            .files = options->committer != NULL ? options->committer->own : NULL,
+            .files = options->committer != NULL ? options->committer->own_files : NULL,
             .out = {.fd = -1},
             .deadline_ms = options->deadline_ms,
     };
@@ -624,7 +626,7 @@ int recv_run(int fd, const struct recv_options *options)
         report_lost_file(&r);
     }
     receive_all(&r);
-    send_the_rest(&r);
+    flush_final_frames(&r);
     progress_clear(&r.progress);
     print_messages(&r);
     for (size_t i = 0; i < RECV_MESSAGES_MAX; i++) {

@@ -20,10 +20,10 @@
 enum {
     /* The most error messages that are kept. Further messages are only counted. */
     RECV_MESSAGES_MAX = 64,
-    RECV_STILL_MS = 10000, /* how long the output may go unread before a message is printed */
+    RECV_STALLED_MS = 10000, /* how long the output may go unread before a message is printed */
     RECV_ROTATION_MS = 500, /* The time between two checks of the output directory's path. */
-    RECV_LEFT_OUT = 1 << 8, /* This and RECV_IS_OVER are flags in the result of recv_run. */
-    RECV_IS_OVER = 1 << 9,
+    RECV_LEFT_OUT = 1 << 8, /* This and RECV_INPUT_ENDED are flags in the result of recv_run. */
+    RECV_INPUT_ENDED = 1 << 9,
 };
 
 struct cli;
@@ -43,9 +43,9 @@ struct recv_options {
 
 /* Attaches a sink on a connected socket, writes all records, and closes the socket. Returns the
  * exit code, and has printed the reason if that is not 0. With `committer`, the result may include
- * one of two flags. RECV_IS_OVER means that the input has ended. RECV_LEFT_OUT means that the node
- * sends the uncommitted records to other sinks, so this sink should settle its files and attach
- * again. */
+ * one of two flags. RECV_INPUT_ENDED means that the input has ended. RECV_LEFT_OUT means that the
+ * node sends the uncommitted records to other sinks, so this sink should settle its files and
+ * attach again. */
 int recv_run(int fd, const struct recv_options *options);
 
 /* The command `weft recv`. With --commit-to, it drives the life cycle of

@@ -78,8 +78,8 @@ static void report_skipping(struct send *s)
     char count[FORMAT_TEXT_BYTES];
     struct error doubt = {""};
 
-    if (s->has_reported_skipping || f->committed == 0 || files_is_passing(f) ||
-            (spool != NULL && spool->is_of_pipe)) {
+    if (s->has_reported_skipping || f->committed == 0 || files_is_skipping(f) ||
+            (spool != NULL && spool->is_pipe_output)) {
         return;
     }
     s->has_reported_skipping = true;
@@ -98,7 +98,7 @@ static void report_skipping(struct send *s)
 
 /* Skips the committed records of a named source while it waits for sinks. The source needs no sink
  * if its whole input is committed and it has ended before. */
-static void pass_files(struct send *s)
+static void skip_committed(struct send *s)
 {
     uint64_t committed;
     int rc;
@@ -112,7 +112,7 @@ static void pass_files(struct send *s)
     if (s->state != WAITING) {
         return;
     }
-    rc = files_pass(&s->files, committed, &s->failure);
+    rc = files_skip_committed(&s->files, committed, &s->failure);
     if (rc < 0 || (rc == 1 && weft_source_has_ended(s->source))) {
         s->exit = rc < 0 ? CLI_EXIT_NO : CLI_EXIT_DONE;
         s->state = ENDED;
@@ -150,7 +150,7 @@ static void end_with_error(struct send *s, int exit, const char *format, ...)
 
 /* Finishes what give_up began; the reason is already in `failure`. The node stops reading from a
  * source whose sink is slow, so it may not have answered in time. */
-static void end_given_up(struct send *s)
+static void finish_giving_up(struct send *s)
 {
     uint64_t records = s->files.records;
     size_t used = strlen(s->failure.text);
@@ -207,7 +207,7 @@ static void on_start(struct send *s, const char *sinks)
 
 static void on_report(struct send *s, const char *json)
 {
-    if (answer_fits(bytes_text(json), "node")) {
+    if (answer_has_field(bytes_text(json), "node")) {
         free(s->summary);
         s->summary = xcalloc(1, strlen(json) + 1);
         (void)strcpy(s->summary, json);
@@ -289,7 +289,7 @@ static void advance(struct send *s)
         }
         s->state = ENDED;
     } else if (rc == WEFT_ERROR && s->state == GIVING_UP) {
-        end_given_up(s);
+        finish_giving_up(s);
     } else if (rc == WEFT_ERROR) {
         end_failed(s);
     } else if (s->has_event_error) {
@@ -303,7 +303,7 @@ static void advance(struct send *s)
 static void on_deadline(struct send *s)
 {
     if (s->state == GIVING_UP) {
-        end_given_up(s);
+        finish_giving_up(s);
         return;
     }
     end_with_error(s, CLI_EXIT_TIMED_OUT, "timed out before anything was sent: %s",
@@ -326,7 +326,7 @@ static void on_stop(struct send *s)
     (void)error_set(&s->failure, ERR_IO, "interrupted");
     give_up(s, CLI_EXIT_SIGNAL + (int)signal.ssi_signo);
     if (!has_begun) {
-        end_given_up(s);
+        finish_giving_up(s);
     }
 }
 
@@ -351,7 +351,7 @@ static int wait_ms(const struct send *s)
 {
     bool can_send = s->state == SENDING && !wants_input(s) && !s->files.is_idle &&
                     weft_source_is_ready(s->source);
-    int left_ms = progress_left_ms(&s->progress, client_left_ms(s->deadline_ms));
+    int left_ms = progress_left_ms(&s->progress, client_remaining_ms(s->deadline_ms));
 
     return can_send || has_pending_input(s) ? 0
            : s->files.is_idle               ? spool_wait_ms(s->options->files.spool, left_ms)
@@ -374,12 +374,12 @@ static void wait_and_act(struct send *s)
         on_stop(s);
     }
     if (fds[1].revents != 0 && s->files.is_idle) {
-        spool_woken(s->options->files.spool);
+        spool_clear_wake(s->options->files.spool);
     } else if ((fds[1].revents != 0 || has_pending_input(s)) && wants_input(s) &&
                files_read(&s->files, &s->failure) != 0) {
         give_up(s, CLI_EXIT_NO);
     }
-    if (s->state != ENDED && client_left_ms(s->deadline_ms) == 0) {
+    if (s->state != ENDED && client_remaining_ms(s->deadline_ms) == 0) {
         on_deadline(s);
     }
 }
@@ -509,7 +509,7 @@ static void print_remedy(const struct send *s)
 {
     const struct files_options *files = &s->options->files;
 
-    if (files->spool != NULL && files->spool->is_of_pipe) {
+    if (files->spool != NULL && files->spool->is_pipe_output) {
         bool needs_header = files->rows.keys.kind != KEYS_JSON && files->rows.keys.name != NULL;
 
         (void)cmd_fail(0,
@@ -520,7 +520,7 @@ static void print_remedy(const struct send *s)
     }
     (void)cmd_fail(0,
             "correct %s without changing the lines before the error, and run the command again",
-            s->files.kept);
+            s->files.kept_path);
 }
 
 static void print_end(const struct send *s)
@@ -535,7 +535,7 @@ static void print_end(const struct send *s)
     }
     if (s->failure.text[0] != '\0') {
         (void)cmd_fail(s->exit, "%s", s->failure.text);
-        if (s->files.kept != NULL) {
+        if (s->files.kept_path != NULL) {
             print_remedy(s);
         }
         return;
@@ -566,7 +566,7 @@ int send_run(int fd, const struct send_options *options)
 
     files_init(&s.files, &options->files);
     progress_init(&s.progress, options->shows_progress, files_include_terminal(&options->files));
-    if (options->files.spool != NULL && !options->files.spool->is_of_pipe) {
+    if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {
         options->files.spool->report =
                 (struct spool_report){.print = print_spool_message, .context = &s};
     }
@@ -579,7 +579,7 @@ int send_run(int fd, const struct send_options *options)
         bool was_waiting = s.state == WAITING;
 
         if (was_waiting) {
-            pass_files(&s);
+            skip_committed(&s);
         } else if (s.state == SENDING) {
             send_files(&s);
         }
@@ -628,7 +628,7 @@ static struct keys_options keys_of(const struct cli_value *flag)
     }
     if (flag[CLI_JSON].given) {
         keys.name = flag[CLI_JSON].text;
-    } else if (cli_is_numbers(field)) {
+    } else if (cli_is_number_list(field)) {
         keys.numbers = field->text;
     } else if (field->number == 0) {
         keys.name = field->text;

@@ -5,7 +5,7 @@
 
 static void warn_of_keyless(const struct files *f)
 {
-    const struct rows_doubt *missing = &f->rows.keyless;
+    const struct rows_warning *missing = &f->rows.keyless;
     char name[ROWS_FIELD_BYTES];
     char keyless[FORMAT_TEXT_BYTES];
     char lines[FORMAT_TEXT_BYTES];
@@ -14,11 +14,11 @@ static void warn_of_keyless(const struct files *f)
             "%s of %s lines have no field %s, so they were all sent to one sink with an empty key; "
             "the first is line %llu of %s",
             format_count(missing->count, keyless),
-            format_count(f->passed + f->records - f->headers, lines), rows_field(&f->rows, name),
-            (unsigned long long)missing->line, missing->file);
+            format_count(f->committed_skipped + f->records - f->headers, lines),
+            rows_field(&f->rows, name), (unsigned long long)missing->line, missing->file);
 }
 
-static void warn_of_odd(const struct rows_doubt *odd)
+static void warn_of_irregular(const struct rows_warning *odd)
 {
     char lines[FORMAT_TEXT_BYTES];
 
@@ -29,7 +29,7 @@ static void warn_of_odd(const struct rows_doubt *odd)
             (unsigned long long)odd->line, odd->file);
 }
 
-static void warn_of_foreign(const struct rows *rows)
+static void warn_of_bad_encoding(const struct rows *rows)
 {
     (void)cmd_fail(0,
             rows->is_decomposed
@@ -38,10 +38,10 @@ static void warn_of_foreign(const struct rows *rows)
                       "file"
                     : "line %llu of %s is not UTF-8, so its key differs from the same text in "
                       "UTF-8; iconv converts the file, for example from WINDOWS-1252",
-            (unsigned long long)rows->foreign.line, rows->foreign.file);
+            (unsigned long long)rows->bad_encoding.line, rows->bad_encoding.file);
 }
 
-static void warn_of_quoted(const struct rows_doubt *quoted)
+static void warn_of_quoted(const struct rows_warning *quoted)
 {
     (void)cmd_fail(0,
             "line %llu of %s has a delimiter inside quotes, before or in the key field; lines are "
@@ -49,7 +49,7 @@ static void warn_of_quoted(const struct rows_doubt *quoted)
             (unsigned long long)quoted->line, quoted->file);
 }
 
-static void warn_of_mixed(const struct rows_doubt *mixed)
+static void warn_of_reordered(const struct rows_warning *mixed)
 {
     (void)cmd_fail(0,
             "%s begins with the same fields as the first file, in a different order; if these "
@@ -82,16 +82,16 @@ void warnings_print(const struct files *f)
         (void)cmd_fail(
                 0, "the header is larger than 64 KiB, so it is not written to the committed files");
     }
-    if (f->rows.foreign.count > 0) {
-        warn_of_foreign(&f->rows);
+    if (f->rows.bad_encoding.count > 0) {
+        warn_of_bad_encoding(&f->rows);
     }
     if (f->rows.quoted.count > 0) {
         warn_of_quoted(&f->rows.quoted);
     }
-    if (f->rows.mixed.count > 0) {
-        warn_of_mixed(&f->rows.mixed);
+    if (f->rows.reordered.count > 0) {
+        warn_of_reordered(&f->rows.reordered);
     }
-    if (f->rows.odd.count > 0) {
-        warn_of_odd(&f->rows.odd);
+    if (f->rows.irregular.count > 0) {
+        warn_of_irregular(&f->rows.irregular);
     }
 }

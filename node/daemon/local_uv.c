@@ -314,7 +314,7 @@ static int bind_path(
                 "cannot create the local socket \"%s\" (%s); set node.socket to another path",
                 self->path, strerror(errno));
     }
-    code = socket_path_give(self->path, group, err);
+    code = socket_path_set_group(self->path, group, err);
     if (code == 0 && (chmod(self->path, group == SOCKET_GROUP_NONE ? 0600 : 0660) != 0 ||
                              lstat(self->path, &st) != 0 || listen(fd, BACKLOG) != 0)) {
         code = error_set(err, ERR_IO, "cannot listen at \"%s\": %s", self->path, strerror(errno));

@@ -242,7 +242,7 @@ static int start_local(struct process *p, struct error *err)
     int code = local_uv_init(&p->local_uv, &p->loop, &p->node, &options, err);
 
     if (code == 0 && p->socket_group != SOCKET_GROUP_NONE &&
-            !socket_path_is_open(p->socket, p->socket_group)) {
+            !socket_path_group_can_search(p->socket, p->socket_group)) {
         log_line(&p->log, LOG_WARN,
                 "members of node.socket_group \"%s\" cannot reach %s, because they may not enter "
                 "its directory; give them access, or set node.socket to another path",

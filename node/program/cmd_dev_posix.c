@@ -202,7 +202,7 @@ static bool sees_all_members(const struct dev *d, unsigned node)
         return false;
     }
     client_call(&client, &request);
-    if (client_answer_whole(&client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
+    if (client_wait_full_answer(&client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
             (out = fmemopen(missing, sizeof(missing), "w")) != NULL) {
         sees_all = !show_missing(answer.json, d->cluster.nodes_count, out);
         (void)fclose(out);

@@ -57,7 +57,7 @@ int main(int argc, char **argv)
     struct cli cli;
 
     buffer_stderr_by_line();
-    cmd_hold_closed_files();
+    cmd_fill_closed_stdio();
     if (argc <= 1) {
         cli_help(&(struct cli){0}, stdout);
         return cmd_finish(CLI_EXIT_USAGE);
@@ -75,7 +75,7 @@ int main(int argc, char **argv)
     if (cli.flag[CLI_PROGRAM_VERSION].given) {
         return cmd_version(&cli);
     }
-    cmd_end_by_signals();
+    cmd_exit_on_signals();
     if (is_client(cli.verb)) {
         settings_await_node(&cli);
     }

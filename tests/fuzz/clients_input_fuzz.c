@@ -83,7 +83,8 @@ static void read_all(struct result *result, size_t line_max, bool is_csv, struct
         input_end(&in);
         take(&in, result, by_line);
     }
-    result->line = result->last == INPUT_CUT && is_csv ? input_quote_line(&in) : input_line(&in);
+    result->line =
+            result->last == INPUT_TRUNCATED && is_csv ? input_quote_line(&in) : input_line(&in);
     input_close(&in);
 }
 

@@ -39,7 +39,7 @@ static void add_record(struct result *result, struct keys *keys, const struct in
         assert(status < KEYS_MISSING || key.size == 0);
         writer_put(&result->w, key);
     }
-    if (status == KEYS_NO_OBJECT) {
+    if (status == KEYS_NOT_OBJECT) {
         struct bytes line = bytes_line(bytes_of(copy, record.size));
         struct error err;
 

@@ -352,7 +352,7 @@ int batch_files_record(struct batch_files *f, struct bytes *record, struct error
     return f->file_fd < 0 ? 0 : read_part(f, SHUFFLE_BODY_MAX, record, err);
 }
 
-void batch_files_repeat(struct batch_files *f)
+void batch_files_rewind(struct batch_files *f)
 {
     close_file(f);
     f->names_first = 0;
@@ -441,7 +441,8 @@ static int has_same_header(
     return is_same ? 1 : 0;
 }
 
-uint64_t batch_files_alike(const struct batch_files *f, uint64_t until, struct error *err)
+uint64_t batch_files_same_header_until(
+        const struct batch_files *f, uint64_t until, struct error *err)
 {
     uint64_t epoch = f->names[f->names_first - 1].epoch;
 

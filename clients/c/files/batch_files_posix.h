@@ -78,10 +78,11 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err);
 
 /* Returns the highest epoch, at most `until`, up to which all files have the same header as the
  * open file. Returns 0 after an error. */
-uint64_t batch_files_alike(const struct batch_files *f, uint64_t until, struct error *err);
+uint64_t batch_files_same_header_until(
+        const struct batch_files *f, uint64_t until, struct error *err);
 
 /* Rewinds to the first file that has not been removed. */
-void batch_files_repeat(struct batch_files *f);
+void batch_files_rewind(struct batch_files *f);
 
 /* Reads the next record of the open file, which is valid until the next call. Returns 1, or 0 at
  * the end of the file. */

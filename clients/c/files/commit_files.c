@@ -241,8 +241,7 @@ void commit_files_records(struct commit_files *f)
     }
 }
 
-int commit_files_mark(
-        struct commit_files *f, uint64_t checkpoint, uint64_t epoch, struct error *err)
+int commit_files_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, struct error *err)
 {
     begin_event(f);
     if (f->is_marked || epoch == 0) {
@@ -257,7 +256,7 @@ int commit_files_mark(
                 ", whose outcome is unknown or which another recv has open",
                 COMMIT_WAITING_MAX, f->earliest);
     }
-    f->marked.cut_id = checkpoint;
+    f->marked.cut_id = cut_id;
     f->marked.epoch = epoch;
     f->is_marked = true;
     if (f->has_current) {
@@ -284,23 +283,22 @@ static void resume(struct commit_files *f)
 }
 
 /* Leaves a committed segment for a later pass, which assigns final names in the right order. */
-static void leave(struct commit_files *f)
+static void defer_segment(struct commit_files *f)
 {
     add_file_step(f, COMMIT_LEAVE, &f->marked, NULL);
     f->waiting++;
 }
 
-void commit_files_outcome(
-        struct commit_files *f, uint64_t checkpoint, enum shuffle_outcome_code code)
+void commit_files_outcome(struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code)
 {
     begin_event(f);
-    if (!f->is_marked || checkpoint != f->marked.cut_id || code == SHUFFLE_OUTCOME_UNKNOWN) {
+    if (!f->is_marked || cut_id != f->marked.cut_id || code == SHUFFLE_OUTCOME_UNKNOWN) {
         return;
     }
     if (f->has_marked && code == SHUFFLE_OUTCOME_ABORTED) {
         resume(f);
     } else if (f->has_marked && f->earliest < f->marked.epoch) {
-        leave(f);
+        defer_segment(f);
     } else if (f->has_marked) {
         publish(f, &f->marked);
     }
@@ -351,7 +349,7 @@ void commit_files_settle(
     }
 }
 
-void commit_files_passed(struct commit_files *f, uint64_t earliest)
+void commit_files_end_pass(struct commit_files *f, uint64_t earliest)
 {
     f->earliest = earliest;
     if (earliest == UINT64_MAX) {
@@ -362,7 +360,7 @@ void commit_files_passed(struct commit_files *f, uint64_t earliest)
 /* --- headers --- */
 
 /* Returns the next significant byte of a header, or 0 at its end. */
-static char next_letter(const char **header)
+static char next_significant_byte(const char **header)
 {
     *header += strspn(*header, " \t\r\n\"\xEF\xBB\xBF");
     return **header == '\0' ? '\0' : *(*header)++;
@@ -372,7 +370,7 @@ bool commit_files_same_columns(const char *a, const char *b)
 {
     char letter;
 
-    while ((letter = next_letter(&a)) == next_letter(&b)) {
+    while ((letter = next_significant_byte(&a)) == next_significant_byte(&b)) {
         if (letter == '\0') {
             return true;
         }

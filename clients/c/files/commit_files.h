@@ -120,12 +120,10 @@ void commit_files_records(struct commit_files *f);
 /* Call this when all records before the MARK are written. Returns ERR_INVALID if the node violates
  * the protocol, because the previous mark has no outcome or the epoch is 0. Returns ERR_FULL if too
  * many segments wait for an earlier one. */
-int commit_files_mark(
-        struct commit_files *f, uint64_t checkpoint, uint64_t epoch, struct error *err);
+int commit_files_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, struct error *err);
 
 /* An outcome is ignored unless it is known and belongs to the latest mark. */
-void commit_files_outcome(
-        struct commit_files *f, uint64_t checkpoint, enum shuffle_outcome_code code);
+void commit_files_outcome(struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code);
 
 /* True if every record that was written has been committed. */
 bool commit_files_is_settled(const struct commit_files *f);
@@ -172,7 +170,7 @@ bool commit_files_same_columns(const char *a, const char *b);
 
 /* Call this at the end of a pass. `earliest` is the epoch of this node's first segment that the
  * pass could not settle, or UINT64_MAX. */
-void commit_files_passed(struct commit_files *f, uint64_t earliest);
+void commit_files_end_pass(struct commit_files *f, uint64_t earliest);
 
 /* --- steps --- */
 

@@ -27,7 +27,7 @@ void commit_files_release(struct commit_directory *d)
 /* --- headers --- */
 
 /* Moves the file's contents `by` bytes towards its end, beginning with the last bytes. */
-static int shift(int fd, size_t by)
+static int shift_contents(int fd, size_t by)
 {
     static const size_t PART_BYTES = 1 << 20;
     off_t left = lseek(fd, 0, SEEK_END);
@@ -56,7 +56,7 @@ static int put_header(struct commit_directory *d)
     if (size <= old || old > d->blank_bytes) {
         return 0;
     }
-    if (shift(d->current.fd, size - old) != 0 ||
+    if (shift_contents(d->current.fd, size - old) != 0 ||
             pwrite(d->current.fd, d->header.data, size, 0) != (ssize_t)size ||
             lseek(d->current.fd, 0, SEEK_END) < 0) {
         return -1;
@@ -114,7 +114,7 @@ static int resume_segment(struct commit_directory *d, const char *name, struct e
  * lost. */
 static int leave_segment(struct commit_directory *d, struct error *err)
 {
-    int rc = sink_dir_keep(d->dir, &d->marked, err);
+    int rc = sink_dir_restore(d->dir, &d->marked, err);
 
     sink_dir_release(&d->marked);
     return rc;

@@ -116,7 +116,7 @@ int sink_dir_rename(
 
 /* Ensures that the file is stored under its name among the unfinished files of an output
  * directory: moves a legacy file, and restores a deleted one. */
-int sink_dir_keep(struct sink_dir *dir, struct sink_file *file, struct error *err);
+int sink_dir_restore(struct sink_dir *dir, struct sink_file *file, struct error *err);
 
 /* Deletes and closes the file. */
 int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct error *err);

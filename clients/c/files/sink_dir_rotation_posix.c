@@ -268,7 +268,7 @@ int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error 
     return move_to_hidden(dir, -1, file, err);
 }
 
-int sink_dir_keep(struct sink_dir *dir, struct sink_file *file, struct error *err)
+int sink_dir_restore(struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
     int rc = sink_dir_refresh(dir, file, err);
 

@@ -12,7 +12,7 @@ struct lifecycle_options lifecycle_recv_options(void)
 struct lifecycle_options lifecycle_batch_options(uint32_t sources)
 {
     return (struct lifecycle_options){
-            .is_sole = true,
+            .is_single_reader = true,
             .has_runs = sources > 0,
             .skips_complete_run = true,
             .outlives_input = sources == 0,
@@ -31,7 +31,7 @@ void lifecycle_init(struct lifecycle *l, struct lifecycle_options options, const
             .step = LIFECYCLE_ASK_NODE,
             .refusal_deadline_ms = UINT64_MAX,
     };
-    settle_init(&l->settle, path, stage, files, options.is_sole);
+    settle_init(&l->settle, path, stage, files, options.is_single_reader);
 }
 
 /* --- waiting for the node --- */
@@ -103,7 +103,7 @@ static void wait_for_history(struct lifecycle *l, uint64_t now_ms)
 
 static const char *advice(const struct lifecycle *l)
 {
-    return l->options.is_sole
+    return l->options.is_single_reader
                    ? "so it has lost its commit history; start again with a new directory, and if "
                      "your program stores the last batch number, reset it"
                    : "so it has lost its commit history; start again with a new directory";
@@ -112,7 +112,7 @@ static const char *advice(const struct lifecycle *l)
 static void reject_lagging_cluster(struct lifecycle *l, uint64_t latest)
 {
     l->step = LIFECYCLE_FAILED;
-    if (l->options.is_sole) {
+    if (l->options.is_single_reader) {
         (void)error_set(&l->message, 0,
                 "batches up to %" PRIu64
                 " were already processed, but the cluster is only at epoch %" PRIu64 ", %s",
@@ -183,7 +183,7 @@ void lifecycle_node_answered(struct lifecycle *l, const struct outcome_node *nod
 {
     assert(l->step == LIFECYCLE_ASK_NODE);
     l->node = *node;
-    commit_files_init(l->settle.own, l->settle.stage, node->id, random);
+    commit_files_init(l->settle.own_files, l->settle.stage, node->id, random);
     settle_request_pass(&l->settle);
     if (node->has_decided) {
         l->step = LIFECYCLE_READ_DIRECTORY;

@@ -87,7 +87,7 @@ enum lifecycle_run {
 /* The options in which `weft recv` and batches differ. */
 struct lifecycle_options {
     /* A single program reads all files, and stores the latest epoch that it has read (settle.h). */
-    bool is_sole;
+    bool is_single_reader;
     /* The sink keeps run markers. Otherwise LIFECYCLE_BEGIN_RUN is omitted. */
     bool has_runs;
     /* The sink does not attach if its run is already complete. */

@@ -3,10 +3,13 @@
 #include <assert.h>
 #include <inttypes.h>
 
-void settle_init(struct settle *s, const char *path, struct bytes stage, struct commit_files *own,
-        bool is_sole)
+void settle_init(struct settle *s, const char *path, struct bytes stage,
+        struct commit_files *own_files, bool is_single_reader)
 {
-    *s = (struct settle){.path = path, .stage = stage, .own = own, .is_sole = is_sole};
+    *s = (struct settle){.path = path,
+            .stage = stage,
+            .own_files = own_files,
+            .is_single_reader = is_single_reader};
 }
 
 void settle_request_pass(struct settle *s)
@@ -21,7 +24,7 @@ bool settle_has_lost(const struct settle *s)
 
 /* --- finding the next file --- */
 
-static void list(struct settle *s)
+static void begin_listing(struct settle *s)
 {
     s->has_next = false;
     s->step = SETTLE_LIST;
@@ -37,20 +40,20 @@ void settle_start(struct settle *s, uint64_t now_ms)
     s->left = SETTLE_LEFT_NONE;
     s->earliest = UINT64_MAX;
     s->file = (struct commit_file){.epoch = 0};
-    list(s);
+    begin_listing(s);
 }
 
 void settle_stop(struct settle *s)
 {
     assert(s->step != SETTLE_IDLE);
-    commit_files_passed(s->own, s->earliest);
+    commit_files_end_pass(s->own_files, s->earliest);
     s->step = SETTLE_IDLE;
 }
 
 static bool precedes(
         const struct settle *s, const struct commit_file *a, const struct commit_file *b)
 {
-    return s->is_sole ? commit_files_is_earlier(a, b) : commit_files_precedes(a, b);
+    return s->is_single_reader ? commit_files_is_earlier(a, b) : commit_files_precedes(a, b);
 }
 
 void settle_offer(struct settle *s, const char *name)
@@ -73,8 +76,8 @@ void settle_listed(struct settle *s)
         return;
     }
     s->file = s->next;
-    if (commit_files_owns(s->own, &s->file)) {
-        list(s);
+    if (commit_files_owns(s->own_files, &s->file)) {
+        begin_listing(s);
     } else {
         s->step = SETTLE_LOCK;
     }
@@ -87,16 +90,16 @@ void settle_listed(struct settle *s)
  * same sink do. */
 static void skip_later_files(struct settle *s)
 {
-    if (s->is_sole) {
+    if (s->is_single_reader) {
         settle_stop(s);
         return;
     }
     s->file.epoch = UINT64_MAX;
     s->file.cut_id = UINT64_MAX;
-    list(s);
+    begin_listing(s);
 }
 
-static void leave(struct settle *s, enum settle_left reason)
+static void leave_unsettled(struct settle *s, enum settle_left reason)
 {
     s->reason = reason;
     s->step = SETTLE_LEAVE;
@@ -105,7 +108,8 @@ static void leave(struct settle *s, enum settle_left reason)
 /* This is also true for the file of another process that had the same number before. */
 static bool is_of_this_sink(const struct settle *s)
 {
-    return s->file.node == s->own->marked.node && s->file.worker == s->own->marked.worker;
+    return s->file.node == s->own_files->marked.node &&
+           s->file.worker == s->own_files->marked.worker;
 }
 
 void settle_locked(struct settle *s, enum settle_lock lock)
@@ -116,9 +120,9 @@ void settle_locked(struct settle *s, enum settle_lock lock)
     if (lock == SETTLE_LOCK_TAKEN) {
         s->step = is_marked ? SETTLE_ASK : SETTLE_REMOVE;
     } else if (lock == SETTLE_LOCK_GONE || !is_marked) {
-        list(s);
-    } else if (s->is_sole || is_of_this_sink(s)) {
-        leave(s, SETTLE_LEFT_BUSY);
+        begin_listing(s);
+    } else if (s->is_single_reader || is_of_this_sink(s)) {
+        leave_unsettled(s, SETTLE_LEFT_BUSY);
     } else {
         skip_later_files(s); /* The running sink that holds the lock settles them. */
     }
@@ -128,7 +132,7 @@ void settle_locked(struct settle *s, enum settle_lock lock)
  * read. */
 static int check_unread(const struct settle *s, uint64_t epoch, struct error *err)
 {
-    if (!s->is_sole || epoch > s->readable) {
+    if (!s->is_single_reader || epoch > s->readable) {
         return 0;
     }
     return error_set(err, ERR_INVALID,
@@ -146,8 +150,8 @@ static int on_forgotten(struct settle *s, struct error *err)
     char name[COMMIT_NAME_BYTES];
     char final_name[COMMIT_NAME_BYTES];
 
-    if (!s->is_sole) {
-        leave(s, SETTLE_LEFT_FORGOTTEN);
+    if (!s->is_single_reader) {
+        leave_unsettled(s, SETTLE_LEFT_FORGOTTEN);
         return 0;
     }
     if (s->file.epoch <= s->readable) {
@@ -173,7 +177,7 @@ int settle_answered(struct settle *s, enum outcome outcome, struct error *err)
         s->step = SETTLE_REMOVE;
         break;
     case OUTCOME_PENDING:
-        leave(s, SETTLE_LEFT_PENDING);
+        leave_unsettled(s, SETTLE_LEFT_PENDING);
         break;
     case OUTCOME_FORGOTTEN:
         return on_forgotten(s, err);
@@ -185,16 +189,18 @@ void settle_performed(struct settle *s, uint64_t now_ms)
 {
     assert(s->step == SETTLE_PUBLISH || s->step == SETTLE_REMOVE || s->step == SETTLE_LEAVE);
     if (s->step != SETTLE_LEAVE) {
-        list(s);
+        begin_listing(s);
         return;
     }
     s->left = s->reason;
     if (s->reason == SETTLE_LEFT_FORGOTTEN) {
-        list(s); /* No file waits for this one, because no later pass could settle it either. */
+        /* No file waits for this one, because no later pass could settle it either. */
+        begin_listing(s);
         return;
     }
     s->due_ms = now_ms + SETTLE_RETRY_MS;
-    if (s->file.epoch < s->earliest && (s->is_sole || s->file.node == s->own->marked.node)) {
+    if (s->file.epoch < s->earliest &&
+            (s->is_single_reader || s->file.node == s->own_files->marked.node)) {
         s->earliest = s->file.epoch;
     }
     skip_later_files(s);
@@ -204,22 +210,22 @@ void settle_performed(struct settle *s, uint64_t now_ms)
 
 void settle_set_worker(struct settle *s, uint64_t worker)
 {
-    commit_files_set_worker(s->own, worker);
+    commit_files_set_worker(s->own_files, worker);
     settle_request_pass(s);
 }
 
-int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t checkpoint,
+int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t cut_id,
         enum shuffle_outcome_code code, struct error *err)
 {
-    struct commit_files *own = s->own;
+    struct commit_files *own_files = s->own_files;
     bool is_committed = code == SHUFFLE_OUTCOME_COMMITTED;
 
-    if (is_committed && own->has_marked && checkpoint == own->marked.cut_id &&
+    if (is_committed && own_files->has_marked && cut_id == own_files->marked.cut_id &&
             check_unread(s, epoch, err) != 0) {
         return ERR_INVALID;
     }
-    commit_files_outcome(own, checkpoint, code);
-    if (is_committed && own->earliest != UINT64_MAX) {
+    commit_files_outcome(own_files, cut_id, code);
+    if (is_committed && own_files->earliest != UINT64_MAX) {
         settle_request_pass(s); /* All earlier epochs are now decided too. */
     }
     return 0;

@@ -58,13 +58,13 @@ enum settle_left {
 struct settle {
     const char *path; /* The directory, for messages; borrowed. */
     struct bytes stage; /* borrowed */
-    struct commit_files *own; /* The files that the sink is writing; borrowed. */
+    struct commit_files *own_files; /* The files that the sink is writing; borrowed. */
     /* One program reads all files in the order of their epochs, as with batches. A file then
      * waits for the earlier files of all nodes. It is an error if its outcome is forgotten, or if
      * it is committed with an epoch that the program may already have read. */
-    bool is_sole;
-    /* With `is_sole`, the program may have read the files up to this epoch. The driver advances
-     * it. */
+    bool is_single_reader;
+    /* With `is_single_reader`, the program may have read the files up to this epoch. The driver
+     * advances it. */
     uint64_t readable;
 
     enum settle_step step;
@@ -82,8 +82,8 @@ struct settle {
     uint64_t earliest;
 };
 
-void settle_init(struct settle *s, const char *path, struct bytes stage, struct commit_files *own,
-        bool is_sole);
+void settle_init(struct settle *s, const char *path, struct bytes stage,
+        struct commit_files *own_files, bool is_single_reader);
 
 /* Makes a pass due at once, because the directory may contain new unfinished files. */
 void settle_request_pass(struct settle *s);
@@ -100,8 +100,8 @@ void settle_offer(struct settle *s, const char *name);
 void settle_listed(struct settle *s);
 void settle_locked(struct settle *s, enum settle_lock lock);
 
-/* Reports the outcome of the file's epoch. Fails only with `is_sole`, if the program would skip the
- * file's records or read them twice. */
+/* Reports the outcome of the file's epoch. Fails only with `is_single_reader`, if the program would
+ * skip the file's records or read them twice. */
 int settle_answered(struct settle *s, enum outcome outcome, struct error *err);
 
 void settle_performed(struct settle *s, uint64_t now_ms);
@@ -114,7 +114,7 @@ void settle_stop(struct settle *s);
 /* The node has given the sink a number, so the sink inherits the files with that number. */
 void settle_set_worker(struct settle *s, uint64_t worker);
 
-/* Passes an outcome to commit_files_outcome, whose steps the driver performs next. With `is_sole`,
- * fails if the program may already have read the committed epoch. */
-int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t checkpoint,
+/* Passes an outcome to commit_files_outcome, whose steps the driver performs next. With
+ * `is_single_reader`, fails if the program may already have read the committed epoch. */
+int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t cut_id,
         enum shuffle_outcome_code code, struct error *err);

@@ -33,9 +33,9 @@ struct run {
     struct filter_outcome outcome; /* counts the input as it is buffered */
     bool has_exited;
     bool has_reported_lingering;
-    int to; /* The pipe to the program's standard input, or -1 once it is closed. */
+    int stdin_fd; /* The pipe to the program's standard input, or -1 once it is closed. */
     int unread_fd; /* the program's end of that pipe, which shows what it has not read */
-    int from; /* The pipe from the program's standard output, or -1 once it is closed. */
+    int stdout_fd; /* The pipe from the program's standard output, or -1 once it is closed. */
     char terminator; /* the byte that ends each record */
     char *input; /* the bytes from `start` to `end` have yet to be written */
     size_t start;
@@ -49,9 +49,9 @@ struct run {
 static struct run run_of(const struct filter *filter)
 {
     return (struct run){.filter = filter,
-            .to = -1,
+            .stdin_fd = -1,
             .unread_fd = -1,
-            .from = -1,
+            .stdout_fd = -1,
             .terminator = filter->cli->flag[CLI_NULL].given ? '\0' : '\n'};
 }
 
@@ -120,14 +120,14 @@ static int start_program(struct run *r, struct error *err)
                     .in_fd = in[0], .out_fd = out[1], .lock_fd = r->filter->out_fd});
     (void)close(out[1]);
     r->unread_fd = in[0];
-    r->to = in[1];
-    r->from = out[0];
-    (void)fcntl(r->to, F_SETFL, O_NONBLOCK);
-    (void)fcntl(r->to, F_SETPIPE_SZ, BUFFER_BYTES);
-    (void)fcntl(r->from, F_SETPIPE_SZ, BUFFER_BYTES);
+    r->stdin_fd = in[1];
+    r->stdout_fd = out[0];
+    (void)fcntl(r->stdin_fd, F_SETFL, O_NONBLOCK);
+    (void)fcntl(r->stdin_fd, F_SETPIPE_SZ, BUFFER_BYTES);
+    (void)fcntl(r->stdout_fd, F_SETPIPE_SZ, BUFFER_BYTES);
     return rc == 0 ? 0
-                   : error_set(err, FILTER_HINDERED, "cannot start %s: %s", r->filter->command[0],
-                             strerror(rc));
+                   : error_set(err, FILTER_UNAVAILABLE, "cannot start %s: %s",
+                             r->filter->command[0], strerror(rc));
 }
 
 /* --- input --- */
@@ -177,7 +177,7 @@ static int fill(struct run *r, struct error *err)
  * input, the pipe just stays full. */
 static int feed(struct run *r, struct error *err)
 {
-    ssize_t written = write(r->to, r->input + r->start, r->end - r->start);
+    ssize_t written = write(r->stdin_fd, r->input + r->start, r->end - r->start);
 
     if (written < 0) {
         return errno == EAGAIN || errno == EINTR
@@ -191,7 +191,7 @@ static int feed(struct run *r, struct error *err)
         return 0;
     }
     if (r->is_input_buffered) {
-        descriptor_close(&r->to);
+        descriptor_close(&r->stdin_fd);
         return 0;
     }
     return fill(r, err);
@@ -246,14 +246,14 @@ int filter_copy_input(const struct filter *filter, struct error *err)
 
 int filter_result_of(int reason)
 {
-    return reason == ENOSPC || reason == EDQUOT ? FILTER_HINDERED : ERR_IO;
+    return reason == ENOSPC || reason == EDQUOT ? FILTER_UNAVAILABLE : ERR_IO;
 }
 
 /* Replaces splice on file systems that lack it, and returns what splice would. */
 static ssize_t copy_output(const struct run *r)
 {
     char output[COPY_BYTES];
-    ssize_t size = read(r->from, output, sizeof(output));
+    ssize_t size = read(r->stdout_fd, output, sizeof(output));
 
     return size <= 0 || write_all(r->filter->out_fd, output, (size_t)size) ? size : -1;
 }
@@ -261,7 +261,7 @@ static ssize_t copy_output(const struct run *r)
 static int take_output(struct run *r, struct error *err)
 {
     int fd = r->filter->out_fd;
-    ssize_t size = splice(r->from, NULL, fd, NULL, BUFFER_BYTES, 0);
+    ssize_t size = splice(r->stdout_fd, NULL, fd, NULL, BUFFER_BYTES, 0);
 
     if (size < 0 && (errno == EINVAL || errno == ENOSYS)) {
         size = copy_output(r);
@@ -271,7 +271,7 @@ static int take_output(struct run *r, struct error *err)
                 r->filter->command[0], strerror(errno));
     }
     if (size == 0) {
-        descriptor_close(&r->from);
+        descriptor_close(&r->stdout_fd);
     }
     writeback_add(fd, &r->pending_bytes, (size_t)size);
     return 0;
@@ -292,7 +292,7 @@ static int explain_exit(const struct run *r, struct error *err)
         return FILTER_DONE;
     }
     if (code == EXIT_NOT_EXECUTABLE || code == EXIT_NOT_FOUND) {
-        return error_set(err, FILTER_HINDERED,
+        return error_set(err, FILTER_UNAVAILABLE,
                 "%s exited with %d, which means that a command is missing or cannot be executed",
                 name, code);
     }
@@ -325,8 +325,8 @@ static int exchange(struct run *r, struct error *err)
 {
     int rc = 0;
 
-    while (rc == 0 && (r->from >= 0 || !r->has_exited)) {
-        struct pollfd fds[] = {{r->from, POLLIN, 0}, {r->to, POLLOUT, 0},
+    while (rc == 0 && (r->stdout_fd >= 0 || !r->has_exited)) {
+        struct pollfd fds[] = {{r->stdout_fd, POLLIN, 0}, {r->stdin_fd, POLLOUT, 0},
                 {r->has_exited ? -1 : r->filter->supervisor->fd, POLLIN, 0},
                 {r->filter->stop_fd, POLLIN, 0}};
         bool may_linger = r->has_exited && !r->has_reported_lingering;
@@ -367,9 +367,9 @@ int filter_run(const struct filter *filter, struct filter_outcome *outcome, stru
         rc = ERR_IO;
     }
     *outcome = r.outcome;
-    descriptor_close(&r.to);
+    descriptor_close(&r.stdin_fd);
     descriptor_close(&r.unread_fd);
-    descriptor_close(&r.from);
+    descriptor_close(&r.stdout_fd);
     free(r.input);
     return rc;
 }

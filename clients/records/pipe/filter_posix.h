@@ -14,7 +14,7 @@ struct cli;
 enum filter_result {
     FILTER_DONE, /* the program exited with 0, or with a code of --ok-exit */
     FILTER_FAILED, /* it exited with another code, or was killed; its input may be the cause */
-    FILTER_HINDERED, /* it could not be started, or the disk is full */
+    FILTER_UNAVAILABLE, /* it could not be started, or the disk is full */
     FILTER_STOPPED, /* `stop_fd` became readable */
 };
 
@@ -40,14 +40,14 @@ struct filter_outcome {
 /* Returns ERR_INVALID if there is no such program, or if it may not be executed. */
 int filter_check(const char *name, struct error *err);
 
-/* Classifies the errno of a write: FILTER_HINDERED if the disk is full, otherwise ERR_IO. */
+/* Classifies the errno of a write: FILTER_UNAVAILABLE if the disk is full, otherwise ERR_IO. */
 int filter_result_of(int reason);
 
 /* Returns enum filter_result, or a negative code if a retry will not help. FILTER_FAILED,
- * FILTER_HINDERED and negative codes come with a message. The caller then ends the run with
+ * FILTER_UNAVAILABLE and negative codes come with a message. The caller then ends the run with
  * supervisor_release or supervisor_stop. */
 int filter_run(const struct filter *filter, struct filter_outcome *outcome, struct error *err);
 
 /* Writes the input to `out_fd`, exactly as the program would read it. Returns FILTER_DONE, or
- * else FILTER_HINDERED or a negative code with a message. */
+ * else FILTER_UNAVAILABLE or a negative code with a message. */
 int filter_copy_input(const struct filter *filter, struct error *err);

@@ -373,7 +373,7 @@ static int resume_job(struct pipe *p)
     (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
     p->has_ended = stat(path, &ended) == 0;
     if (p->has_ended || find_run(p, path)) {
-        (void)cmd_fail(0, RUN_FILE_CONTINUES "%s", p->path, path);
+        (void)cmd_fail(0, RUN_FILE_RESUMING "%s", p->path, path);
     }
     if (p->has_ended && ended.st_size == RUN_ENDED_WITH_LOSS) {
         p->exit = cmd_fail(CLI_EXIT_NO, RUN_FILE_LOSS);
@@ -429,7 +429,7 @@ int cmd_pipe(const struct cli *cli)
         code = resume_job(&p);
     }
     if (code == CLI_EXIT_DONE) {
-        p.spool.is_of_pipe = true;
+        p.spool.is_pipe_output = true;
         atomic_store(&p.spool.is_followed, !p.has_ended);
         code = recover(&p);
     }

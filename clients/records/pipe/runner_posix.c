@@ -28,7 +28,7 @@ enum {
 };
 
 /* Waits for up to `for_ms`. Returns true if the thread must exit. */
-static bool is_stopped(const struct runner *r, int for_ms)
+static bool wait_for_stop(const struct runner *r, int for_ms)
 {
     struct pollfd stop = {r->filter.stop_fd, POLLIN, 0};
 
@@ -71,7 +71,7 @@ static int open_output(struct runner *r, struct error *err)
         return fail_output(r, "create", err);
     }
     while (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        if (is_stopped(r, WAIT_MS)) {
+        if (wait_for_stop(r, WAIT_MS)) {
             (void)close(fd);
             return FILTER_STOPPED;
         }
@@ -221,7 +221,7 @@ static int check_room_for_input(const struct runner *r, struct error *err)
     char limit[FORMAT_TEXT_BYTES];
 
     if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->part_bytes) {
-        return error_set(err, FILTER_HINDERED,
+        return error_set(err, FILTER_UNAVAILABLE,
                 "%.300s/" SET_ASIDE_DIRECTORY " would exceed %s, a third of --max-bytes; move its "
                 "files elsewhere, or raise the limit",
                 r->path, format_bytes(r->part_bytes, limit));
@@ -241,7 +241,7 @@ static int copy_input(struct runner *r, struct error *err)
     int rc;
 
     /* A shutdown may signal the program shortly before it signals the pipe. */
-    if (is_stopped(r, was_signalled ? SHUTDOWN_MS : 0)) {
+    if (wait_for_stop(r, was_signalled ? SHUTDOWN_MS : 0)) {
         return FILTER_STOPPED;
     }
     rc = check_room_for_input(r, err);
@@ -299,7 +299,7 @@ static int give_up(struct runner *r, uint64_t failures, struct error *err)
         (void)error_set(&why, 0, "%s; giving up on this input after %llu failed run%s", err->text,
                 (unsigned long long)failures, failures == 1 ? "" : "s");
         report_failure(r, why.text, failures);
-    } else if (rc == FILTER_HINDERED) {
+    } else if (rc == FILTER_UNAVAILABLE) {
         (void)cmd_fail(0, "cannot set the input aside: %s", why.text);
         rc = FILTER_FAILED;
     } else if (rc < 0) {
@@ -316,7 +316,7 @@ static int prepare_retry(struct runner *r, uint64_t failures, int pause_ms, stru
     (void)error_set(&status, 0, "%s; retrying in %d s", err->text, pause_ms / 1000);
     show_status(r, &status);
     report_failure(r, status.text, failures);
-    if (is_stopped(r, pause_ms)) {
+    if (wait_for_stop(r, pause_ms)) {
         return FILTER_STOPPED;
     }
     (void)error_set(&status, 0, "%s; retrying", err->text);
@@ -345,7 +345,7 @@ static enum runner_result run_with_retries(struct runner *r)
         if (rc == FILTER_DONE) {
             return RUNNER_GAVE_UP;
         }
-        if (rc == FILTER_FAILED || rc == FILTER_HINDERED) {
+        if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {
             rc = prepare_retry(r, rc == FILTER_FAILED ? failures : 0, pause_ms, &err);
         }
         pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
@@ -384,7 +384,7 @@ static bool wait_for_room(struct runner *r)
                     ? ""
                     : ", together with the input that was set aside,",
             format_bytes(r->part_bytes, limit));
-    while (!(is_ready = has_room(r)) && !is_stopped(r, WAIT_MS)) {
+    while (!(is_ready = has_room(r)) && !wait_for_stop(r, WAIT_MS)) {
         if (r->status.fd < 0) {
             show_status(r, &status);
         }

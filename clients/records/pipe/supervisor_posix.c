@@ -186,7 +186,7 @@ static void stop_all(struct watch *w)
 
 /* Returns true if the pipe has asked to leave the processes running. The byte is only peeked at,
  * because several supervisors share the lifeline. */
-static bool says_leave(int fd)
+static bool is_release_requested(int fd)
 {
     char byte;
 
@@ -202,13 +202,13 @@ static bool watch_program(struct watch *w)
 
         (void)poll(fds, 3, w->exits_fd < 0 ? CHECK_MS : -1);
         if (fds[0].revents != 0) {
-            if (!says_leave(w->run_fd)) {
+            if (!is_release_requested(w->run_fd)) {
                 return true;
             }
             descriptor_close(&w->run_fd);
             (void)close(w->lock_fd);
         } else if (fds[1].revents != 0) {
-            return !says_leave(w->lifeline_fd);
+            return !is_release_requested(w->lifeline_fd);
         }
     }
     return false;

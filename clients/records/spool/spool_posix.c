@@ -114,7 +114,7 @@ static bool push_file(struct spool *s, const char *name)
 {
     uint64_t begin = records_before(s, s->taken.count);
 
-    if (!spool_taken_push(&s->taken, s->fd, name, begin, !s->is_of_pipe)) {
+    if (!spool_taken_push(&s->taken, s->fd, name, begin, !s->is_pipe_output)) {
         return false;
     }
     s->needs_sync = true;
@@ -147,7 +147,7 @@ static void plan_files(struct spool *s)
 }
 
 /* Ensures that recovery finds the latest rename, even after a power failure. */
-static int secure_rename(struct spool *s, struct error *err)
+static int make_rename_durable(struct spool *s, struct error *err)
 {
     int rc;
 
@@ -168,7 +168,7 @@ static bool return_to_writer(struct spool *s)
 {
     const struct spool_file *file = spool_taken_at(&s->taken, s->taken.count - 1);
 
-    return !s->is_of_pipe && spool_listing_has_writer(s->fd, file->name) &&
+    return !s->is_pipe_output && spool_listing_has_writer(s->fd, file->name) &&
            spool_taken_undo(&s->taken, s->fd);
 }
 
@@ -215,10 +215,10 @@ static int take_listed(struct spool *s, struct error *err)
             }
         }
         if (is_claimed) {
-            return secure_rename(s, err) == 0 ? 1 : ERR_IO;
+            return make_rename_durable(s, err) == 0 ? 1 : ERR_IO;
         }
         /* The output of a pipe must stay in order. */
-        if (s->is_of_pipe && spool_listing_is_blocked(entry)) {
+        if (s->is_pipe_output && spool_listing_is_blocked(entry)) {
             spool_report_describe(entry, s->path, err);
             return ERR_IO;
         }
@@ -340,7 +340,7 @@ static int refresh(struct spool *s, bool is_followed, struct error *err)
 
     spool_report_listing(&s->report, l, s->path);
     l->include = s->include;
-    l->is_trusted = s->is_of_pipe;
+    l->is_trusted = s->is_pipe_output;
     l->is_followed = is_followed;
     if (!spool_listing_refresh(l, s->fd)) {
         if (!is_gone()) {
@@ -355,11 +355,11 @@ static int refresh(struct spool *s, bool is_followed, struct error *err)
 }
 
 /* Lists the directory if that is due, and takes its first ready file. Returns as take_listed. */
-static int take_unlisted(struct spool *s, struct error *err)
+static int refresh_and_take(struct spool *s, struct error *err)
 {
     /* This is read before the listing, so that a pipe's last file cannot be missed. */
     bool is_followed = atomic_load(&s->is_followed);
-    int rc = s->is_of_pipe ? 1 : check_path(s, is_followed, err);
+    int rc = s->is_pipe_output ? 1 : check_path(s, is_followed, err);
     bool is_first = s->listing.listed_ms == 0 && s->taken.serial == 0;
 
     if (rc != 1) {
@@ -446,14 +446,14 @@ int spool_next(struct spool *s, int *fd, struct error *err)
         return open_taken(s, fd, err);
     }
     rc = take_listed(s, err);
-    rc = rc == 0 ? take_unlisted(s, err) : rc;
+    rc = rc == 0 ? refresh_and_take(s, err) : rc;
     return rc == 1 ? open_new(s, fd, err) : rc;
 }
 
 int spool_wait_ms(const struct spool *s, int timeout_ms)
 {
-    return s->is_of_pipe || (timeout_ms >= 0 && timeout_ms < SPOOL_POLL_MS) ? timeout_ms
-                                                                            : SPOOL_POLL_MS;
+    return s->is_pipe_output || (timeout_ms >= 0 && timeout_ms < SPOOL_POLL_MS) ? timeout_ms
+                                                                                : SPOOL_POLL_MS;
 }
 
 /* Removes the plan when no taken file is left, because a plan is valid only as the continuation
@@ -467,7 +467,7 @@ static void drop_plan_if_unanchored(struct spool *s)
 }
 
 /* The numbers of later files include this file's records, so only the newest can be returned. */
-bool spool_return(struct spool *s)
+bool spool_restore_name(struct spool *s)
 {
     assert(s->opened > 0);
     if (s->opened < s->taken.count ||
@@ -530,10 +530,10 @@ static bool is_modified(const struct spool *s, const struct spool_file *file)
 {
     struct stat status;
 
-    return !s->is_of_pipe && (spool_listing_has_writer(s->fd, file->name) ||
-                                     (fstatat(s->fd, file->name, &status, 0) == 0 &&
-                                             !spool_listing_same_version(file->version,
-                                                     spool_listing_version(&status))));
+    return !s->is_pipe_output && (spool_listing_has_writer(s->fd, file->name) ||
+                                         (fstatat(s->fd, file->name, &status, 0) == 0 &&
+                                                 !spool_listing_same_version(file->version,
+                                                         spool_listing_version(&status))));
 }
 
 static int remove_file(struct spool *s, const struct spool_file *file, struct error *err)
@@ -596,7 +596,7 @@ static bool was_written_after(
     struct stat own;
     struct stat renamed;
 
-    return !s->is_of_pipe && fstatat(s->fd, file->name, &own, 0) == 0 &&
+    return !s->is_pipe_output && fstatat(s->fd, file->name, &own, 0) == 0 &&
            fstatat(s->fd, next->name, &renamed, AT_SYMLINK_NOFOLLOW) == 0 &&
            is_later(own.st_mtim, renamed.st_ctim) && !is_later(own.st_mtim, own.st_ctim);
 }
@@ -702,9 +702,9 @@ uint64_t spool_bytes(const struct spool *s)
     return bytes;
 }
 
-void spool_finish(struct spool *s, bool is_fine)
+void spool_finish(struct spool *s, bool is_success)
 {
-    if (is_fine) {
+    if (is_success) {
         atomic_store(&s->is_followed, false);
     } else {
         atomic_store(&s->has_failed, true);
@@ -717,7 +717,7 @@ void spool_wake(const struct spool *s)
     (void)eventfd_write(s->wake_fd, 1);
 }
 
-void spool_woken(const struct spool *s)
+void spool_clear_wake(const struct spool *s)
 {
     eventfd_t wakes;
 

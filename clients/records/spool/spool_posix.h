@@ -43,7 +43,7 @@ struct spool {
     /* The owner sets these after spool_open. */
     const char *include; /* A shell pattern that selects files, or NULL for all files. */
     /* A pipe writes the files, so they are complete and announced by spool_wake. */
-    bool is_of_pipe;
+    bool is_pipe_output;
     struct spool_report report;
 
     /* These are shared between threads. */
@@ -95,7 +95,7 @@ int spool_wait_ms(const struct spool *s, int timeout_ms);
 
 /* Gives the current file its name back. Returns false if some of its records may be committed,
  * or if the name is in use or unknown. */
-bool spool_return(struct spool *s);
+bool spool_restore_name(struct spool *s);
 
 /* Reports that the current file has been read to its end, and contained `records` records. */
 int spool_end(struct spool *s, uint64_t records, struct error *err);
@@ -114,12 +114,12 @@ int spool_check_all_sent(const struct spool *s, struct error *err);
 /* Returns the total size of the files. Another thread may call this for the spool of a pipe. */
 uint64_t spool_bytes(const struct spool *s);
 
-/* Reports that no more files will arrive. `is_fine` is false if their writer has failed. Another
+/* Reports that no more files will arrive. `is_success` is false if their writer has failed. Another
  * thread may call this. */
-void spool_finish(struct spool *s, bool is_fine);
+void spool_finish(struct spool *s, bool is_success);
 
 /* Tells the sender at once that a file has been added. Another thread may call this. */
 void spool_wake(const struct spool *s);
 
 /* Makes `wake_fd` unreadable again. */
-void spool_woken(const struct spool *s);
+void spool_clear_wake(const struct spool *s);

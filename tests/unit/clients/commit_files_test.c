@@ -267,7 +267,7 @@ TEST(a_committed_epoch_waits_for_an_earlier_file)
     struct commit_files f;
 
     begin(&f);
-    commit_files_passed(&f, 7);
+    commit_files_end_pass(&f, 7);
     commit(&f, 7); /* the file of epoch 7 is of an aborted attempt */
     expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.70", "words-000000000007-3");
     expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
@@ -276,7 +276,7 @@ TEST(a_committed_epoch_waits_for_an_earlier_file)
     expect_end(&f);
     assert_true(commit_files_is_settled(&f));
 
-    commit_files_passed(&f, UINT64_MAX);
+    commit_files_end_pass(&f, UINT64_MAX);
     commit(&f, 9);
     expect(&f, COMMIT_PUBLISH, ".words-000000000009-3.90", "words-000000000009-3");
     expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
@@ -313,7 +313,7 @@ TEST(an_aborted_epoch_does_not_wait)
     struct commit_files f;
 
     begin(&f);
-    commit_files_passed(&f, 6);
+    commit_files_end_pass(&f, 6);
     add_records(&f);
     mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
     commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_ABORTED);
@@ -328,7 +328,7 @@ TEST(a_mark_is_rejected_while_too_many_files_wait)
     struct error err;
 
     begin(&f);
-    commit_files_passed(&f, 7);
+    commit_files_end_pass(&f, 7);
     for (uint64_t epoch = 8; epoch <= last; epoch++) {
         struct commit_step step;
 
@@ -338,7 +338,7 @@ TEST(a_mark_is_rejected_while_too_many_files_wait)
     }
     assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), ERR_FULL);
     assert_non_null(strstr(err.text, "64 files are waiting for the file of epoch 7"));
-    commit_files_passed(&f, UINT64_MAX);
+    commit_files_end_pass(&f, UINT64_MAX);
     assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), 0);
 }
 
@@ -741,14 +741,14 @@ static void settle_all(struct run *r)
 
     while (!r->is_crashed && next_file(r, &file)) {
         if (file.epoch != 0 && chance(r, 4)) {
-            commit_files_passed(&r->files, file.epoch);
+            commit_files_end_pass(&r->files, file.epoch);
             return;
         }
         commit_files_settle(&r->files, &file,
                 file.epoch == 0 ? SHUFFLE_OUTCOME_ABORTED : r->attempts[file.cut_id].outcome);
         perform_all(r);
     }
-    commit_files_passed(&r->files, UINT64_MAX);
+    commit_files_end_pass(&r->files, UINT64_MAX);
 }
 
 /* A new process settles the files and attaches. It may crash as well. */

@@ -246,8 +246,8 @@ TEST(an_unclosed_quote_is_reported_with_its_line)
         enum input_status status;
         uint64_t line;
     } rows[] = {
-            {"a\n\"b\nc\n", INPUT_CUT, 2},
-            {"\"\n\",\"c\n", INPUT_CUT, 2},
+            {"a\n\"b\nc\n", INPUT_TRUNCATED, 2},
+            {"\"\n\",\"c\n", INPUT_TRUNCATED, 2},
             {"\"\n\n\"\n\"12345678", INPUT_TOO_LONG, 4},
             {"\"1\n\",\"678", INPUT_TOO_LONG, 2},
     };
@@ -319,8 +319,8 @@ TEST(csv_records_are_skipped_with_their_quoted_line_feeds)
             {"a,b\n\"1\n2\"\"\n3\n4\",\"5\n6\"\nc,d\n", INPUT_MORE, "a,b|c,d|", 8},
             {"a,b\n1234567,\"8\"\nc,d\n", INPUT_MORE, "a,b|c,d|", 4},
             {"a,b\n1234567,89\" x\nc,d\n", INPUT_MORE, "a,b|c,d|", 4},
-            {"a,b\n\"1\n2\",3,45\n6,\"7\n8\n9\nabcdefgh", INPUT_CUT, "a,b|", 4},
-            {"a,b\n\"1\n2345\n6789\n", INPUT_CUT, "a,b|", 2},
+            {"a,b\n\"1\n2\",3,45\n6,\"7\n8\n9\nabcdefgh", INPUT_TRUNCATED, "a,b|", 4},
+            {"a,b\n\"1\n2345\n6789\n", INPUT_TRUNCATED, "a,b|", 2},
     };
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
@@ -334,7 +334,7 @@ TEST(csv_records_are_skipped_with_their_quoted_line_feeds)
             assert_int_equal(status, rows[i].status);
             assert_string_equal(got, rows[i].records);
             assert_true(rows[i].line ==
-                        (status == INPUT_CUT ? input_quote_line(&in) : input_line(&in)));
+                        (status == INPUT_TRUNCATED ? input_quote_line(&in) : input_line(&in)));
             input_close(&in);
         }
     }

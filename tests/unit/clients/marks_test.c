@@ -11,15 +11,15 @@ TEST(a_mark_is_due_when_its_records_are_written)
 {
     struct marks marks = {.count = 0};
 
-    assert_null(marks_due(&marks, 100));
+    assert_null(marks_next_to_echo(&marks, 100));
     add(&marks, 1, 10);
     add(&marks, 2, 10);
-    assert_null(marks_due(&marks, 9));
-    assert_int_equal(marks_due(&marks, 10)->wire.cut_id, 1);
-    marks_due(&marks, 10)->is_echoed = true;
-    assert_int_equal(marks_due(&marks, 10)->wire.cut_id, 2);
-    marks_due(&marks, 10)->is_echoed = true;
-    assert_null(marks_due(&marks, 10));
+    assert_null(marks_next_to_echo(&marks, 9));
+    assert_int_equal(marks_next_to_echo(&marks, 10)->wire.cut_id, 1);
+    marks_next_to_echo(&marks, 10)->is_echoed = true;
+    assert_int_equal(marks_next_to_echo(&marks, 10)->wire.cut_id, 2);
+    marks_next_to_echo(&marks, 10)->is_echoed = true;
+    assert_null(marks_next_to_echo(&marks, 10));
 }
 
 TEST(the_oldest_mark_is_dropped_first)

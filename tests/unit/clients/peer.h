@@ -181,7 +181,7 @@ static inline bool peer_frame(struct peer *p, struct frame *frame)
 
     for (;;) {
         struct pollfd fd = {p->node.fd, POLLIN, 0};
-        int rc = client_next(&p->node, frame, &err);
+        int rc = client_next_frame(&p->node, frame, &err);
 
         assert_true(rc >= 0);
         if (rc == 1) {
@@ -191,7 +191,7 @@ static inline bool peer_frame(struct peer *p, struct frame *frame)
             return false;
         }
         assert_int_equal(poll(&fd, 1, PEER_TIMEOUT_MS), 1);
-        assert_int_equal(client_fill(&p->node, &err), 0);
+        assert_int_equal(client_receive(&p->node, &err), 0);
     }
 }
 
@@ -221,18 +221,18 @@ static inline void peer_expect_after_grants(struct peer *p, uint8_t tag, void *d
 
 static inline void peer_flush(struct peer *p)
 {
-    while (client_queued(&p->node) > 0) {
+    while (client_queued_bytes(&p->node) > 0) {
         struct pollfd fd = {p->node.fd, POLLOUT, 0};
 
         assert_int_equal(poll(&fd, 1, PEER_TIMEOUT_MS), 1);
         client_flush(&p->node);
-        assert_false(p->node.is_cut_off);
+        assert_false(p->node.is_send_closed);
     }
 }
 
 static inline void peer_send_payload(struct peer *p, uint8_t tag, const struct writer *payload)
 {
-    client_put_payload(&p->node, tag, payload);
+    client_queue_payload(&p->node, tag, payload);
     peer_flush(p);
 }
 

@@ -71,7 +71,7 @@ static void put_data(struct sink *s, size_t count, size_t size)
         memset(body, 'a' + (int)((s->p.sent + i) % 26), size);
         shuffle_record_put_whole(&w, bytes_of(body, size));
     }
-    client_put_payload(&s->p.node, SHUFFLE_TAG_DATA, &w);
+    client_queue_payload(&s->p.node, SHUFFLE_TAG_DATA, &w);
     s->p.sent += count;
     s->sent_bytes += count * (size + 4);
     free(body);
@@ -91,7 +91,7 @@ static bool pump(struct sink *s, int timeout_ms)
 {
     struct client *node = &s->p.node;
     struct pollfd fds[] = {
-            {node->fd, client_queued(node) > 0 ? POLLIN | POLLOUT : POLLIN, 0},
+            {node->fd, client_queued_bytes(node) > 0 ? POLLIN | POLLOUT : POLLIN, 0},
             {s->size < s->capacity ? s->p.out : -1, POLLIN, 0},
     };
     struct frame frame;
@@ -101,10 +101,10 @@ static bool pump(struct sink *s, int timeout_ms)
     }
     if ((fds[0].revents & POLLOUT) != 0) {
         client_flush(node);
-        assert_false(node->is_cut_off);
+        assert_false(node->is_send_closed);
     }
     if ((fds[0].revents & POLLIN) != 0) {
-        assert_int_equal(client_fill(node, NULL), 0);
+        assert_int_equal(client_receive(node, NULL), 0);
     }
     if (fds[1].revents != 0) {
         ssize_t got = read(s->p.out, s->text + s->size, s->capacity - s->size);
@@ -112,7 +112,7 @@ static bool pump(struct sink *s, int timeout_ms)
         assert_true(got > 0);
         s->size += (size_t)got;
     }
-    while (client_next(node, &frame, NULL) == 1) {
+    while (client_next_frame(node, &frame, NULL) == 1) {
         assert_int_equal(frame.tag, SHUFFLE_TAG_GRANT);
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_GRANT, frame.payload, &s->p.grant));
         assert_true(s->p.grant.taken <= s->p.sent);
@@ -264,7 +264,7 @@ TEST(records_are_written_complete_and_in_order)
         start(&s, &USUAL);
         open_output(&s, count, size);
         while (s.p.sent < count || s.size < s.capacity) {
-            if (s.p.sent < count && client_queued(&s.p.node) == 0 &&
+            if (s.p.sent < count && client_queued_bytes(&s.p.node) == 0 &&
                     (s.p.grant.taken == s.p.sent ||
                             s.sent_bytes + a_frame * (size + 4) <= s.p.grant.limit)) {
                 put_data(&s, a_frame, size);
@@ -597,10 +597,10 @@ TEST(a_slow_reader_gets_all_records_after_the_node_ends)
 
     start(&s, &USUAL);
     put_data_up_to(&s, 640 << 10);
-    while (client_queued(&s.p.node) > 0 && pump(&s, 300)) {
+    while (client_queued_bytes(&s.p.node) > 0 && pump(&s, 300)) {
     }
     open_output(&s, s.p.sent, 100);
-    while (client_queued(&s.p.node) > 0) {
+    while (client_queued_bytes(&s.p.node) > 0) {
         assert_true(pump(&s, PEER_TIMEOUT_MS));
     }
     (void)shutdown(s.p.node.fd, SHUT_WR);

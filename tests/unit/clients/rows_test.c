@@ -55,7 +55,7 @@ static void read_rows(
             }
         }
     }
-    result->doubts = rows.keyless.count + rows.odd.count;
+    result->doubts = rows.keyless.count + rows.irregular.count;
     result->quoted_line = rows.quoted.line;
     rows_close(&rows);
 }
