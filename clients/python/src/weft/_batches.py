@@ -103,7 +103,7 @@ class _Status:
         """Returns the number of ended sources, for which the next sink must not wait."""
         return int(self._answer(BEGIN_S).get("ended", 0))
 
-    def keep(self) -> None:
+    def refresh(self) -> None:
         """Sends the text again if the node has restarted."""
         self._answer(0)
 
@@ -139,7 +139,7 @@ class BatchSink:
         self.on_change: Callable[[], None] = lambda: None
         self.has_ended = False  # the program has read all batches
         self._is_over = False  # the thread writes no more batches
-        self._is_of_parent = False
+        self._is_inherited = False
         self._error: Optional[BaseException] = None
         self._waits_for = "reading the batch directory"
         self._taken = after  # the number of the latest batch that the program has
@@ -153,7 +153,7 @@ class BatchSink:
         self._directory: Optional[Directory] = None
         self._writer: Optional[Writer] = None
         self._known: list[File] = []  # committed files that the program has not opened
-        self._in_hand: list[File] = []
+        self._current_files: list[File] = []
         self._history = History()
         self._columns = ""
         self._steps: Optional[_Steps] = None
@@ -167,17 +167,17 @@ class BatchSink:
     # --- for the program ---
 
     def check(self) -> None:
-        if self._is_of_parent:
+        if self._is_inherited:
             raise WeftError("this batch reader belongs to the process that opened it; open "
                             "another one after the fork")
         if self._closing.is_set():
             raise WeftError("these batches are closed")
 
-    def count(self) -> None:
+    def remove_previous(self) -> None:
         """Removes the previous batch, which the program has finished processing."""
-        if self._in_hand and self._directory is not None:
-            self._directory.remove(self._in_hand)
-            self._in_hand = []
+        if self._current_files and self._directory is not None:
+            self._directory.remove(self._current_files)
+            self._current_files = []
 
     def next(self) -> Optional[Batch]:
         """Returns the next batch, or None if there is none yet or the input has ended, in which
@@ -199,7 +199,7 @@ class BatchSink:
             self.has_ended = True
         return batch
 
-    def missing(self) -> str:
+    def timeout_message(self) -> str:
         return f"timed out before the next batch: {self._waits_for}"
 
     def _take(self) -> Optional[Batch]:
@@ -214,10 +214,10 @@ class BatchSink:
         if number <= self._taken:
             raise WeftError(f"batch {number} appeared in {directory.path} after batch "
                             f"{self._taken}; is another program writing there?")
-        self._in_hand = [file for file in self._known if file.epoch == number]
-        del self._known[:len(self._in_hand)]
+        self._current_files = [file for file in self._known if file.epoch == number]
+        del self._known[:len(self._current_files)]
         self._taken = number
-        return Batch(number, list(map(directory.final_path, self._in_hand)))
+        return Batch(number, list(map(directory.final_path, self._current_files)))
 
     def close(self, waits: bool = True) -> None:
         """Stops the thread. The latest batch stays in the directory."""
@@ -225,7 +225,7 @@ class BatchSink:
         steps = self._steps
         if steps is not None:
             steps.shut()
-        if waits and not self._is_of_parent:
+        if waits and not self._is_inherited:
             self._thread.join()
         if not self._thread.is_alive():
             self.release()
@@ -233,7 +233,7 @@ class BatchSink:
     def leave_to_parent(self) -> None:
         """Closes the directory in a forked child, which would otherwise keep it locked after the
         parent has exited."""
-        self._is_of_parent = True
+        self._is_inherited = True
         with contextlib.suppress(OSError):
             self.release()
 
@@ -441,7 +441,7 @@ class BatchSink:
                 if writer.must_settle:
                     writer.settle(self._outcome)
                     self.on_change()
-                status.keep()
+                status.refresh()
                 self._pause(PAUSE_S)
 
     def _receive(self, steps: _Steps, stream: SinkStream, writer: Writer) -> None:
@@ -537,7 +537,7 @@ class Batches:
     def __next__(self) -> Batch:
         self._sink.check()
         until = math.inf if self.timeout is None else time.monotonic() + self.timeout
-        self._sink.count()
+        self._sink.remove_previous()
         with self._changed:
             while True:
                 batch = self._sink.next()
@@ -547,7 +547,7 @@ class Batches:
                     raise StopIteration
                 left = until - time.monotonic()
                 if left <= 0:
-                    raise TimeoutError(self._sink.missing())
+                    raise TimeoutError(self._sink.timeout_message())
                 self._changed.wait(None if left == math.inf else left)
 
     def close(self) -> None:

@@ -18,15 +18,15 @@ def deadline_of(timeout: Optional[float]) -> float:
     return math.inf if timeout is None else time.monotonic() + timeout
 
 
-def run(steps: Steps[_Result], deadline: float, missing: Callable[[], str]) -> _Result:
+def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _Result:
     """Runs the steps and returns their result. At the deadline, raises a TimeoutError with the
-    message that `missing` returns."""
+    text that `message` returns."""
     try:
         while True:
             link = next(steps)
             left = deadline - time.monotonic()
             if left <= 0 or not _wait(link, left):
-                raise TimeoutError(missing())
+                raise TimeoutError(message())
     except StopIteration as end:
         result: _Result = end.value
         return result

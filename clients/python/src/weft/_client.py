@@ -27,7 +27,7 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
     `timeout` limits each request, and `wait` limits the wait for a node that is still starting.
     Both are in seconds."""
     node = Node(path or socket_path(), timeout)
-    _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
+    _run(_steps.wait_for_node(node.path, min(wait, timeout)), _deadline(timeout),
          lambda: f"the node at {node.path} is not responding")
     return node
 
@@ -200,7 +200,7 @@ class _Stream:
         self._attached = steps
         self._lock = threading.RLock()
 
-    def _missing(self) -> str:
+    def _timeout_message(self) -> str:
         return f"timed out: {self._attached.waits_for}"
 
     def _do(self, steps: Callable[[], Steps[_Result]], deadline: float) -> _Result:
@@ -208,9 +208,9 @@ class _Stream:
         self._attached.check()
         left = deadline - time.monotonic()
         if not self._lock.acquire(timeout=min(max(left, 0), threading.TIMEOUT_MAX)):
-            raise TimeoutError(self._missing())
+            raise TimeoutError(self._timeout_message())
         try:
-            return _run(steps(), deadline, self._missing)
+            return _run(steps(), deadline, self._timeout_message)
         finally:
             self._lock.release()
 
@@ -275,7 +275,7 @@ class Source(_Stream):
         """Sends records as the iterable yields them. Passing a list is several times faster."""
         deadline = self._deadline(timeout)
         if isinstance(records, (list, tuple)):
-            for part in _steps.divide(records):
+            for part in _steps.split_records(records):
                 self._do(self._steps.prepare, deadline)
                 self._add(self._stream.add_many, part)
             return

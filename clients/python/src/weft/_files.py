@@ -139,7 +139,7 @@ class Directory:
     def _create_marker(self, path: str) -> None:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666)
         try:
-            self.give(fd)
+            self.set_owner(fd)
         finally:
             os.close(fd)
 
@@ -200,7 +200,7 @@ class Directory:
             os.unlink(path)
             self.sync()
 
-    def give(self, fd: int) -> None:
+    def set_owner(self, fd: int) -> None:
         """If this process runs as root, gives the file to the owner of the directory."""
         owner = os.fstat(self.fd)
         if os.geteuid() == 0 and owner.st_uid != 0:
@@ -368,7 +368,7 @@ class Writer:
                 os.close(fd)
                 continue
             self._current_fd = fd
-        self._directory.give(self._current_fd)
+        self._directory.set_owner(self._current_fd)
         _write(self._current_fd, self.head)
         self._current_head = len(self.head)
 

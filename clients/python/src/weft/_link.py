@@ -18,7 +18,7 @@ _READ_BYTES = 256 * 1024
 
 # --- the path of the node's socket ---
 
-def _plain(text: str) -> str:
+def _unquote(text: str) -> str:
     """Returns a configuration value without its quotes or trailing comment."""
     text = text.strip()
     close = _QUOTES.get(text[:1])
@@ -29,7 +29,7 @@ def _plain(text: str) -> str:
 
 def _configured_path() -> str:
     """Returns `[node] socket` from the configuration file, or "" if it is not set."""
-    file = _plain(os.environ.get("WEFT_CONFIG", ""))
+    file = _unquote(os.environ.get("WEFT_CONFIG", ""))
     section = path = ""
     try:
         with open(file or _SYSTEM_FILE, encoding="utf-8-sig") as lines:
@@ -38,7 +38,7 @@ def _configured_path() -> str:
                 if line.startswith("["):
                     section = line[1:].partition("]")[0].strip().lower()
                 elif equals and (section, name.strip().lower()) == ("node", "socket"):
-                    path = _plain(value)
+                    path = _unquote(value)
     except (OSError, UnicodeError) as error:
         if file:
             raise WeftError(f"cannot read $WEFT_CONFIG: {error}; or set WEFT_NODE_SOCKET to the "
@@ -74,7 +74,7 @@ def _path_without_runtime_directory() -> str:
 
 def socket_path() -> str:
     """Returns the path of the node's socket, chosen as the `weft` command chooses it."""
-    path = _plain(os.environ.get("WEFT_NODE_SOCKET", "")) or _configured_path()
+    path = _unquote(os.environ.get("WEFT_NODE_SOCKET", "")) or _configured_path()
     if path:
         return path
     directory = os.environ.get("XDG_RUNTIME_DIR", "")
@@ -111,9 +111,9 @@ class Link:
         self.output = output
         self.waiters: set[Callable[[], None]] = set()
         self.is_closed = False
-        self.is_of_parent = False
+        self.is_inherited = False
         self._socket = connected
-        self.is_cut_off = False  # the node has closed its receiving end
+        self.is_send_closed = False  # the node has closed its receiving end
         left_to_parent.add(self)
 
     def fileno(self) -> int:
@@ -121,7 +121,7 @@ class Link:
 
     @property
     def can_send(self) -> bool:
-        return bool(self.output) and not self.is_cut_off
+        return bool(self.output) and not self.is_send_closed
 
     def send(self) -> None:
         """Sends what the socket accepts now."""
@@ -131,7 +131,8 @@ class Link:
             except BlockingIOError:
                 return
             except OSError:
-                self.is_cut_off = True  # The node's explanation may still be waiting to be read.
+                # The node's explanation may still be waiting to be read.
+                self.is_send_closed = True
 
     def receive(self) -> Optional[bytes]:
         """Returns the received bytes, None if nothing has arrived yet, or b"" at the end of the
@@ -167,7 +168,7 @@ class Link:
             self._socket.close()
 
     def leave_to_parent(self) -> None:
-        self.is_closed = self.is_of_parent = True
+        self.is_closed = self.is_inherited = True
         self._socket.close()
 
     def __del__(self) -> None:

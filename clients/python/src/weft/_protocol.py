@@ -30,7 +30,7 @@ NODE_LOST, SOURCE_LOST = 3, 5
 
 FRAME_BYTES = 60 * 1024  # The size limit of a DATA frame that holds several records.
 RECORD_BYTES = 16 * 1024 * 1024  # the longest record, without its head
-USUAL_BYTES = 256 * 1024  # Every sink accepts a record of this size, including its head.
+SAFE_RECORD_BYTES = 256 * 1024  # Every sink accepts a record of this size, including its head.
 POSITION_BYTES = 64  # the longest position of a named source
 WINDOW_BYTES = 4 * 1024 * 1024  # How many unacknowledged bytes the node may send to a sink.
 
@@ -167,7 +167,7 @@ class Stream:
     """The protocol state that sources and sinks have in common. `output` holds the bytes that must
     be sent to the node."""
 
-    usual = ""  # What the stream is waiting for if the node reports no other reason.
+    default_waits_for = ""  # What the stream is waiting for if the node reports no other reason.
 
     def __init__(self, role: int, stage: str, record_format: int, want: int,
                  on_mark: Optional[Callable[[Mark], None]],
@@ -220,7 +220,7 @@ class Stream:
         text = payload[1:].decode()
         if payload[0] == ATTACHED:
             self.is_attached = True
-            self.waits_for = self.usual
+            self.waits_for = self.default_waits_for
         elif payload[0] == WAITING:
             self.waits_for = text
         else:
@@ -252,7 +252,7 @@ class SourceStream(Stream):
     function therefore uses HASHED, which can carry any key. If that format is refused, the source
     attaches again with KEYED, which is limited to keys that occur literally in their records."""
 
-    usual = "the sinks have not accepted the records yet"
+    default_waits_for = "the sinks have not accepted the records yet"
 
     def __init__(self, stage: str, key: Optional[KeyOf], sinks: int,
                  on_mark: Optional[Callable[[Mark], None]],
@@ -271,7 +271,7 @@ class SourceStream(Stream):
         self.is_collecting = False  # the next record does not begin a frame
         self.is_ending = False  # no record may follow
         # The size of the longest record that the sinks accept.
-        self.record_bytes = USUAL_BYTES - _KEYED.size
+        self.record_bytes = SAFE_RECORD_BYTES - _KEYED.size
         self.sent = 0
         self.committed = 0  # The records that earlier sources with this name have committed.
         self.has_ended = False  # An earlier source with this name reached the end of its input.
@@ -413,7 +413,7 @@ class SourceStream(Stream):
         _, self.committed, _, has_ended, longest = _GRANT.unpack(
             payload[:_GRANT.size].ljust(_GRANT.size, b"\0"))
         self.has_ended = self.has_ended or bool(has_ended)
-        self.record_bytes = min(max(longest, USUAL_BYTES) - _KEYED.size, RECORD_BYTES)
+        self.record_bytes = min(max(longest, SAFE_RECORD_BYTES) - _KEYED.size, RECORD_BYTES)
 
     def _refuses_hashes(self, tag: int, payload: bytes) -> bool:
         """Returns True if the frame refuses the format HASHED and the source may attach again,
@@ -458,7 +458,7 @@ class SourceStream(Stream):
 class SinkStream(Stream):
     """Splits frames into records, and acknowledges records once they have been processed."""
 
-    usual = "no record has arrived yet"
+    default_waits_for = "no record has arrived yet"
 
     def __init__(self, stage: str, sources: int,
                  on_mark: Optional[Callable[[Mark], None]],
@@ -504,7 +504,7 @@ class SinkStream(Stream):
         if self._bytes > self._granted_bytes and not self.is_over:
             self._grant()
 
-    def worked_on(self, records: list[bytes]) -> None:
+    def mark_processed(self, records: list[bytes]) -> None:
         """Counts the records as processed, so that the next GRANT acknowledges them."""
         self._records += len(records)
         self._bytes += sum(map(len, records)) + _LENGTH.size * len(records)

@@ -23,7 +23,7 @@ Steps = Generator[Optional[Link], None, _Result]
 PAUSE_S = 0.02  # The length of the pause when a generator yields None.
 LINGER_S = 0.01  # How long a record waits for further records to share its frame.
 QUEUE_BYTES = 256 * 1024  # A source accepts no more records while this many bytes are unsent.
-MANY = 1024  # The most records that a source packs in one step.
+SLICE_RECORDS = 1024  # The most records that a source packs in one step.
 
 
 def _open(path: str, output: bytearray) -> Steps[Link]:
@@ -51,17 +51,17 @@ def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
         link.close()
 
 
-def divide(records: Sequence[Record]) -> Iterator[Sequence[Record]]:
+def split_records(records: Sequence[Record]) -> Iterator[Sequence[Record]]:
     """Splits the records into slices of less than QUEUE_BYTES, or else into single records."""
-    for at in range(0, len(records), MANY):
-        part = records[at:at + MANY]
+    for at in range(0, len(records), SLICE_RECORDS):
+        part = records[at:at + SLICE_RECORDS]
         if set(map(type, part)) <= {bytes, str} and sum(map(len, part)) < QUEUE_BYTES:
             yield part
         else:
             yield from zip(part)
 
 
-def greet(path: str, wait_s: float) -> Steps[None]:
+def wait_for_node(path: str, wait_s: float) -> Steps[None]:
     """Waits for a node that is starting."""
     until = time.monotonic() + wait_s
     while True:
@@ -134,7 +134,7 @@ class Attached:
         return self._link is not None and self._link.is_closed
 
     def check(self) -> None:
-        if self._link is not None and self._link.is_of_parent:
+        if self._link is not None and self._link.is_inherited:
             raise WeftError(f"this {self.role} belongs to the process that opened it; open "
                             "another one after the fork")
         self._stream.check()
@@ -217,7 +217,7 @@ class SourceSteps(Attached):
         link = yield from self.open()
         self.receive(link)
         yield from self._until(
-            lambda: len(self.stream.output) < QUEUE_BYTES and not link.is_cut_off)
+            lambda: len(self.stream.output) < QUEUE_BYTES and not link.is_send_closed)
 
     def send_frames(self) -> None:
         """Sends what the socket accepts now. The next record must be preceded by `prepare`."""
@@ -263,7 +263,8 @@ class SinkSteps(Attached):
         # The records of `_latest` that have not been returned.
         self.rest: Iterator[bytes] = iter(())
         self._latest: list[bytes] = []
-        self._in_hand = 1  # How many of the returned records the program may still be processing.
+        # How many of the returned records the program may still be processing.
+        self._unprocessed = 1
         self._is_taking = False
 
     def leave_to_parent(self) -> None:
@@ -280,7 +281,7 @@ class SinkSteps(Attached):
                 yield from self.open()
             records = self._take()
             if records is not None:
-                self._latest, self.rest, self._in_hand = records, iter(records), 1
+                self._latest, self.rest, self._unprocessed = records, iter(records), 1
             elif self.stream.is_over:
                 yield from self._finish()
                 return False
@@ -292,12 +293,12 @@ class SinkSteps(Attached):
 
     def take_rest(self) -> list[bytes]:
         records = list(self.rest)
-        self._in_hand = len(records)
+        self._unprocessed = len(records)
         return records
 
     def _acknowledge(self, count: int) -> None:
         if self._latest:
-            self.stream.worked_on(self._latest[:count])
+            self.stream.mark_processed(self._latest[:count])
             self._latest = []
 
     def _take(self) -> Optional[list[bytes]]:
@@ -330,7 +331,7 @@ class SinkSteps(Attached):
         """Acknowledges the records that the program has processed, and closes the connection."""
         if self._link is not None and not self._link.is_closed and not self._is_taking:
             taken = len(self._latest) - operator.length_hint(self.rest)
-            self._acknowledge(max(0, taken - self._in_hand))
+            self._acknowledge(max(0, taken - self._unprocessed))
             self.stream.grant_rest()
             self._link.send()
         self.rest = iter(())

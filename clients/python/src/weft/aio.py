@@ -33,7 +33,7 @@ _Result = TypeVar("_Result")
 async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
     """The asyncio version of `weft.connect`."""
     node = Node(path or socket_path(), timeout)
-    await _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
+    await _run(_steps.wait_for_node(node.path, min(wait, timeout)), _deadline(timeout),
                lambda: f"the node at {node.path} is not responding")
     return node
 
@@ -44,14 +44,14 @@ def _deadline(timeout: Optional[float]) -> float:
     return math.inf if timeout is None else time.monotonic() + timeout
 
 
-async def _run(steps: Steps[_Result], deadline: float, missing: Callable[[], str]) -> _Result:
+async def _run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _Result:
     loop = asyncio.get_running_loop()
     try:
         while True:
             link = next(steps)
             left = deadline - time.monotonic()
             if left <= 0:
-                raise asyncio.TimeoutError(missing())
+                raise asyncio.TimeoutError(message())
             if link is None:
                 await asyncio.sleep(min(left, _steps.PAUSE_S))
             else:
@@ -83,7 +83,7 @@ async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> 
     finally:
         if timer is not None:
             timer.cancel()
-        if len(link.waiters) == 1 and not link.is_of_parent:
+        if len(link.waiters) == 1 and not link.is_inherited:
             loop.remove_reader(link.fileno())
             loop.remove_writer(link.fileno())
         link.stop_waiting(waiter)
@@ -269,14 +269,14 @@ class Source:
     def acknowledged(self) -> int:
         return self._stream.acknowledged()
 
-    def _missing(self) -> str:
+    def _timeout_message(self) -> str:
         return f"timed out: {self._steps.waits_for}"
 
     def _deadline(self, timeout: Optional[float]) -> float:
         return _deadline(self.timeout if timeout is None else timeout)
 
     async def _do(self, steps: Steps[_Result], deadline: float) -> _Result:
-        return await _run(steps, deadline, self._missing)
+        return await _run(steps, deadline, self._timeout_message)
 
     async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
@@ -292,7 +292,7 @@ class Source:
                         timeout: Optional[float] = None) -> None:
         deadline = self._deadline(timeout)
         if isinstance(records, (list, tuple)):
-            for part in _steps.divide(records):
+            for part in _steps.split_records(records):
                 await self._prepare(deadline)
                 self._add(self._stream.add_many, part)
             return
@@ -453,7 +453,7 @@ class Batches:
                 pass  # This event loop is closed, but the program may resume in another loop.
 
         self._sink.on_change = notify
-        await loop.run_in_executor(None, self._sink.count)
+        await loop.run_in_executor(None, self._sink.remove_previous)
         while True:
             changed.clear()
             batch = self._sink.next()
@@ -463,7 +463,7 @@ class Batches:
                 raise StopAsyncIteration
             left = deadline - time.monotonic()
             if left <= 0:
-                raise asyncio.TimeoutError(self._sink.missing())
+                raise asyncio.TimeoutError(self._sink.timeout_message())
             # Before Python 3.12, asyncio.wait_for ignores a cancellation that coincides with the
             # event. The cancelled call would then take a batch that no one processes.
             timer = loop.call_later(min(left, 3600), changed.set)
