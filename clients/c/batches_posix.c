@@ -17,8 +17,8 @@ struct weft_batches {
     int timeout_ms;
     uint64_t taken; /* The number of the latest batch returned, or at first `after`. */
     uint64_t lost; /* the number of lost sources */
-    bool keeps_run;
-    bool is_over;
+    bool keeps_run; /* See batches_keep_run. */
+    bool is_over; /* The program has seen the end of the input. */
     struct error error; /* The reason why the latest call failed. */
 };
 
@@ -186,6 +186,7 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
     }
 }
 
+/* Removes the previous batch, and waits for the next one. */
 static int next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
     int rc = check_usable(b);

@@ -51,7 +51,8 @@ struct weft_node *weft_node_open(const char *path)
     return n;
 }
 
-/* The socket is shut down, because a watch would stay open if a child had inherited it. */
+/* Closes the connection. The socket is also shut down, because a watch would otherwise stay open if
+ * a child process had inherited it. */
 static void end_request(struct weft_node *n)
 {
     if (n->client.fd >= 0 && n->process == getpid()) {

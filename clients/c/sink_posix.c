@@ -89,6 +89,7 @@ static void echo_marks(struct weft_sink *s)
     }
 }
 
+/* Queues DONE and ends the sink, if the input has ended and all records are acknowledged. */
 static void end_if_acked(struct weft_sink *s)
 {
     uint8_t payload[SHUFFLE_DONE_BYTES];
@@ -380,7 +381,7 @@ static void on_sink_mark(struct weft_sink *s, struct bytes payload)
     }
 }
 
-/* A lost source does not end the sink. */
+/* Handles a FAIL frame. A lost source is only counted, and any other failure ends the sink. */
 static void on_fail(struct weft_sink *s, struct bytes payload)
 {
     struct stream *st = &s->stream;
@@ -565,6 +566,7 @@ static int flush_last_frames(struct weft_sink *s)
     return WEFT_END;
 }
 
+/* Acknowledges the records that have been read, and waits for the next frame of records. */
 static int next_batch(struct weft_sink *s)
 {
     const void *records = NULL;

@@ -324,12 +324,14 @@ static void queue_position(struct weft_source *s)
 static void close_frame(struct weft_source *s)
 {
     client_queue_reserved(&s->stream.client, packer_close(&s->packer));
+    /* With no capacity, the next record takes the slow path and opens a new frame. */
     s->packer.capacity = 0;
     if (is_position_due(s)) {
         queue_position(s);
     }
 }
 
+/* Sends and receives as much as possible without blocking. Returns the same as stream_result. */
 static int advance(struct weft_source *s)
 {
     if (stream_result(&s->stream) == WEFT_OK && stream_check_process(&s->stream) == WEFT_OK) {
@@ -439,6 +441,9 @@ static int check_item(struct weft_source *s, const struct item *item)
     return WEFT_OK;
 }
 
+/* The slow path of sending: validates the record, waits until the source is ready, and adds the
+ * record to a new frame. The record is validated again after the wait, because the sinks' size
+ * limit is known only once the source has started. */
 static int add_when_ready(struct weft_source *s, const struct item *item)
 {
     uint64_t deadline_ms;
@@ -457,6 +462,7 @@ static int add_when_ready(struct weft_source *s, const struct item *item)
     return check_item(s, item) == WEFT_OK ? add_in_next_frame(s, item) : WEFT_ERROR;
 }
 
+/* Adds the record to the open frame, or takes the slow path if it does not fit. */
 static inline int put_item(struct weft_source *s, const struct item *item)
 {
     return s->format == item->format && pack_item(s, item) ? WEFT_OK : add_when_ready(s, item);
@@ -506,6 +512,7 @@ static int flush(struct weft_source *s)
     return rc;
 }
 
+/* Waits until the node has granted the source its name, or the source has started. */
 static int wait_for_name(struct weft_source *s)
 {
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
@@ -524,8 +531,9 @@ static void put_position(struct weft_source *s, struct bytes position)
     }
 }
 
-/* A position that the program passes while it skips committed records would be stored as if all
- * of those records came before it. The next run would then send some of them again. */
+/* True if the program may still be skipping committed records. A position from that time would be
+ * stored as if all committed records came before it, and the next run would send some of them
+ * again. */
 static bool may_be_skipping(const struct weft_source *s)
 {
     return s->packer.records == 0 && (!s->has_grant || records_to_skip(s) > 0);
@@ -556,6 +564,7 @@ static int set_position(struct weft_source *s, struct bytes position)
     return WEFT_OK;
 }
 
+/* Queues the MARK frame that announces the end of the input. */
 static void put_drain(struct weft_source *s)
 {
     uint8_t payload[SHUFFLE_MARK_BYTES];
@@ -589,6 +598,7 @@ static int finish_source(struct weft_source *s)
     return rc == WEFT_END ? WEFT_OK : rc;
 }
 
+/* Queues a FAIL frame. `reason` becomes the source's error once the node has answered. */
 static void put_failure(struct weft_source *s, const char *reason)
 {
     uint8_t payload[SHUFFLE_FAIL_HEAD_BYTES + sizeof(s->stream.waiting.text)];
@@ -611,8 +621,9 @@ static void put_failure(struct weft_source *s, const char *reason)
 
 /* --- public functions, which take the lock --- */
 
-/* Checking for a fork calls getpid, which costs more than packing a record. The check is therefore
- * made only once per LINGER_MS, and before the source sends or receives. */
+/* Takes the lock, or returns false if the source cannot be used. Checking for a fork calls getpid,
+ * which costs more than packing a record. The check is therefore made only once per LINGER_MS, and
+ * before the source sends or receives. */
 static inline bool lock_source(struct weft_source *s)
 {
     if (s == NULL || (s->stream.timeout_ms != 0 && !s->linger.is_due &&
@@ -623,6 +634,7 @@ static inline bool lock_source(struct weft_source *s)
     return true;
 }
 
+/* Schedules a delayed flush if data is left unsent, releases the lock, and returns `rc`. */
 static inline int unlock_source(struct weft_source *s, int rc)
 {
     if (s->stream.timeout_ms != 0 && !s->linger.is_due && has_unsent_data(s)) {

@@ -48,7 +48,7 @@ static int fail_with(const struct error *err)
     return cmd_fail(CLI_EXIT_NO, "%s", err->text);
 }
 
-/* --timeout applies to each attach separately. */
+/* Restarts the deadlines, because --timeout applies to each attach separately. */
 static void begin_attempt(struct driver *d, uint64_t deadline_ms)
 {
     d->options.deadline_ms = deadline_ms;
@@ -57,7 +57,7 @@ static void begin_attempt(struct driver *d, uint64_t deadline_ms)
     progress_init(&d->progress, d->options.shows_progress, false);
 }
 
-/* With --follow there is no run that could be resumed. */
+/* Performs LIFECYCLE_BEGIN_RUN. With --follow there is no run that could be resumed. */
 static int begin_run(struct driver *d, struct client *client)
 {
     struct committer *c = &d->committer;
@@ -219,7 +219,8 @@ static int run_with_files(struct driver *d)
     return code;
 }
 
-/* After an error, unfinished files must be where the next command will look for them. */
+/* Follows a last rotation of the directory, so that after an error the unfinished files are where
+ * the next command will look for them. */
 static int leave_directory(struct sink_dir *dir, int code)
 {
     struct error err;

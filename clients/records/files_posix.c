@@ -31,7 +31,8 @@ static int refuse_input(const struct files *f, const char *reason, struct error 
             name, reason, f->options->stage, name);
 }
 
-/* A position without committed records protects nothing, so it is ignored. */
+/* Prepares to verify the input against the source's committed position. A position without
+ * committed records protects nothing, so it is ignored. */
 static int expect_position(struct files *f, struct error *err)
 {
     struct weft_record position;
@@ -76,6 +77,7 @@ static void add_bytes(struct files *f, size_t size, bool is_added_end)
     rows_filled(&f->rows, allowed);
 }
 
+/* Compares the input with the committed position, and releases the withheld bytes if it matches. */
 static int verify(struct files *f, struct error *err)
 {
     struct error reason;
@@ -166,8 +168,8 @@ static int open_spooled(struct files *f, struct error *err)
     return rc == 1 ? 0 : rc;
 }
 
-/* Without O_NONBLOCK, opening a named pipe would wait for its writer. poll waits for it
- * as well, and for signals too. */
+/* Opens the next file. Without O_NONBLOCK, opening a named pipe would block until it has a writer.
+ * The caller waits with poll instead, so that it also notices signals. */
 static int open_next(struct files *f, struct error *err)
 {
     const char *path;
@@ -360,8 +362,8 @@ static int check_first_bytes(struct files *f, struct error *err)
     return reject_file(f, ERR_INVALID);
 }
 
-/* Sends lines that are their own keys, up to the first one that needs send_next or that the source
- * is not ready for. This is the hot path. */
+/* The hot path: sends lines that are their own keys. Stops at the first line that needs send_next,
+ * or when the source is no longer ready. */
 static void send_lines(struct files *f)
 {
     struct weft_record lines[LINES_MAX];
@@ -386,7 +388,7 @@ static void send_lines(struct files *f)
     }
 }
 
-/* Returns enum rows_status, or an error. */
+/* Reads one row, and sends, skips or verifies it. Returns enum rows_status, or an error. */
 static int send_next(struct files *f, struct error *err)
 {
     const struct input *in = &f->rows.input;

@@ -217,7 +217,7 @@ static void on_report(struct send *s, const char *json)
     }
 }
 
-/* Ignores the late outcome of an earlier checkpoint. */
+/* Records the progress of a commit. The late outcome of an earlier checkpoint is ignored. */
 static void on_commit(struct send *s, const struct weft_event *event)
 {
     if (event->records != WEFT_NO_MARK &&
@@ -265,7 +265,8 @@ static int on_source_event(void *context, const struct weft_event *event)
     return 0;
 }
 
-/* If the node is gone before it has confirmed anything, its earlier commits still hold. */
+/* Ends the command after the source has failed. If the node exited without confirming a count, the
+ * message reports the records that are known to be committed. */
 static void end_failed(struct send *s)
 {
     const char *reason = weft_source_error(s->source);
@@ -311,7 +312,7 @@ static void on_deadline(struct send *s)
                                                 : s->progress.waiting.text);
 }
 
-/* A second signal ends the process at once. */
+/* Handles SIGINT or SIGTERM by failing the source. A second signal ends the process at once. */
 static void on_stop(struct send *s)
 {
     struct signalfd_siginfo signal = {0};
