@@ -81,7 +81,8 @@ static void add_loss(struct batch_sink *s, const char *text)
  * file. */
 static void update_ready(struct batch_sink *s)
 {
-    const uint64_t published[] = {s->files.files.published, s->committer.earlier.files.published};
+    const uint64_t published[] = {
+            s->files.files.published, s->committer.earlier_files.files.published};
     uint64_t before = s->files.files.earliest - 1;
     uint64_t ready;
 

@@ -15,7 +15,7 @@ struct weft_batches {
     struct batch_files files;
     pid_t process; /* the process that opened the batches */
     int timeout_ms;
-    uint64_t taken; /* The number of the latest batch returned, or at first `after`. */
+    uint64_t current_number; /* The number of the latest batch returned, or at first `after`. */
     uint64_t lost; /* the number of lost sources */
     bool keeps_run; /* See batches_keep_run. */
     bool is_over; /* The program has seen the end of the input. */
@@ -34,7 +34,7 @@ struct weft_batches *weft_batches_open(const char *path, const char *stage, uint
     }
     b->process = getpid();
     b->timeout_ms = -1;
-    b->taken = after;
+    b->current_number = after;
     b->files = (struct batch_files){.fd = -1, .file_fd = -1};
     if (directory == NULL || stage == NULL || !shuffle_wire_is_stage(bytes_text(stage))) {
         (void)error_set(&b->error, 0,
@@ -151,11 +151,11 @@ static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
     if (rc < 0) {
         return WEFT_ERROR;
     }
-    if (rc == 1 && *number <= b->taken) {
+    if (rc == 1 && *number <= b->current_number) {
         return error_set(&b->error, WEFT_ERROR,
                 "batch %" PRIu64 " appeared in %.300s after batch %" PRIu64
                 "; is another program writing there?",
-                *number, b->sink->path, b->taken);
+                *number, b->sink->path, b->current_number);
     }
     return rc == 1 ? WEFT_OK : WEFT_AGAIN;
 }
@@ -173,7 +173,7 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
         batch_sink_read_progress(b->sink, &progress);
         b->lost = progress.lost;
         *ready = progress.ready;
-        if (progress.ready > b->taken) {
+        if (progress.ready > b->current_number) {
             rc = open_next(b, progress.ready, number);
         }
         if (rc == WEFT_AGAIN) {
@@ -187,18 +187,18 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
 }
 
 /* Removes the previous batch, and waits for the next one. */
-static int next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
+static int advance_batch(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
     int rc = check_usable(b);
 
     if (rc == WEFT_OK) {
-        rc = weft_batches_remove(b, b->taken);
+        rc = weft_batches_remove(b, b->current_number);
     }
     if (rc == WEFT_OK) {
         rc = wait_for_next(b, number, ready);
     }
     if (rc == WEFT_OK) {
-        b->taken = *number;
+        b->current_number = *number;
     }
     return rc;
 }
@@ -207,17 +207,17 @@ int weft_batches_next(struct weft_batches *b, uint64_t *number)
 {
     uint64_t ready;
 
-    return next(b, number, &ready);
+    return advance_batch(b, number, &ready);
 }
 
 int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
 {
     uint64_t ready;
-    int rc = next(b, number, &ready);
+    int rc = advance_batch(b, number, &ready);
 
     if (rc == WEFT_OK) {
         *number = batch_files_same_header_until(&b->files, ready, &b->error);
-        b->taken = *number;
+        b->current_number = *number;
         rc = *number == 0 ? WEFT_ERROR : WEFT_OK;
     }
     return rc;
@@ -231,7 +231,7 @@ int weft_batches_repeat(struct weft_batches *b)
     if (rc != WEFT_OK || b->files.fd < 0) {
         return rc;
     }
-    epoch = b->taken;
+    epoch = b->current_number;
     batch_files_rewind(&b->files);
     return batch_files_next(&b->files, &epoch, &b->error) < 0 ? WEFT_ERROR : WEFT_OK;
 }
@@ -243,7 +243,8 @@ int weft_batches_remove(struct weft_batches *b, uint64_t number)
     if (rc != WEFT_OK || b->files.fd < 0) {
         return rc;
     }
-    return batch_files_remove(&b->files, number < b->taken ? number : b->taken, &b->error) == 0
+    return batch_files_remove(&b->files, number < b->current_number ? number : b->current_number,
+                   &b->error) == 0
                    ? WEFT_OK
                    : WEFT_ERROR;
 }
@@ -261,7 +262,7 @@ int weft_batches_record(struct weft_batches *b, struct weft_record *record)
         return WEFT_ERROR;
     }
     while ((rc = batch_files_record(&b->files, &found, &b->error)) == 0) {
-        uint64_t epoch = b->taken;
+        uint64_t epoch = b->current_number;
 
         rc = batch_files_next(&b->files, &epoch, &b->error);
         if (rc != 1) {

@@ -16,7 +16,7 @@ void committer_init(struct committer *c, struct lifecycle_options options, const
     *c = (struct committer){.socket = socket, .own_files = own_files};
     lifecycle_init(
             &c->lifecycle, options, own_files->dir->path, own_files->dir->stage, &own_files->files);
-    commit_files_bind(&c->earlier, own_files->dir);
+    commit_files_bind(&c->earlier_files, own_files->dir);
     run_file_init(&c->run, own_files->dir);
 }
 
@@ -84,10 +84,10 @@ static int list_files(struct committer *c, struct error *err)
 {
     int rc;
 
-    commit_files_release(&c->earlier);
-    rc = sink_dir_follow(c->earlier.dir, err);
+    commit_files_release(&c->earlier_files);
+    rc = sink_dir_follow(c->earlier_files.dir, err);
     if (rc == 0) {
-        rc = sink_dir_list(c->earlier.dir, offer_file, &c->lifecycle.settle, err);
+        rc = sink_dir_list(c->earlier_files.dir, offer_file, &c->lifecycle.settle, err);
     }
     if (rc == 0) {
         settle_listed(&c->lifecycle.settle);
@@ -101,7 +101,7 @@ static int lock_file(struct committer *c, struct error *err)
     int rc;
 
     commit_files_name(&c->lifecycle.settle.file, name);
-    rc = sink_dir_lock(c->earlier.dir, &c->earlier.marked, name, err);
+    rc = sink_dir_lock(c->earlier_files.dir, &c->earlier_files.marked, name, err);
     if (rc < 0) {
         return rc;
     }
@@ -115,8 +115,8 @@ static int finish_file(struct committer *c, enum shuffle_outcome_code code, stru
 {
     int rc;
 
-    commit_files_settle(&c->earlier.files, &c->lifecycle.settle.file, code);
-    rc = commit_files_perform(&c->earlier, err);
+    commit_files_settle(&c->earlier_files.files, &c->lifecycle.settle.file, code);
+    rc = commit_files_perform(&c->earlier_files, err);
     if (rc == 0) {
         settle_performed(&c->lifecycle.settle, client_now_ms());
     }
@@ -126,8 +126,8 @@ static int finish_file(struct committer *c, enum shuffle_outcome_code code, stru
 static int leave_file(struct committer *c, struct error *err)
 {
     struct settle *s = &c->lifecycle.settle;
-    struct sink_dir *dir = c->earlier.dir;
-    struct sink_file *file = &c->earlier.marked;
+    struct sink_dir *dir = c->earlier_files.dir;
+    struct sink_file *file = &c->earlier_files.marked;
 
     /* A legacy file that stays for good must not remain among the committed files. A file whose
      * outcome is pending is not moved, because an older recv may be waiting for it. */
@@ -178,7 +178,7 @@ int committer_settle(struct committer *c, struct error *err)
             settle_stop(s);
         }
     }
-    commit_files_release(&c->earlier);
+    commit_files_release(&c->earlier_files);
     return rc;
 }
 

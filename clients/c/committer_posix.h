@@ -14,7 +14,7 @@ struct committer {
     struct lifecycle lifecycle;
     const char *socket; /* The node's socket; borrowed, or NULL for the default path. */
     struct commit_directory *own_files; /* The files that the sink is writing; borrowed. */
-    struct commit_directory earlier; /* Settles the files of earlier runs, one at a time. */
+    struct commit_directory earlier_files; /* Settles the files of earlier runs, one at a time. */
     struct run_file run;
     /* A message that names the last file which a pass could not settle, and the reason. Valid only
      * while `lifecycle.settle.left` is set. */

@@ -139,7 +139,7 @@ struct weft_poll weft_node_poll(const struct weft_node *n)
 }
 
 /* Stores the answer, or its error message if the node has rejected the request. */
-static int take_answer(struct weft_node *n, const struct client_answer *answer)
+static int store_answer(struct weft_node *n, const struct client_answer *answer)
 {
     struct bytes error = fields_find(answer->json, "error");
     struct writer w = writer_of(n->error.text, sizeof(n->error.text) - 1);
@@ -182,7 +182,7 @@ int weft_node_answer(struct weft_node *n, const char **json)
         n->is_answered = true;
         return WEFT_ERROR;
     }
-    rc = take_answer(n, &answer);
+    rc = store_answer(n, &answer);
     if (rc == WEFT_OK) {
         *json = n->text;
     }
@@ -252,7 +252,7 @@ static int perform_request(struct weft_node *n, const struct request *request)
 
 /* Returns false, with a message, if the text is not UTF-8, because encoding it as JSON would change
  * it. */
-static bool is_text(struct weft_node *n, const char *text)
+static bool check_utf8(struct weft_node *n, const char *text)
 {
     if (n != NULL && (text == NULL || !bytes_is_utf8(bytes_text(text)))) {
         (void)fail_request(n, "the names and values of KV entries must be valid UTF-8");
@@ -263,7 +263,7 @@ static bool is_text(struct weft_node *n, const char *text)
 
 int weft_node_set(struct weft_node *n, const char *key, const char *value)
 {
-    return is_text(n, key) && is_text(n, value)
+    return check_utf8(n, key) && check_utf8(n, value)
                    ? perform_request(n, &(struct request){.command = REQUEST_KV_SET,
                                                 .key = bytes_text(key),
                                                 .value = bytes_text(value)})
@@ -272,16 +272,16 @@ int weft_node_set(struct weft_node *n, const char *key, const char *value)
 
 int weft_node_delete(struct weft_node *n, const char *key)
 {
-    return is_text(n, key) ? perform_request(n, &(struct request){.command = REQUEST_KV_DEL,
-                                                        .key = bytes_text(key)})
-                           : WEFT_ERROR;
+    return check_utf8(n, key) ? perform_request(n, &(struct request){.command = REQUEST_KV_DEL,
+                                                           .key = bytes_text(key)})
+                              : WEFT_ERROR;
 }
 
 /* --- keys --- */
 
 int weft_node_list(struct weft_node *n, const char *prefix)
 {
-    if (!is_text(n, prefix)) {
+    if (!check_utf8(n, prefix)) {
         return WEFT_ERROR;
     }
     return begin_request(n,
@@ -291,7 +291,7 @@ int weft_node_list(struct weft_node *n, const char *prefix)
 
 int weft_node_watch(struct weft_node *n, const char *prefix)
 {
-    if (!is_text(n, prefix)) {
+    if (!check_utf8(n, prefix)) {
         return WEFT_ERROR;
     }
     return begin_request(
@@ -355,12 +355,12 @@ int weft_node_next_key(struct weft_node *n, struct weft_key *key)
 
 int weft_node_get(struct weft_node *n, const char *key, uint64_t owner, struct weft_key *result)
 {
-    int rc = !is_text(n, key) ? WEFT_ERROR
-                              : begin_request(n,
-                                        &(struct request){.command = REQUEST_KV_LS,
-                                                .prefix = bytes_text(key),
-                                                .node = owner},
-                                        false);
+    int rc = !check_utf8(n, key) ? WEFT_ERROR
+                                 : begin_request(n,
+                                           &(struct request){.command = REQUEST_KV_LS,
+                                                   .prefix = bytes_text(key),
+                                                   .node = owner},
+                                           false);
 
     while (rc == WEFT_OK && (rc = weft_node_next_key(n, result)) == WEFT_OK &&
             strcmp(result->key, key) != 0) {

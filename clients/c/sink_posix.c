@@ -48,7 +48,7 @@ struct weft_sink {
 
 /* --- to the node --- */
 
-static void put_grant(struct weft_sink *s)
+static void queue_grant(struct weft_sink *s)
 {
     uint8_t payload[SHUFFLE_GRANT_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -68,7 +68,7 @@ static void put_grant(struct weft_sink *s)
 static void grant_if_pending(struct weft_sink *s)
 {
     if (s->acked_records > s->granted_records) {
-        put_grant(s);
+        queue_grant(s);
     }
 }
 
@@ -113,7 +113,7 @@ void weft_sink_acknowledge(struct weft_sink *s, uint64_t records, uint64_t size)
     s->acked_records = records;
     s->acked_bytes = size;
     if (size - s->granted_bytes >= SINK_GRANT_BYTES) {
-        put_grant(s);
+        queue_grant(s);
     }
     echo_marks(s);
     end_if_acked(s);
@@ -204,7 +204,7 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
                                          ? UINT32_MAX - 4
                                          : SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
     if (stream_result(&s->stream) == WEFT_OK) {
-        put_grant(s);
+        queue_grant(s);
     }
     return s;
 }

@@ -407,22 +407,22 @@ static int add_in_next_frame(struct weft_source *s, const struct item *item)
 
 size_t weft_source_record_max(const struct weft_source *s)
 {
-    size_t most = SHUFFLE_RECORD_COMMON_MAX;
+    size_t max_bytes = SHUFFLE_RECORD_COMMON_MAX;
 
     if (s == NULL || s->stream.state == STREAM_ATTACHING) {
         return SHUFFLE_BODY_MAX;
     }
-    if (s->record_max > most) {
-        most = s->record_max;
+    if (s->record_max > max_bytes) {
+        max_bytes = s->record_max;
     }
-    most -= shuffle_record_head_bytes((uint8_t)s->format);
-    return most < SHUFFLE_BODY_MAX ? most : SHUFFLE_BODY_MAX;
+    max_bytes -= shuffle_record_head_bytes((uint8_t)s->format);
+    return max_bytes < SHUFFLE_BODY_MAX ? max_bytes : SHUFFLE_BODY_MAX;
 }
 
 /* Rejects an invalid record, without failing the source. */
 static int check_item(struct weft_source *s, const struct item *item)
 {
-    size_t most = weft_source_record_max(s);
+    size_t max_bytes = weft_source_record_max(s);
     struct error *err = &s->stream.error;
 
     if (item->format != s->format) {
@@ -430,10 +430,10 @@ static int check_item(struct weft_source *s, const struct item *item)
                 "this function cannot be used with the record format that the source was opened "
                 "with");
     }
-    if (s->format != WEFT_LAMINAR && item->body.size > most) {
+    if (s->format != WEFT_LAMINAR && item->body.size > max_bytes) {
         return error_set(err, WEFT_ERROR,
                 "a record of %zu bytes is too long; the sinks accept at most %zu", item->body.size,
-                most);
+                max_bytes);
     }
     if (s->input != SOURCE_INPUT_OPEN) {
         return error_set(err, WEFT_ERROR, "a record cannot be sent after the end of the input");
@@ -565,7 +565,7 @@ static int set_position(struct weft_source *s, struct bytes position)
 }
 
 /* Queues the MARK frame that announces the end of the input. */
-static void put_drain(struct weft_source *s)
+static void queue_drain(struct weft_source *s)
 {
     uint8_t payload[SHUFFLE_MARK_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -591,7 +591,7 @@ static int finish_source(struct weft_source *s)
     }
     while (rc == WEFT_OK) {
         if (s->stream.state == STREAM_RUNNING && s->input == SOURCE_INPUT_OPEN) {
-            put_drain(s);
+            queue_drain(s);
         }
         rc = exchange_frames(s, deadline_ms);
     }
@@ -599,7 +599,7 @@ static int finish_source(struct weft_source *s)
 }
 
 /* Queues a FAIL frame. `reason` becomes the source's error once the node has answered. */
-static void put_failure(struct weft_source *s, const char *reason)
+static void queue_failure(struct weft_source *s, const char *reason)
 {
     uint8_t payload[SHUFFLE_FAIL_HEAD_BYTES + sizeof(s->stream.waiting.text)];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -782,7 +782,7 @@ int weft_source_finish(struct weft_source *s)
 void weft_source_fail(struct weft_source *s, const char *reason)
 {
     if (lock_source(s)) {
-        put_failure(s, reason);
+        queue_failure(s, reason);
         (void)unlock_source(s, WEFT_OK);
     }
 }

@@ -51,6 +51,9 @@ int cmd_end(int exit);
 /* Prints one message on standard error and returns `exit`. */
 int cmd_fail(int exit, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* Prints a message in the same way, for a command that has not failed. */
+#define cmd_notice(...) ((void)cmd_fail(0, __VA_ARGS__))
+
 /* Prints the error message of an answer, or that it cannot be read. Returns the exit
  * code. */
 int cmd_fail_answer(const struct client_answer *answer);

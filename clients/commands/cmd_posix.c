@@ -160,7 +160,7 @@ static void report_wait(const struct cli *cli, int rc, const struct error *err, 
         bool *is_reported)
 {
     if (waited_ms >= CMD_REPORT_MS && !*is_reported && !cli->flag[CLI_QUIET].given) {
-        (void)cmd_fail(0, "%s; still trying",
+        cmd_notice("%s; still trying",
                 rc == CLIENT_BUSY ? "the node is not accepting connections" : err->text);
         *is_reported = true;
     }
@@ -186,7 +186,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
     }
     if (rc == 0) {
         if (is_reported) {
-            (void)cmd_fail(0, "connected to the node");
+            cmd_notice("connected to the node");
         }
         return CLI_EXIT_DONE;
     }

@@ -62,7 +62,7 @@ void progress_show(struct progress *p, struct bytes sentence)
 static void report_reason(struct progress *p, const char *sentence)
 {
     if (!p->is_reported || strcmp(sentence, p->reported.text) != 0) {
-        (void)cmd_fail(0, "%s", sentence);
+        cmd_notice("%s", sentence);
         (void)error_set(&p->reported, 0, "%s", sentence);
         p->is_reported = true;
     }
@@ -98,7 +98,7 @@ void progress_report_resumed(struct progress *p, const char *stage)
 {
     progress_clear(p);
     if (p->is_reported) {
-        (void)cmd_fail(0, "stage %s is no longer waiting", stage);
+        cmd_notice("stage %s is no longer waiting", stage);
         p->is_reported = false;
     }
 }

@@ -39,7 +39,7 @@ static int connect_and_receive(const struct cli *cli, const struct recv_options 
 /* Tells the user that a run is being resumed, and which file to delete to start a new one. */
 static void show_resumed(const struct run_file *run)
 {
-    (void)cmd_fail(0, RUN_FILE_RESUMING "%s/%s%s", run->dir->path, run->dir->path,
+    cmd_notice(RUN_FILE_RESUMING "%s/%s%s", run->dir->path, run->dir->path,
             sink_dir_prefix(run->dir, &run->marker), run->marker.name);
 }
 
@@ -176,7 +176,7 @@ static int attach(struct driver *d)
     return CLI_EXIT_DONE;
 }
 
-static int run_with_files(struct driver *d)
+static int run_lifecycle(struct driver *d)
 {
     struct lifecycle *l = &d->committer.lifecycle;
     struct error err;
@@ -229,7 +229,7 @@ static int leave_directory(struct sink_dir *dir, int code)
         code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
     }
     if (dir->rotation.text[0] != '\0') {
-        (void)cmd_fail(0, "%s", dir->rotation.text);
+        cmd_notice("%s", dir->rotation.text);
     }
     return code;
 }
@@ -252,7 +252,7 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
     commit_files_bind(&files, &dir);
     committer_init(&d.committer, lifecycle_recv_options(), socket, &files);
     d.options.committer = &d.committer;
-    code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_with_files(&d))
+    code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_lifecycle(&d))
                                           : cmd_fail(CLI_EXIT_NO, "%s", err.text);
     if (code == CLI_EXIT_DONE) {
         sink_dir_hide_latest(&dir);

@@ -34,7 +34,7 @@ static int refuse_magic(const struct files_options *options, size_t index,
 {
     char *text = suggestion(options, index, compression, magic, SUGGESTION_MAX);
 
-    (void)cmd_fail(0, "%s %s", files_shown_name(files_path_at(options, index)), text);
+    cmd_notice("%s %s", files_shown_name(files_path_at(options, index)), text);
     free(text);
     return ERR_INVALID;
 }

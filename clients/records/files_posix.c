@@ -320,7 +320,7 @@ static void take_header(struct files *f, struct bytes header)
 }
 
 /* Sends the header to the next sink, or frees it if every sink has received it. */
-static int put_header(struct files *f, struct error *err)
+static int send_header_to_next_sink(struct files *f, struct error *err)
 {
     const struct row row = {.record.body = bytes_of(f->header, f->header_bytes)};
     char *end;
@@ -514,7 +514,7 @@ int files_send(struct files *f, struct error *err)
     }
     while (status > ROWS_MORE && can_process_row(f) && !(sends_one && f->records > 0)) {
         if (f->header != NULL) {
-            rc = put_header(f, err);
+            rc = send_header_to_next_sink(f, err);
             status = rc == 0 ? status : rc;
             continue;
         }

@@ -125,7 +125,7 @@ static void report_lost_file(struct recv *r)
 {
     if (r->options->sources == 0 && settle_has_lost(settle_of(r))) {
         progress_clear(&r->progress);
-        (void)cmd_fail(0, "%s", r->options->committer->left.text);
+        cmd_notice("%s", r->options->committer->left.text);
     }
 }
 
@@ -145,7 +145,7 @@ static void follow_rotation(struct recv *r)
     }
     if (dir->rotation.text[0] != '\0') {
         progress_clear(&r->progress);
-        (void)cmd_fail(0, "%s", dir->rotation.text);
+        cmd_notice("%s", dir->rotation.text);
         dir->rotation.text[0] = '\0';
         /* The new directory may contain files of earlier runs. */
         settle_request_pass(settle_of(r));
@@ -183,7 +183,7 @@ static void report_other_columns(struct recv *r)
         report_loss(r, err.text);
     } else {
         progress_clear(&r->progress);
-        (void)cmd_fail(0, "%s", err.text);
+        cmd_notice("%s", err.text);
     }
 }
 
@@ -270,7 +270,7 @@ static void on_outcome(
 static void on_left_out(struct recv *r, const char *text)
 {
     progress_clear(&r->progress);
-    (void)cmd_fail(0, "%s; reattaching", text);
+    cmd_notice("%s; reattaching", text);
     r->flags |= RECV_LEFT_OUT;
     r->state = ENDED;
 }
@@ -572,10 +572,10 @@ static void print_messages(const struct recv *r)
     char more[FORMAT_TEXT_BYTES];
 
     for (size_t i = 0; i < r->messages_count && i < RECV_MESSAGES_MAX; i++) {
-        (void)cmd_fail(0, "%s", r->messages[i]);
+        cmd_notice("%s", r->messages[i]);
     }
     if (r->messages_count > RECV_MESSAGES_MAX) {
-        (void)cmd_fail(0, "and %s more similar messages",
+        cmd_notice("and %s more similar messages",
                 format_count(r->messages_count - RECV_MESSAGES_MAX, more));
     }
 }

@@ -76,7 +76,7 @@ static void report_skipping(struct send *s)
     uint64_t verified = f->resume.committed_records;
     uint64_t unverified = spool == NULL ? f->committed - verified : 0;
     char count[FORMAT_TEXT_BYTES];
-    struct error doubt = {""};
+    struct error caveat = {""};
 
     if (s->has_reported_skipping || f->committed == 0 || files_is_skipping(f) ||
             (spool != NULL && spool->is_pipe_output)) {
@@ -84,16 +84,16 @@ static void report_skipping(struct send *s)
     }
     s->has_reported_skipping = true;
     if (unverified > 0) {
-        (void)error_set(&doubt, 0,
+        (void)error_set(&caveat, 0,
                 "; cannot verify that %s%s match this input, because no position was committed "
                 "after them",
                 verified == 0 ? "they" : "the last ",
                 verified == 0 ? "" : format_count(unverified, count));
     }
     progress_show(&s->progress, bytes_text(""));
-    (void)cmd_fail(0, "skipped %s record%s already committed as \"%s\"%s",
+    cmd_notice("skipped %s record%s already committed as \"%s\"%s",
             format_count(f->committed, count), f->committed == 1 ? "" : "s", s->options->files.name,
-            doubt.text);
+            caveat.text);
 }
 
 /* Skips the committed records of a named source while it waits for sinks. The source needs no sink
@@ -313,7 +313,7 @@ static void on_deadline(struct send *s)
 }
 
 /* Handles SIGINT or SIGTERM by failing the source. A second signal ends the process at once. */
-static void on_stop(struct send *s)
+static void on_signal(struct send *s)
 {
     struct signalfd_siginfo signal = {0};
     bool has_begun = s->state != WAITING;
@@ -372,7 +372,7 @@ static void wait_and_act(struct send *s)
         return;
     }
     if (fds[2].revents != 0) {
-        on_stop(s);
+        on_signal(s);
     }
     if (fds[1].revents != 0 && s->files.is_idle) {
         spool_clear_wake(s->options->files.spool);
@@ -427,7 +427,7 @@ static void request_blocker(
 
 /* Returns what a stalled source is waiting for. The node knows this only while records are in
  * flight. */
-static const char *blocker(struct send *s, uint64_t now_ms)
+static const char *describe_blocker(struct send *s, uint64_t now_ms)
 {
     const struct send_options *options = s->options;
     struct weft_node *node;
@@ -462,7 +462,7 @@ static void show_progress(struct send *s)
     progress_tick(&s->progress, now_ms);
     if ((s->state == SENDING || s->state == DRAINING) &&
             progress_is_due(&s->progress, now_ms, sent->records)) {
-        name = blocker(s, now_ms);
+        name = describe_blocker(s, now_ms);
         (void)snprintf(waits, sizeof(waits), "%s%s",
                 s->state == DRAINING && *name != '\0' ? "all sent, " : "", name);
         progress_count(&s->progress, sent->bytes, waits);
@@ -500,7 +500,7 @@ static void print_total(const struct files *sent, uint64_t took_ms)
     char took[FORMAT_TEXT_BYTES];
     char rate[FORMAT_TEXT_BYTES];
 
-    (void)cmd_fail(0, "%s record%s, %s in %s, %s/s", format_count(sent->records, records),
+    cmd_notice("%s record%s, %s in %s, %s/s", format_count(sent->records, records),
             sent->records == 1 ? "" : "s", format_bytes(sent->bytes, size),
             format_ms(took_ms, took), format_count(sent->records * 1000 / (took_ms + 1), rate));
 }
@@ -513,14 +513,12 @@ static void print_remedy(const struct send *s)
     if (files->spool != NULL && files->spool->is_pipe_output) {
         bool needs_header = files->rows.keys.kind != KEYS_JSON && files->rows.keys.name != NULL;
 
-        (void)cmd_fail(0,
-                "that file holds the program's output, in which the pipe looks for the keys%s",
+        cmd_notice("that file holds the program's output, in which the pipe looks for the keys%s",
                 needs_header ? "; for --key-field NAME, every run must print the header line "
                                "first, so if the program drops it, use a column number instead"
                              : "");
     }
-    (void)cmd_fail(0,
-            "correct %s without changing the lines before the error, and run the command again",
+    cmd_notice("correct %s without changing the lines before the error, and run the command again",
             s->files.kept_path);
 }
 
@@ -554,7 +552,7 @@ static void print_spool_message(void *context, bool is_problem, const char *text
 
     if (is_problem || s->options->shows_progress) {
         progress_show(&s->progress, bytes_text(""));
-        (void)cmd_fail(0, "%s", text);
+        cmd_notice("%s", text);
     }
 }
 
@@ -671,7 +669,7 @@ static int connect_and_send(const struct cli *cli, struct send_options *options)
     return cmd_finish(send_run(client_release(&client), options));
 }
 
-static int run_from(const struct cli *cli, struct send_options options)
+static int send_from_spool(const struct cli *cli, struct send_options options)
 {
     struct spool spool;
     struct error err;
@@ -681,7 +679,7 @@ static int run_from(const struct cli *cli, struct send_options options)
         return cmd_fail(CLI_EXIT_NO, "%s", err.text);
     }
     if (spool.was_created && options.shows_progress) {
-        (void)cmd_fail(0, "created the directory %s, which did not exist", spool.path);
+        cmd_notice("created the directory %s, which did not exist", spool.path);
     }
     spool.include = cli->flag[CLI_INCLUDE].text;
     atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
@@ -704,7 +702,7 @@ int cmd_send(const struct cli *cli)
     int code;
 
     if (cli->flag[CLI_FROM].given) {
-        return run_from(cli, options);
+        return send_from_spool(cli, options);
     }
     options.files.paths = cli->arguments + 1;
     options.files.paths_count = cli->arguments_count - 1;

@@ -10,7 +10,7 @@ static void warn_of_keyless(const struct files *f)
     char keyless[FORMAT_TEXT_BYTES];
     char lines[FORMAT_TEXT_BYTES];
 
-    (void)cmd_fail(0,
+    cmd_notice(
             "%s of %s lines have no field %s, so they were all sent to one sink with an empty key; "
             "the first is line %llu of %s",
             format_count(missing->count, keyless),
@@ -22,16 +22,15 @@ static void warn_of_irregular(const struct rows_warning *odd)
 {
     char lines[FORMAT_TEXT_BYTES];
 
-    (void)cmd_fail(0,
-            "%s line%s misplaced quotes or a different number of fields from the header, so the "
-            "key may be wrong; the first is line %llu of %s",
+    cmd_notice("%s line%s misplaced quotes or a different number of fields from the header, so the "
+               "key may be wrong; the first is line %llu of %s",
             format_count(odd->count, lines), odd->count == 1 ? " has" : "s have",
             (unsigned long long)odd->line, odd->file);
 }
 
 static void warn_of_bad_encoding(const struct rows *rows)
 {
-    (void)cmd_fail(0,
+    cmd_notice(
             rows->is_decomposed
                     ? "line %llu of %s contains decomposed accents (Unicode NFD), so its key "
                       "differs from the same text with composed accents; uconv -x nfc converts the "
@@ -43,7 +42,7 @@ static void warn_of_bad_encoding(const struct rows *rows)
 
 static void warn_of_quoted(const struct rows_warning *quoted)
 {
-    (void)cmd_fail(0,
+    cmd_notice(
             "line %llu of %s has a delimiter inside quotes, before or in the key field; lines are "
             "split at every delimiter, so keys may be wrong. If the input is CSV, add --csv",
             (unsigned long long)quoted->line, quoted->file);
@@ -51,9 +50,8 @@ static void warn_of_quoted(const struct rows_warning *quoted)
 
 static void warn_of_reordered(const struct rows_warning *mixed)
 {
-    (void)cmd_fail(0,
-            "%s begins with the same fields as the first file, in a different order; if these "
-            "lines are headers, add --header so that such files are rejected",
+    cmd_notice("%s begins with the same fields as the first file, in a different order; if these "
+               "lines are headers, add --header so that such files are rejected",
             mixed->file);
 }
 
@@ -62,15 +60,14 @@ void warnings_print_skipped(const struct files *f)
     char skipped[FORMAT_TEXT_BYTES];
     char most[FORMAT_TEXT_BYTES];
 
-    (void)cmd_fail(0, "%s line%s longer than %s bytes and skipped",
-            format_count(f->rows.skipped, skipped), f->rows.skipped == 1 ? " was" : "s were",
-            format_count(f->rows.input.line_max, most));
+    cmd_notice("%s line%s longer than %s bytes and skipped", format_count(f->rows.skipped, skipped),
+            f->rows.skipped == 1 ? " was" : "s were", format_count(f->rows.input.line_max, most));
 }
 
 void warnings_print(const struct files *f)
 {
     if (f->unterminated != NULL && f->records > 0) {
-        (void)cmd_fail(0,
+        cmd_notice(
                 "the last line of %s has no line end and was sent as a record; if that line grows, "
                 "the input cannot be resumed under this name",
                 f->unterminated);
@@ -79,8 +76,7 @@ void warnings_print(const struct files *f)
         warn_of_keyless(f);
     }
     if (f->has_long_header) {
-        (void)cmd_fail(
-                0, "the header is larger than 64 KiB, so it is not written to the committed files");
+        cmd_notice("the header is larger than 64 KiB, so it is not written to the committed files");
     }
     if (f->rows.bad_encoding.count > 0) {
         warn_of_bad_encoding(&f->rows);

@@ -313,7 +313,7 @@ static int take_status(struct run *r, struct error *err)
 static void report_lingering(struct run *r)
 {
     r->has_reported_lingering = true;
-    (void)cmd_fail(0,
+    cmd_notice(
             "%s has exited, but a process that it started still has its output open, and the pipe "
             "waits for that process; if it is meant to keep running, start it with >/dev/null",
             r->filter->command[0]);

@@ -64,7 +64,7 @@ static int fail_in_directory(const struct pipe *p, const char *action, const cha
 
 /* --- output --- */
 
-static void name_done(uint64_t epoch, char name[static NAME_BYTES])
+static void format_done_name(uint64_t epoch, char name[static NAME_BYTES])
 {
     (void)snprintf(name, NAME_BYTES, "%s%020" PRIu64, DONE, epoch);
 }
@@ -76,7 +76,7 @@ static int release_output(const struct pipe *p, uint64_t epoch)
     char name[NAME_BYTES];
     struct stat file;
 
-    name_done(epoch, name);
+    format_done_name(epoch, name);
     if (fstatat(p->fd, name, &file, 0) != 0 ||
             (file.st_size == 0
                             ? unlinkat(p->fd, name, 0)
@@ -142,7 +142,7 @@ static int remove_batches(const struct pipe *p, uint64_t epoch)
 
 /* The commit point of a run: gives the runner's file its `name`, and removes the batches up to
  * `epoch`. */
-static int complete(const struct pipe *p, const char *name, uint64_t epoch)
+static int commit_run(const struct pipe *p, const char *name, uint64_t epoch)
 {
     if (renameat(p->fd, RUNNER_OUTPUT, p->fd, name) != 0 || fsync(p->fd) != 0) {
         return fail_in_directory(p, "complete", name);
@@ -159,12 +159,12 @@ static bool process_batches(struct pipe *p, uint64_t epoch)
 
     switch (runner_run(&p->runner)) {
     case RUNNER_DONE:
-        name_done(epoch, name);
-        return complete(p, name, epoch) == CLI_EXIT_DONE &&
+        format_done_name(epoch, name);
+        return commit_run(p, name, epoch) == CLI_EXIT_DONE &&
                release_output(p, epoch) == CLI_EXIT_DONE;
     case RUNNER_GAVE_UP:
         set_aside_name(epoch, p->runner.outcome.records, name);
-        return complete(p, name, epoch) == CLI_EXIT_DONE &&
+        return commit_run(p, name, epoch) == CLI_EXIT_DONE &&
                set_aside_publish(&p->set_aside, name) == CLI_EXIT_DONE;
     case RUNNER_STOPPED:
         break;
@@ -373,7 +373,7 @@ static int resume_job(struct pipe *p)
     (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
     p->has_ended = stat(path, &ended) == 0;
     if (p->has_ended || find_run(p, path)) {
-        (void)cmd_fail(0, RUN_FILE_RESUMING "%s", p->path, path);
+        cmd_notice(RUN_FILE_RESUMING "%s", p->path, path);
     }
     if (p->has_ended && ended.st_size == RUN_ENDED_WITH_LOSS) {
         p->exit = cmd_fail(CLI_EXIT_NO, RUN_FILE_LOSS);

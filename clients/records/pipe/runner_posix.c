@@ -157,8 +157,8 @@ static int run_once(struct runner *r, struct error *err)
         return rc;
     }
     if (!supervisor_stop(r->filter.supervisor)) {
-        (void)cmd_fail(0, "some processes of %s could not be killed, and are still running",
-                program_of(r));
+        cmd_notice(
+                "some processes of %s could not be killed, and are still running", program_of(r));
     }
     (void)unlinkat(r->fd, RUNNER_OUTPUT, 0);
     return rc;
@@ -170,9 +170,8 @@ void runner_report_unread(struct runner *r)
     char size[FORMAT_TEXT_BYTES];
 
     if (r->unread.runs > 0) {
-        (void)cmd_fail(0,
-                "%s left input unread in %s more run%s, %s in total; those records count as "
-                "processed",
+        cmd_notice("%s left input unread in %s more run%s, %s in total; those records count as "
+                   "processed",
                 program_of(r), format_count(r->unread.runs, runs), r->unread.runs == 1 ? "" : "s",
                 format_bytes(r->unread.bytes, size));
     }
@@ -187,7 +186,7 @@ static void note_unread(struct runner *r)
     char text[3][FORMAT_TEXT_BYTES];
 
     if (run->unread_bytes > 0 && r->unread.due_ms == 0) {
-        (void)cmd_fail(0,
+        cmd_notice(
                 "%s exited with %d without reading the last %s of its input (%s record%s, %s); the "
                 "unread records count as processed, so unless that is intended, make the program "
                 "read to the end of its input",
@@ -282,7 +281,7 @@ static void report_failure(const struct runner *r, const char *what, uint64_t fa
                 code, code == 1 ? ", as with grep when nothing matches" : "",
                 listed->given ? listed->text : "", listed->given ? "," : "", code);
     }
-    (void)cmd_fail(0, "%s%s%s", what, ok_exit.text,
+    cmd_notice("%s%s%s", what, ok_exit.text,
             failures > 1 && !r->filter.cli->flag[CLI_MAX_FAILURES].given
                     ? "; to set aside input that keeps failing, add --max-failures 3"
                     : "");
@@ -300,7 +299,7 @@ static int give_up(struct runner *r, uint64_t failures, struct error *err)
                 (unsigned long long)failures, failures == 1 ? "" : "s");
         report_failure(r, why.text, failures);
     } else if (rc == FILTER_UNAVAILABLE) {
-        (void)cmd_fail(0, "cannot set the input aside: %s", why.text);
+        cmd_notice("cannot set the input aside: %s", why.text);
         rc = FILTER_FAILED;
     } else if (rc < 0) {
         *err = why;
@@ -351,7 +350,7 @@ static enum runner_result run_with_retries(struct runner *r)
         pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
     } while (rc == FILTER_DONE);
     if (rc < 0) {
-        (void)cmd_fail(0, "%s", err.text);
+        cmd_notice("%s", err.text);
     }
     return RUNNER_STOPPED;
 }
