@@ -34,7 +34,7 @@
  *
  * This module performs no I/O. Each event produces steps, which the caller performs in order:
  *
- *     commit_files_mark(&files, checkpoint, epoch, &err);     an event
+ *     commit_files_mark(&files, cut_id, epoch, &err);         an event
  *     while (commit_files_next(&files, &step)) ...            its steps
  *
  * All steps must be performed before the next event. If one fails, the run is over, and

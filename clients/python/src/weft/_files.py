@@ -279,7 +279,7 @@ def read_parts(path: str) -> Iterator[bytes]:
 # --- the sink's side ---
 
 class Writer:
-    """Writes the files of a committing sink, and settles those of earlier runs."""
+    """Writes the files of a committing sink, and settles the files of earlier runs."""
 
     def __init__(self, directory: Directory, after: int) -> None:
         self._directory = directory
