@@ -454,3 +454,20 @@ TEST(flag_descriptions_are_aligned)
         }
     }
 }
+
+TEST(given_flags_are_printed_with_shell_quoting)
+{
+    char text[LINE_BYTES] = "";
+    FILE *out = tmpfile();
+    struct line line;
+
+    assert_non_null(out);
+    assert_int_equal(parse(&line, "weft run --set a=1 --set b=it's"), 0);
+    cli_print_flags(&line.cli, out);
+    assert_int_equal(parse(&line, "weft recv orders --follow"), 0);
+    cli_print_flags(&line.cli, out);
+    rewind(out);
+    assert_non_null(fgets(text, sizeof(text), out));
+    assert_string_equal(text, " --set a=1 --set 'b=it'\\''s' --follow");
+    (void)fclose(out);
+}

@@ -813,3 +813,11 @@ TEST(each_committed_record_is_in_one_final_file)
     assert_true(crashed > 0 && committed > 0 && aborted > 0);
     assert_true(left > 0 || s.is_replay);
 }
+
+TEST(headers_are_compared_without_quotes_and_white_space)
+{
+    assert_true(commit_files_same_columns("id,city\n", "\xEF\xBB\xBF\"id\", \"city\"\r\n"));
+    assert_false(commit_files_same_columns("id,city\n", "city,id\n"));
+    assert_false(commit_files_same_columns("id,city\n", "id,city,note\n"));
+    assert_false(commit_files_same_columns("id,city\n", ""));
+}

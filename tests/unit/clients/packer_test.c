@@ -87,3 +87,29 @@ TEST(a_large_record_gets_its_own_frame)
     assert_true(packer_add_whole(&p, body_of(1)));
     assert_false(packer_add_whole(&p, body_of(LARGE)));
 }
+
+TEST(hashed_and_laminar_records_have_their_wire_format)
+{
+    struct packer p = {0};
+
+    packer_begin(&p, memory, PACKER_ROOM_BYTES);
+    assert_true(packer_add_hashed(&p, UINT64_C(0x0102030405060701), bytes_text("xy")));
+    assert_int_equal(packer_close(&p), PACKER_HEAD_BYTES + 14);
+    assert_memory_equal(memory + PACKER_HEAD_BYTES, "\1\7\6\5\4\3\2\1\2\0\0\0xy", 14);
+    packer_begin(&p, memory, PACKER_ROOM_BYTES);
+    assert_true(packer_add_laminar(&p, 7, 3, bytes_text("xy")));
+    assert_int_equal(packer_close(&p), PACKER_HEAD_BYTES + 18);
+    assert_memory_equal(memory + PACKER_HEAD_BYTES, "\2\0\0\0\7\0\0\0\0\0\0\0\3\0\0\0xy", 18);
+}
+
+TEST(a_record_that_does_not_fit_leaves_the_frame_empty)
+{
+    const struct bytes large = body_of(PACKER_ROOM_BYTES - PACKER_HEAD_BYTES);
+    struct packer p = {0};
+
+    packer_begin(&p, memory, PACKER_ROOM_BYTES);
+    assert_false(packer_add_keyed(&p, large, body_of(1)));
+    assert_false(packer_add_hashed(&p, 1, large));
+    assert_false(packer_add_laminar(&p, 1, 1, large));
+    assert_int_equal(packer_close(&p), 0);
+}

@@ -242,3 +242,55 @@ TEST(unlimited_nesting_is_rejected)
     memset(json, '[', sizeof(json));
     assert_int_equal(request_parse(&r, bytes_of(json, sizeof(json)), &err), ERR_INVALID);
 }
+
+TEST(the_nodes_to_forget_survive_a_round_trip)
+{
+    const struct request written = {.command = REQUEST_FORGET_NODE,
+            .nodes = {3, UINT64_MAX},
+            .nodes_count = 2,
+            .force = true};
+    char *json = request_format(&written);
+    struct request r;
+
+    assert_int_equal(request_parse(&r, bytes_text(json), NULL), 0);
+    assert_int_equal(r.nodes_count, 2);
+    assert_memory_equal(r.nodes, written.nodes, sizeof(r.nodes));
+    assert_true(r.force);
+    request_close(&r);
+    free(json);
+}
+
+TEST(invalid_lists_of_nodes_are_rejected)
+{
+    static const char *const cases[][2] = {
+            {"[]", "must be an array of one or more node ids"},
+            {"[\"1\",2]", "must be an array of one or more node ids"},
+            {"[\"0\"]", "\"0\" is not a node id"},
+            {"[\"1\",\"2\",\"1\"]", "node 1 is listed twice"},
+            {"[\"1\",\"2\",\"3\",\"4\",\"5\",\"6\"]", "at most 5 nodes can be listed"},
+    };
+
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        char json[128];
+        struct request r;
+        struct error err;
+
+        (void)snprintf(json, sizeof(json), "{\"cmd\":\"forget_node\",\"nodes\":%s}", cases[i][0]);
+        assert_int_equal(request_parse(&r, bytes_text(json), &err), ERR_INVALID);
+        assert_contains(err.text, cases[i][1]);
+    }
+}
+
+TEST(keep_is_sent_only_if_it_is_set)
+{
+    for (int keep = 0; keep <= 1; keep++) {
+        char *json = request_format(&(struct request){.command = REQUEST_KV_SET, .keep = keep});
+        struct request r;
+
+        assert_int_equal(strstr(json, "\"keep\"") != NULL, keep);
+        assert_int_equal(request_parse(&r, bytes_text(json), NULL), 0);
+        assert_int_equal(r.keep, keep);
+        request_close(&r);
+        free(json);
+    }
+}

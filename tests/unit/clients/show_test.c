@@ -397,3 +397,80 @@ TEST(missing_members_are_named_with_the_reason)
         assert_string_equal(text, rows[i].sentence);
     }
 }
+
+TEST(an_answer_needs_a_string_in_every_object)
+{
+    assert_true(answer_has_field(bytes_text("{\"id\":\"1\"}"), "id"));
+    assert_true(answer_has_field(bytes_text("[{\"id\":\"1\"},{\"id\":\"2\"}]"), "id"));
+    assert_true(answer_has_field(bytes_text("[]"), "id"));
+    assert_false(answer_has_field(bytes_text("[{\"id\":\"1\"},{\"id\":2}]"), "id"));
+    assert_false(answer_has_field(bytes_text("{\"name\":\"1\"}"), "id"));
+    assert_false(answer_has_field(bytes_text("[{"), "id"));
+}
+
+TEST(a_string_is_copied_from_the_chosen_object)
+{
+    const struct bytes rows = bytes_text("[{\"a\":\"x\"},{\"a\":[\"y\",\"z\"]},{}]");
+    char text[ANSWER_TEXT_BYTES];
+
+    assert_true(answer_text(rows, 0, "a", text));
+    assert_string_equal(text, "x");
+    assert_true(answer_text(rows, 1, "a", text));
+    assert_string_equal(text, "y");
+    assert_false(answer_text(rows, 2, "a", text));
+    assert_string_equal(text, "");
+    assert_false(answer_text(rows, 3, "a", text));
+}
+
+TEST(forgetting_nodes_shows_the_remaining_voters)
+{
+    char text[TEXT_BYTES];
+
+    show(show_forgotten,
+            "{\"removed\":[\"3\",\"4\"],\"not_voters\":[\"9\"],\"recovered\":true,\"epoch\":\"7\","
+            "\"voters\":[{\"id\":\"1\",\"present\":true},{\"id\":\"2\",\"present\":false}]}",
+            &plain, text);
+    assert_string_equal(text, "removed nodes 3, 4 from the voters\n"
+                              "node 9 was not a voter\n"
+                              "recovered by force; commits resume after epoch 7\n"
+                              "voters: 1, 2 (absent)\n");
+    show(show_forgotten, "{\"not_voters\":[\"8\",\"9\"],\"voters_obstacle\":\"too few nodes\"}",
+            &plain, text);
+    assert_string_equal(text, "nodes 8, 9 were not voters\n"
+                              "the cluster has no voters yet: too few nodes\n");
+}
+
+TEST(info_shows_the_history_and_the_voters)
+{
+    char text[TEXT_BYTES];
+
+    show(show_info,
+            "{\"commits\":{\"epoch\":\"7\",\"history\":\"ab12\","
+            "\"voters\":[{\"id\":\"1\",\"present\":true},{\"id\":\"2\"}]}}",
+            &plain, text);
+    assert_contains(text, "commits    epoch 7\n"
+                          "           history  ab12\n"
+                          "           voters   1, 2 (absent)\n");
+}
+
+TEST(the_keyring_shows_how_many_nodes_hold_each_key)
+{
+    char text[TEXT_BYTES];
+
+    show(show_keyring,
+            "[{\"fingerprint\":\"ab12\",\"used_by\":[\"1\"],\"held_by\":[\"1\",\"2\"],"
+            "\"missing\":[]}]",
+            &plain, text);
+    assert_string_equal(text, "FINGERPRINT  USED BY  HELD BY  MISSING\n"
+                              "ab12               1        2        0\n");
+}
+
+TEST(a_member_that_was_never_heard_is_not_called_dead)
+{
+    char text[TEXT_BYTES];
+    FILE *out = open_text();
+
+    assert_true(show_missing(bytes_text("[" MEMBER("2", "active", "false", "") "]"), 1, out));
+    text_of(out, text);
+    assert_contains(text, "is not live: this node has never heard from it");
+}
