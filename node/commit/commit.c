@@ -184,14 +184,14 @@ void commit_request_epoch(
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_cut_placement lost = {.stage = stage};
-    const struct control_commit record = {
+    const struct control_commit message = {
             .step = CONTROL_WANT, .places = &lost, .places_count = sink == NULL ? 0 : 1};
 
     if (sink != NULL) {
         shuffle_wire_put_sink(&w, sink);
         lost.sinks.packed = writer_bytes(&w);
     }
-    commit_send_want(c, now_ms, &record);
+    commit_send_want(c, now_ms, &message);
 }
 
 /* --- time and state --- */

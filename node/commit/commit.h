@@ -74,18 +74,18 @@ enum commit_action_type {
     COMMIT_SEND,
     /* Replace the stored state with `text`, and then call commit_stored. */
     COMMIT_STORE,
-    /* Begin the cut of `record`, a PREPARE_CUT. Report the result with commit_written or
+    /* Begin the cut of `message`, a PREPARE_CUT. Report the result with commit_written or
      * commit_not_written. */
     COMMIT_CUT,
     /* If `cut_id` is not 0, this node's part in that cut for `epoch` has ended with `outcome`. If
-     * `record` is not NULL, its placements are now in force. */
+     * `message` is not NULL, its placements are now in force. */
     COMMIT_OUTCOME,
     /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for
      * the stages in `spared`. */
     COMMIT_MISSED,
     /* This node has discarded its history, so no placement is in force any more. */
     COMMIT_DISCARDED,
-    /* `record` lists the members of the next cut. */
+    /* `message` lists the members of the next cut. */
     COMMIT_MEMBERS,
     /* A name has a new holder. `name` is its new entry in the table, and `previous_name` is the
      * entry that it replaces. */
@@ -112,7 +112,7 @@ struct commit_action {
     const struct shuffle_name *previous_name;
     /* The message that caused the action. This copy omits the log, the roster's lists, the accepted
      * value and the reason. */
-    const struct control_commit *record;
+    const struct control_commit *message;
 };
 
 /* Returns ERR_INVALID if `options->stored` is damaged, or ERR_FULL if memory runs out. `members` is

@@ -61,7 +61,7 @@ void commit_confirm_places(struct commit *c)
                 (struct shuffle_cut_placement){bytes_text(c->places[i].stage), c->places[i].sinks};
     }
     if (c->startup.may_be_stale) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_OUTCOME, .record = &current});
+        commit_emit(c, (struct commit_action){.type = COMMIT_OUTCOME, .message = &current});
     }
     c->startup.may_be_stale = false;
 }
@@ -82,7 +82,7 @@ void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit
         commit_blocked_note_connected(c);
     }
     commit_set_places(c, value->places, value->places_count);
-    action.record = value;
+    action.message = value;
     commit_emit(c, action);
     commit_names_apply(c, value);
     finish_learning(c, now_ms, value);
@@ -175,7 +175,7 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
         end_streams_that_missed_a_cut(c, previous_head, own_cut_epoch);
         action = (struct commit_action){.type = COMMIT_OUTCOME};
     }
-    action.record = state;
+    action.message = state;
     commit_emit(c, action);
     commit_names_replace(c, state, previous_head);
     c->startup.may_be_stale = false;

@@ -1,6 +1,6 @@
 /* Stores the state, and holds back the answers that depend on it.
  *
- * The whole state is written as one record, with at most one write running. Changes that are
+ * The whole state is written as one message, with at most one write running. Changes that are
  * made meanwhile go into the next write, and a failed write is retried after a second. Other
  * nodes may assume the following:
  *

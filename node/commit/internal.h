@@ -39,7 +39,7 @@ static inline int commit_compare_terms(struct commit_term a, struct commit_term 
     return a.leader < b.leader ? -1 : a.leader > b.leader;
 }
 
-/* Returns whether the record's cut skips that stage. */
+/* Returns whether the message's cut skips that stage. */
 static inline bool commit_skips_stage(const struct control_commit *msg, struct bytes stage)
 {
     for (size_t i = 0; i < msg->excluded_stages_count; i++) {
@@ -76,12 +76,12 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
 /* Sends WANT to the leader. */
 void commit_send_want(struct commit *c, uint64_t now_ms, const struct control_commit *want);
 
-/* --- send.c: actions and records --- */
+/* --- send.c: actions and messages --- */
 
 /* Queues an action, and copies everything that it points to. */
 void commit_emit(struct commit *c, struct commit_action action);
 
-/* Sends a record, unless it is too long. */
+/* Sends a message, unless it is too long. */
 void commit_send(struct commit *c, uint64_t peer, const struct control_commit *msg);
 
 /* Tells this node's streams which members take part in the next cut. */
@@ -106,7 +106,7 @@ bool commit_copy_value(
 
 void commit_free_value(struct commit_value *value);
 
-/* Decodes a value. The result is valid until the next record is read with `c->memory`. */
+/* Decodes a value. The result is valid until the next message is read with `c->memory`. */
 struct control_commit commit_read_value(struct commit *c, const struct commit_value *value);
 
 /* --- disk.c: storing the state --- */

@@ -58,7 +58,7 @@ void commit_part_begin(
     c->part.has_sinks = has_sinks(c, prepare);
     c->part.can_skip_stages = prepare->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
     c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
-    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = prepare});
+    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .message = prepare});
 }
 
 void commit_part_send_written(struct commit *c)

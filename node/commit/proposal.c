@@ -97,7 +97,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
         return;
     }
     if (!has_value) {
-        /* The value does not fit into a record. It may later, when there are fewer sinks. */
+        /* The value does not fit into a message. It may later, when there are fewer sinks. */
         c->lead.next_proposal_ms = now_ms + COMMIT_REPEAT_MS;
         return;
     }

@@ -30,7 +30,7 @@ struct commit_roster {
 /* Copies the roster out of a value or a state. */
 void commit_roster_read(struct commit_roster *roster, const struct control_commit *msg);
 
-/* Puts the roster into a record, which borrows its lists. */
+/* Puts the roster into a message, which borrows its lists. */
 void commit_roster_write(const struct commit_roster *roster, struct control_commit *msg);
 
 /* Returns the voter with this node id, whatever its disk id is, or NULL. */

@@ -1,4 +1,4 @@
-/* Actions, and the records that this node sends or stores. */
+/* Actions, and the messages that this node sends or stores. */
 #include "node/commit/internal.h"
 
 #include <stdlib.h>
@@ -42,7 +42,7 @@ static const struct shuffle_name *copy_names(
     return copy;
 }
 
-static const struct control_commit *copy_record(struct commit *c, const struct control_commit *msg)
+static const struct control_commit *copy_message(struct commit *c, const struct control_commit *msg)
 {
     struct control_commit copy = *msg;
     struct shuffle_cut_placement *places =
@@ -68,8 +68,8 @@ static const struct control_commit *copy_record(struct commit *c, const struct c
 
 void commit_emit(struct commit *c, struct commit_action action)
 {
-    if (action.record != NULL) {
-        action.record = copy_record(c, action.record);
+    if (action.message != NULL) {
+        action.message = copy_message(c, action.message);
     }
     if (action.spared != NULL) {
         action.spared = copy_waits(c, action.spared, action.spared_count);
@@ -86,21 +86,21 @@ void commit_emit(struct commit *c, struct commit_action action)
     *(struct commit_action *)actions_push(&c->actions) = action;
 }
 
-static bool encode_record(struct commit *c, const struct control_commit *msg)
+static bool encode_message(struct commit *c, const struct control_commit *msg)
 {
     return control_write_commit(msg, c->text, COMMIT_TEXT_BYTES) == 0;
 }
 
 void commit_send(struct commit *c, uint64_t peer, const struct control_commit *msg)
 {
-    if (encode_record(c, msg)) {
+    if (encode_message(c, msg)) {
         commit_emit(c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }
 }
 
 void commit_emit_members(struct commit *c, const struct control_commit *msg)
 {
-    commit_emit(c, (struct commit_action){.type = COMMIT_MEMBERS, .record = msg});
+    commit_emit(c, (struct commit_action){.type = COMMIT_MEMBERS, .message = msg});
 }
 
 bool commit_encode_state(
@@ -140,7 +140,7 @@ bool commit_encode_state(
     commit_roster_write(&c->roster, &state);
     commit_log_write(&c->log, &log);
     state.log = writer_bytes(&log);
-    return encode_record(c, &state);
+    return encode_message(c, &state);
 }
 
 void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
@@ -162,7 +162,7 @@ bool commit_copy_value(
     struct control_commit accept = *msg;
 
     accept.step = CONTROL_ACCEPT;
-    if (!encode_record(c, &accept)) {
+    if (!encode_message(c, &accept)) {
         return false;
     }
     commit_free_value(value);

@@ -1,7 +1,7 @@
 /* Admission control for exactly-once stages.
  *
  * Every node stores the placements of at most COMMIT_STAGES_MAX stages, because that is the
- * longest list that a record can carry. A stage is *admitted* if it has a sink on a live node
+ * longest list that a message can carry. A stage is *admitted* if it has a sink on a live node
  * and either has a placement or can get one. Stages with a placement take precedence, so a new
  * stage never displaces one that is running. The other stages wait, and take no part in cuts.
  *
@@ -24,6 +24,6 @@ uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct by
 void commit_stages_add_refused(const struct commit *c, const struct bytes *admitted,
         size_t admitted_count, struct shuffle_waits *waits);
 
-/* Shortens the list to the COMMIT_STAGES_MAX stages that a record can carry. Stages with a
+/* Shortens the list to the COMMIT_STAGES_MAX stages that a message can carry. Stages with a
  * placement are always kept, because only they can make a cut fail. */
 void commit_stages_trim(const struct commit *c, struct shuffle_waits *waits);

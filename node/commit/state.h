@@ -11,7 +11,7 @@
 #include "shuffle/state/members.h"
 
 enum {
-    /* The size of the longest record, including its NUL. A CONTROL frame adds a tag and a kind. */
+    /* The size of the longest message, including its NUL. A CONTROL frame adds a tag and a kind. */
     COMMIT_TEXT_BYTES = SHUFFLE_FRAME_MAX - 1,
     COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,
     /* The number of lost sinks that are remembered. A report beyond this limit is dropped, which is
@@ -93,7 +93,7 @@ struct commit_silent {
 
 /* A Paxos value: a proposal for one epoch. */
 struct commit_value {
-    /* The encoded ACCEPT record, or NULL if there is no value. The other fields are copied from
+    /* The encoded ACCEPT message, or NULL if there is no value. The other fields are copied from
      * it. */
     char *text;
     uint64_t epoch;
@@ -404,9 +404,9 @@ struct commit {
 
     /* --- Buffers --- */
 
-    /* Holds the lists of the stored record that was parsed last. */
+    /* Holds the lists of the stored message that was parsed last. */
     struct control_memory memory;
-    /* The record that is being encoded, and the log that it contains. */
+    /* The message that is being encoded, and the log that it contains. */
     char *text;
     char *log_text;
     struct actions actions;

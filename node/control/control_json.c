@@ -9,9 +9,9 @@
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
 
-/* One reader and one writer handle all records. Each kind of record is described by a table that
+/* One reader and one writer handle all messages. Each kind of message is described by a table that
  * lists its fields in the order in which they are written. A field whose `phases` is 0 is present
- * in every record of its kind; this includes all of LaminarDB's fields. Any other field has one bit
+ * in every message of its kind; this includes all of LaminarDB's fields. Any other field has one bit
  * for each phase or step in which it appears. */
 
 enum {
@@ -242,7 +242,7 @@ void control_memory_close(struct control_memory *m)
     control_memory_init(m);
 }
 
-/* Makes room for any record of this size. */
+/* Makes room for any message of this size. */
 static bool memory_begin(struct control_memory *m, size_t size)
 {
     size_t arrays_max = (size + LISTS_MAX * ALIGN_BYTES) * ARRAYS_PER_BYTE;
@@ -320,9 +320,9 @@ static bool read_list(struct control_memory *m, const struct list_type *t, struc
         void *at, size_t *count);
 static void put_list(struct writer *w, const struct list_type *t, const void *at, size_t count);
 static bool read_object(struct control_memory *m, struct bytes object, const struct field *fields,
-        size_t count, void *record);
+        size_t count, void *message);
 static void put_object(struct writer *w, const struct field *fields, size_t count, unsigned phases,
-        const void *record);
+        const void *message);
 
 /* --- values --- */
 
@@ -669,11 +669,11 @@ struct value {
 };
 
 /* If one of LaminarDB's optional fields is absent, it is read as null. */
-static bool read_field(
-        struct control_memory *m, const struct field *f, const struct value *value, uint8_t *record)
+static bool read_field(struct control_memory *m, const struct field *f, const struct value *value,
+        uint8_t *message)
 {
     bool is_optional = f->kind == WATERMARK || f->kind == TEXT_OR_NULL;
-    void *count = record + f->count_offset;
+    void *count = message + f->count_offset;
 
     if ((f->phases & OPTIONAL) != 0 && value->occurrences == 0) {
         return true;
@@ -685,13 +685,13 @@ static bool read_field(
         *(bool *)count = true;
     }
     return value->occurrences == 1 &&
-           read_value(m, f->kind, value->text, record + f->offset, count);
+           read_value(m, f->kind, value->text, message + f->offset, count);
 }
 
-static void put_field(struct writer *w, const struct field *f, const uint8_t *record)
+static void put_field(struct writer *w, const struct field *f, const uint8_t *message)
 {
-    const void *at = record + f->offset;
-    const void *count = record + f->count_offset;
+    const void *at = message + f->offset;
+    const void *count = message + f->count_offset;
 
     json_write(w, f->name);
     json_write(w, "\":");
@@ -729,7 +729,7 @@ static bool find_values(struct bytes object, const struct field *fields, size_t 
     return true;
 }
 
-/* Returns whether the field belongs to every phase of its record. */
+/* Returns whether the field belongs to every phase of its message. */
 static bool is_common(const struct field *f)
 {
     return (f->phases & ~(unsigned)OPTIONAL) == 0;
@@ -737,12 +737,12 @@ static bool is_common(const struct field *f)
 
 /* Reads the common fields if `phases` is 0, and otherwise the fields of these phases. */
 static bool read_values(struct control_memory *m, const struct field *fields, size_t count,
-        const struct value *values, unsigned phases, void *record)
+        const struct value *values, unsigned phases, void *message)
 {
     for (size_t i = 0; i < count; i++) {
         bool is_read = phases == 0 ? is_common(&fields[i]) : (fields[i].phases & phases) != 0;
 
-        if (is_read && !read_field(m, &fields[i], &values[i], record)) {
+        if (is_read && !read_field(m, &fields[i], &values[i], message)) {
             return false;
         }
     }
@@ -750,17 +750,17 @@ static bool read_values(struct control_memory *m, const struct field *fields, si
 }
 
 static bool read_object(struct control_memory *m, struct bytes object, const struct field *fields,
-        size_t count, void *record)
+        size_t count, void *message)
 {
     struct value values[FIELDS_MAX];
 
     return find_values(object, fields, count, values) &&
-           read_values(m, fields, count, values, 0, record);
+           read_values(m, fields, count, values, 0, message);
 }
 
-static bool is_absent(const struct field *f, const uint8_t *record)
+static bool is_absent(const struct field *f, const uint8_t *message)
 {
-    const void *at = record + f->offset;
+    const void *at = message + f->offset;
 
     if ((f->phases & OPTIONAL) == 0) {
         return false;
@@ -771,24 +771,24 @@ static bool is_absent(const struct field *f, const uint8_t *record)
     if (f->kind == POSITION) {
         return ((const struct bytes *)at)->size == 0;
     }
-    return (f->kind >= IDS ? *(const size_t *)(record + f->count_offset) : *(const uint64_t *)at) ==
-           0;
+    return (f->kind >= IDS ? *(const size_t *)(message + f->count_offset)
+                           : *(const uint64_t *)at) == 0;
 }
 
 static void put_object(struct writer *w, const struct field *fields, size_t count, unsigned phases,
-        const void *record)
+        const void *message)
 {
     for (size_t i = 0; i < count; i++) {
         if ((is_common(&fields[i]) || (fields[i].phases & phases) != 0) &&
-                !is_absent(&fields[i], record)) {
+                !is_absent(&fields[i], message)) {
             json_write(w, i == 0 ? "{\"" : ",\"");
-            put_field(w, &fields[i], record);
+            put_field(w, &fields[i], message);
         }
     }
     json_write(w, "}");
 }
 
-/* --- records --- */
+/* --- messages --- */
 
 /* Returns whether two ascending lists have an id in common. */
 static bool share_id(const uint64_t *a, size_t a_count, const uint64_t *b, size_t b_count)
@@ -817,14 +817,14 @@ static bool is_consistent(const struct control_announcement *a)
 }
 
 /* Reads LaminarDB's fields, and finds the values of the others. */
-static bool read_record(struct control_memory *m, struct bytes json, const struct field *fields,
-        size_t count, struct value values[static FIELDS_MAX], void *record)
+static bool read_message(struct control_memory *m, struct bytes json, const struct field *fields,
+        size_t count, struct value values[static FIELDS_MAX], void *message)
 {
     struct bytes object;
 
     return memory_begin(m, json.size) && json_walk_document(json, &object) &&
            find_values(object, fields, count, values) &&
-           read_values(m, fields, count, values, 0, record);
+           read_values(m, fields, count, values, 0, message);
 }
 
 bool control_read_announcement(
@@ -835,7 +835,7 @@ bool control_read_announcement(
     size_t count = COUNT_OF(ANNOUNCEMENT);
 
     *a = laminar;
-    if (!read_record(m, json, ANNOUNCEMENT, count, values, &laminar)) {
+    if (!read_message(m, json, ANNOUNCEMENT, count, values, &laminar)) {
         return false;
     }
     *a = laminar;
@@ -852,7 +852,7 @@ bool control_read_ack(struct control_memory *m, struct bytes json, struct contro
     struct value values[FIELDS_MAX];
 
     *ack = laminar;
-    if (!read_record(m, json, ACK, COUNT_OF(ACK), values, &laminar)) {
+    if (!read_message(m, json, ACK, COUNT_OF(ACK), values, &laminar)) {
         return false;
     }
     *ack = laminar;
@@ -868,13 +868,13 @@ bool control_read_request(
 {
     struct control_request read = {.asked = 0};
     struct value values[FIELDS_MAX];
-    bool ok = read_record(m, json, REQUEST, COUNT_OF(REQUEST), values, &read);
+    bool ok = read_message(m, json, REQUEST, COUNT_OF(REQUEST), values, &read);
 
     *request = ok ? read : (struct control_request){.asked = 0};
     return ok;
 }
 
-/* A record that carries a roster must have both a history and voters, or neither. */
+/* A message that carries a roster must have both a history and voters, or neither. */
 static bool has_valid_roster(const struct control_commit *r)
 {
     return ((1U << r->step) & (VALUE | STATE)) == 0 || (r->history != 0) == (r->voters_count > 0);
@@ -884,7 +884,7 @@ bool control_read_commit(struct control_memory *m, struct bytes json, struct con
 {
     struct control_commit read = {.round = 0};
     struct value values[FIELDS_MAX];
-    bool ok = read_record(m, json, STEPS, COUNT_OF(STEPS), values, &read) &&
+    bool ok = read_message(m, json, STEPS, COUNT_OF(STEPS), values, &read) &&
               read_values(m, STEPS, COUNT_OF(STEPS), values, 1U << read.step, &read) &&
               has_valid_roster(&read);
 
@@ -897,7 +897,7 @@ bool control_read_placing(
 {
     struct control_placing read = {.ballot = 0};
     struct value values[FIELDS_MAX];
-    bool ok = read_record(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), values, &read) &&
+    bool ok = read_message(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), values, &read) &&
               read.places_count <= 1;
 
     *placing = ok ? read : (struct control_placing){.ballot = 0};
@@ -932,45 +932,45 @@ bool control_read_epochs(
 {
     struct shuffle_member_epochs read = {.is_known = true};
     struct value values[FIELDS_MAX];
-    bool ok = read_record(m, json, EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), values, &read);
+    bool ok = read_message(m, json, EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), values, &read);
 
     *epochs = ok ? read : (struct shuffle_member_epochs){.is_known = false};
     return ok;
 }
 
-static int write_record(const struct field *fields, size_t count, unsigned phases,
-        const void *record, char *text, size_t capacity)
+static int write_message(const struct field *fields, size_t count, unsigned phases,
+        const void *message, char *text, size_t capacity)
 {
     struct writer w = writer_of(text, capacity);
 
-    put_object(&w, fields, count, phases, record);
+    put_object(&w, fields, count, phases, message);
     return json_write_end(&w);
 }
 
 int control_write_announcement(const struct control_announcement *a, char *text, size_t capacity)
 {
-    return write_record(ANNOUNCEMENT, COUNT_OF(ANNOUNCEMENT), a->is_weft ? 1U << a->phase : 0, a,
+    return write_message(ANNOUNCEMENT, COUNT_OF(ANNOUNCEMENT), a->is_weft ? 1U << a->phase : 0, a,
             text, capacity);
 }
 
 int control_write_ack(const struct control_ack *ack, char *text, size_t capacity)
 {
-    return write_record(ACK, COUNT_OF(ACK), ack->is_weft ? ALL : 0, ack, text, capacity);
+    return write_message(ACK, COUNT_OF(ACK), ack->is_weft ? ALL : 0, ack, text, capacity);
 }
 
 int control_write_request(const struct control_request *request, char *text, size_t capacity)
 {
-    return write_record(REQUEST, COUNT_OF(REQUEST), 0, request, text, capacity);
+    return write_message(REQUEST, COUNT_OF(REQUEST), 0, request, text, capacity);
 }
 
 int control_write_commit(const struct control_commit *commit, char *text, size_t capacity)
 {
-    return write_record(STEPS, COUNT_OF(STEPS), 1U << commit->step, commit, text, capacity);
+    return write_message(STEPS, COUNT_OF(STEPS), 1U << commit->step, commit, text, capacity);
 }
 
 int control_write_placing(const struct control_placing *placing, char *text, size_t capacity)
 {
-    return write_record(PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), 0, placing, text, capacity);
+    return write_message(PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), 0, placing, text, capacity);
 }
 
 int control_write_sinks(
@@ -986,10 +986,10 @@ int control_write_place(const struct shuffle_wire_sinks *place, char *text, size
 {
     const struct shuffle_cut_placement placement = {.sinks = *place};
 
-    return write_record(PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), 0, &placement, text, capacity);
+    return write_message(PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), 0, &placement, text, capacity);
 }
 
 int control_write_epochs(const struct shuffle_member_epochs *epochs, char *text, size_t capacity)
 {
-    return write_record(EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), 0, epochs, text, capacity);
+    return write_message(EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), 0, epochs, text, capacity);
 }

@@ -1,11 +1,11 @@
-/* Encoding and decoding of control records: the JSON messages that nodes exchange about
+/* Encoding and decoding of control messages: the JSON texts that nodes exchange about
  * checkpoints, commits and placements. Checkpoints use two KV entries:
  *
  *   control:barrier      announcement (Prepare, Commit, Abort), by the leader
  *   control:barrier-ack  ack or refusal, by each member
  *
  * Weft nodes also send these texts to each other in CONTROL frames, along with a third kind of
- * record, the request. The first fields of each record are exactly those that LaminarDB writes.
+ * message, the request. The first fields of each message are exactly those that LaminarDB writes.
  * LaminarDB ignores the fields that Weft adds after them:
  *
  *   {"epoch":5,"checkpoint_id":42,"phase":"Prepare","flags":0,
@@ -25,7 +25,7 @@
  *   {"why":"drain","stages":["words"],"asked":"17",
  *    "leader":"0","generation":"0","epoch":"0"}
  *
- * The steps of a commit (node/commit/commit.h) are records of another kind:
+ * The steps of a commit (node/commit/commit.h) are messages of another kind:
  *
  *   {"step":"prepare","round":"3","by":"1","epoch":"7",…}
  *
@@ -45,7 +45,7 @@
  *
  * All numbers are exact to 64 bits. LaminarDB's fields and a few others, such as `left_ms`, are
  * JSON numbers. The remaining numbers are strings of digits. `term` and `round` are reserved and
- * written as 0. docs/wire.md, "Control records", defines every field and which texts are
+ * written as 0. docs/wire.md, "Control messages", defines every field and which texts are
  * accepted. */
 #pragma once
 
@@ -57,7 +57,7 @@
 #include "shuffle/state/waits.h"
 
 enum {
-    /* The most stages, source names, voters and leaving nodes that one record can list. */
+    /* The most stages, source names, voters and leaving nodes that one message can list. */
     CONTROL_STAGES_MAX = 256,
     CONTROL_NAMES_MAX = 1024,
     CONTROL_VOTERS_MAX = 5,
@@ -90,9 +90,9 @@ struct control_announcement {
     uint64_t flags;
     struct control_watermark min_watermark;
 
-    /* The record has valid Weft fields. The fields below are set only in that case. */
+    /* The message has valid Weft fields. The fields below are set only in that case. */
     bool is_weft;
-    /* The leader of the attempt. Other nodes may forward the record. */
+    /* The leader of the attempt. Other nodes may forward the message. */
     uint64_t leader;
     uint64_t generation;
     /* Numbers the attempts of that generation, starting at 1. */
@@ -130,7 +130,7 @@ struct control_ack {
     struct bytes error;
     struct control_watermark local_watermark;
 
-    /* The record has valid Weft fields. The fields below are set only in that case. */
+    /* The message has valid Weft fields. The fields below are set only in that case. */
     bool is_weft;
     uint64_t checkpoint_id;
     uint64_t leader;
@@ -288,7 +288,7 @@ struct control_commit {
 
     /* The log of decided epochs, as node/commit/log.h encodes it. */
     struct bytes log;
-    /* The ACCEPT record that the sender has accepted. It is empty if there is none. */
+    /* The ACCEPT message that the sender has accepted. It is empty if there is none. */
     struct bytes accepted;
     /* The epoch since which `keeper` has been the keeper. */
     uint64_t keeper_epoch;
@@ -359,8 +359,8 @@ struct control_placing {
     size_t places_count;
 };
 
-/* Holds the lists and texts of the record that was read last. It grows to six times the size of the
- * longest record, and a record has at most 1 MiB. */
+/* Holds the lists and texts of the message that was read last. It grows to six times the size of the
+ * longest message, and a message has at most 1 MiB. */
 struct control_memory {
     /* The arrays are at the start of this buffer, and the texts follow them. */
     uint8_t *bytes;
@@ -374,9 +374,9 @@ struct control_memory {
 void control_memory_init(struct control_memory *m);
 void control_memory_close(struct control_memory *m);
 
-/* The readers return false, and leave the record empty, if the text is invalid or memory runs out.
- * A record's pointers are valid until the next read with `m`. If a Weft field is missing, repeated
- * or invalid, the record is treated as LaminarDB's: `is_weft` is false, and no Weft field is
+/* The readers return false, and leave the message empty, if the text is invalid or memory runs out.
+ * A message's pointers are valid until the next read with `m`. If a Weft field is missing, repeated
+ * or invalid, the message is treated as LaminarDB's: `is_weft` is false, and no Weft field is
  * set. */
 bool control_read_announcement(
         struct control_memory *m, struct bytes json, struct control_announcement *a);

@@ -145,35 +145,35 @@ static void send_commit_step(struct node *n, const struct commit_action *action)
     }
 }
 
-static void begin_cut(struct node *n, const struct control_commit *r)
+static void begin_cut(struct node *n, const struct control_commit *msg)
 {
     struct bytes stages[COMMIT_STAGES_MAX];
 
-    for (size_t i = 0; i < r->places_count; i++) {
-        stages[i] = r->places[i].stage;
+    for (size_t i = 0; i < msg->places_count; i++) {
+        stages[i] = msg->places[i].stage;
     }
     shuffle_streams_begin_commit_cut(&n->streams, n->now_ms,
             &(struct shuffle_commit_order){
-                    .cut_id = commit_cut_id(r->proposer, r->generation, r->attempt),
-                    .epoch = r->epoch,
-                    .members = r->members,
-                    .members_count = r->members_count,
+                    .cut_id = commit_cut_id(msg->proposer, msg->generation, msg->attempt),
+                    .epoch = msg->epoch,
+                    .members = msg->members,
+                    .members_count = msg->members_count,
                     .moved_stages = stages,
-                    .moved_stages_count = r->places_count,
-                    .skipped_stages = r->excluded_stages,
-                    .skipped_stages_count = r->excluded_stages_count,
-                    .wait_ms = r->sink_timeout_ms});
+                    .moved_stages_count = msg->places_count,
+                    .skipped_stages = msg->excluded_stages,
+                    .skipped_stages_count = msg->excluded_stages_count,
+                    .wait_ms = msg->sink_timeout_ms});
 }
 
 static void pass_outcome(struct node *n, const struct commit_action *action)
 {
-    const struct control_commit *r = action->record;
+    const struct control_commit *msg = action->message;
     struct shuffle_cut_outcome outcome = {
             .cut_id = action->cut_id, .epoch = action->epoch, .code = action->outcome, .text = ""};
 
-    if (r != NULL) {
-        outcome.places = r->places;
-        outcome.places_count = r->places_count;
+    if (msg != NULL) {
+        outcome.places = msg->places;
+        outcome.places_count = msg->places_count;
     }
     shuffle_streams_commit_outcome(&n->streams, n->now_ms, &outcome);
     node_update_ended_sources(n);
@@ -191,7 +191,7 @@ bool node_commit_action(
         for_process->text = action->text;
         return true;
     case COMMIT_CUT:
-        begin_cut(n, action->record);
+        begin_cut(n, action->message);
         break;
     case COMMIT_OUTCOME:
         pass_outcome(n, action);
@@ -208,7 +208,7 @@ bool node_commit_action(
         break;
     case COMMIT_MEMBERS:
         shuffle_streams_commit_members(
-                &n->streams, n->now_ms, action->record->members, action->record->members_count);
+                &n->streams, n->now_ms, action->message->members, action->message->members_count);
         break;
     case COMMIT_NAMED:
         shuffle_streams_named(&n->streams, n->now_ms, action->name, action->previous_name);

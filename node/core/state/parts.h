@@ -35,7 +35,7 @@ enum {
 
 /* --- temporary memory --- */
 
-/* Memory for decoded control records. A record is valid until its memory is used again. */
+/* Memory for decoded control messages. A message is valid until its memory is used again. */
 struct node_parse_memory {
     struct control_memory control; /* For checkpoints and placements. */
     struct control_memory commit;

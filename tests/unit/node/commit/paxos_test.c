@@ -247,14 +247,14 @@ static void settle(struct cluster *c, size_t at)
             n->writing = copy(action.text);
             break;
         case COMMIT_CUT:
-            begin_cut(c, n, action.record);
+            begin_cut(c, n, action.message);
             break;
         case COMMIT_OUTCOME:
             if (action.cut_id != 0) {
                 check_outcome(c, action.cut_id, action.outcome);
             }
-            if (action.record != NULL) {
-                check_decided(c, action.record);
+            if (action.message != NULL) {
+                check_decided(c, action.message);
             }
             break;
         case COMMIT_DISCARDED:
