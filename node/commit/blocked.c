@@ -1,4 +1,4 @@
-/* The stages and members that the leader excludes from cuts, so that the other stages can
+/* The leader skips blocked stages and leaves silent members out of cuts, so that the other stages can
  * proceed.
  *
  *   blocked stage   A member reports it, with the reason, and repeats the report every second.
@@ -19,7 +19,7 @@
 #include "node/commit/stages.h"
 
 enum {
-    /* The interval at which the exclusions are checked. */
+    /* The interval at which the reports and the silent members are checked. */
     WATCH_MS = 1000,
     /* A member is silent after this time without an answer or a keepalive. */
     SILENT_MS = 1000,
@@ -36,28 +36,28 @@ enum {
 
 void commit_blocked_reset(struct commit *c)
 {
-    for (size_t i = 0; i < c->exclusions.reports_count; i++) {
-        shuffle_waits_clear(&c->exclusions.reports[i].blocked);
+    for (size_t i = 0; i < c->blocked.reports_count; i++) {
+        shuffle_waits_clear(&c->blocked.reports[i].blocked);
     }
-    c->exclusions.reports_count = 0;
-    c->exclusions.slow_count = 0;
-    c->exclusions.silent_count = 0;
-    shuffle_waits_clear(&c->exclusions.stages);
-    c->exclusions.next_check_ms = DEADLINE_NEVER;
-    c->exclusions.review_ms = DEADLINE_NEVER;
+    c->blocked.reports_count = 0;
+    c->blocked.slow_count = 0;
+    c->blocked.silent_count = 0;
+    shuffle_waits_clear(&c->blocked.skipped_stages);
+    c->blocked.next_check_ms = DEADLINE_NEVER;
+    c->blocked.review_ms = DEADLINE_NEVER;
 }
 
 void commit_blocked_close(struct commit *c)
 {
     commit_blocked_reset(c);
-    free(c->exclusions.reports);
-    free(c->exclusions.silent);
+    free(c->blocked.reports);
+    free(c->blocked.silent);
 }
 
 void commit_blocked_watch(struct commit *c, uint64_t now_ms)
 {
-    if (c->exclusions.next_check_ms == DEADLINE_NEVER) {
-        c->exclusions.next_check_ms = now_ms + WATCH_MS;
+    if (c->blocked.next_check_ms == DEADLINE_NEVER) {
+        c->blocked.next_check_ms = now_ms + WATCH_MS;
     }
 }
 
@@ -65,18 +65,18 @@ void commit_blocked_watch(struct commit *c, uint64_t now_ms)
 
 void commit_blocked_clear_silent(struct commit *c)
 {
-    c->exclusions.silent_count = 0;
+    c->blocked.silent_count = 0;
 }
 
 void commit_blocked_note_connected(struct commit *c)
 {
-    c->exclusions.is_isolated = false;
+    c->blocked.is_isolated = false;
 }
 
 bool commit_is_silent(const struct commit *c, uint64_t id)
 {
-    for (size_t i = 0; i < c->exclusions.silent_count; i++) {
-        if (c->exclusions.silent[i].id == id) {
+    for (size_t i = 0; i < c->blocked.silent_count; i++) {
+        if (c->blocked.silent[i].id == id) {
             return true;
         }
     }
@@ -85,19 +85,19 @@ bool commit_is_silent(const struct commit *c, uint64_t id)
 
 static void remove_silent(struct commit *c, size_t i)
 {
-    c->exclusions.silent[i] = c->exclusions.silent[--c->exclusions.silent_count];
+    c->blocked.silent[i] = c->blocked.silent[--c->blocked.silent_count];
 }
 
 /* Only an answer proves that the member can hear the leader, because each direction has its own
  * connection. */
 void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from)
 {
-    for (size_t i = 0; i < c->exclusions.silent_count; i++) {
-        if (c->exclusions.silent[i].id == from) {
+    for (size_t i = 0; i < c->blocked.silent_count; i++) {
+        if (c->blocked.silent[i].id == from) {
             remove_silent(c, i);
             /* The member's sinks can be placed again. */
             commit_agenda_add(c, COMMIT_DUE_PLAN);
-            c->exclusions.review_ms = now_ms + REVIEW_MS;
+            c->blocked.review_ms = now_ms + REVIEW_MS;
             commit_blocked_update(c, now_ms);
             return;
         }
@@ -107,16 +107,16 @@ void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from)
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     if (!commit_is_silent(c, id)) {
-        c->exclusions.silent = array_grow(
-                c->exclusions.silent, c->exclusions.silent_count, sizeof(*c->exclusions.silent));
-        c->exclusions.silent[c->exclusions.silent_count++] = (struct commit_silent){id, now_ms};
+        c->blocked.silent =
+                array_grow(c->blocked.silent, c->blocked.silent_count, sizeof(*c->blocked.silent));
+        c->blocked.silent[c->blocked.silent_count++] = (struct commit_silent){id, now_ms};
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
 }
 
 bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool with_old_releases)
 {
-    size_t before = c->exclusions.silent_count;
+    size_t before = c->blocked.silent_count;
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
@@ -128,18 +128,18 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool with_old
             add_silent(c, now_ms, participant->id);
         }
     }
-    if (2 * c->exclusions.silent_count > c->lead.participants_count) {
-        c->exclusions.is_isolated = true;
+    if (2 * c->blocked.silent_count > c->lead.participants_count) {
+        c->blocked.is_isolated = true;
     }
-    return c->exclusions.silent_count > before;
+    return c->blocked.silent_count > before;
 }
 
 /* Forgets the silent members that have died or left, and declares the sinks of a member lost once
  * it has been silent for too long. */
 static void check_silent(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0; i < c->exclusions.silent_count;) {
-        const struct shuffle_member_entry *entry = commit_find_node(c, c->exclusions.silent[i].id);
+    for (size_t i = 0; i < c->blocked.silent_count;) {
+        const struct shuffle_member_entry *entry = commit_find_node(c, c->blocked.silent[i].id);
 
         if (entry == NULL || !commit_is_participant(c, entry)) {
             remove_silent(c, i);
@@ -153,9 +153,9 @@ static void check_silent(struct commit *c, uint64_t now_ms)
         for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&place->sinks, k);
 
-            for (size_t m = 0; m < c->exclusions.silent_count; m++) {
-                if (c->exclusions.silent[m].id == sink.node &&
-                        now_ms >= c->exclusions.silent[m].since_ms + SILENT_LOST_MS) {
+            for (size_t m = 0; m < c->blocked.silent_count; m++) {
+                if (c->blocked.silent[m].id == sink.node &&
+                        now_ms >= c->blocked.silent[m].since_ms + SILENT_LOST_MS) {
                     commit_add_lost(c, now_ms, bytes_text(place->stage), &sink);
                 }
             }
@@ -213,9 +213,9 @@ static void report_attached_lost(struct commit *c)
 
 static struct commit_slow *find_slow(struct commit *c, struct bytes stage)
 {
-    for (size_t i = 0; i < c->exclusions.slow_count; i++) {
-        if (bytes_equal_text(stage, c->exclusions.slow[i].stage)) {
-            return &c->exclusions.slow[i];
+    for (size_t i = 0; i < c->blocked.slow_count; i++) {
+        if (bytes_equal_text(stage, c->blocked.slow[i].stage)) {
+            return &c->blocked.slow[i];
         }
     }
     return NULL;
@@ -236,8 +236,8 @@ static void note_late(struct commit *c, struct bytes stage)
     if (c->lead.sink_timeout_ms == sink_timeout_max_ms(c)) {
         return;
     }
-    if (slow == NULL && c->exclusions.slow_count < COMMIT_SLOW_MAX) {
-        slow = &c->exclusions.slow[c->exclusions.slow_count++];
+    if (slow == NULL && c->blocked.slow_count < COMMIT_SLOW_MAX) {
+        slow = &c->blocked.slow[c->blocked.slow_count++];
         *slow = (struct commit_slow){.sink_timeout_ms = SINK_TIMEOUT_MS};
         memcpy(slow->stage, stage.data, stage.size);
     }
@@ -246,19 +246,19 @@ static void note_late(struct commit *c, struct bytes stage)
     }
 }
 
-static bool is_excluded(const struct commit *c, const char *stage)
+static bool is_skipped(const struct commit *c, const char *stage)
 {
-    return shuffle_waits_find(&c->exclusions.stages, bytes_text(stage)) != NULL;
+    return shuffle_waits_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL;
 }
 
 void commit_blocked_on_decided(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0;
-            now_ms < c->lead.phase_started_ms + SINK_TIMEOUT_MS && i < c->exclusions.slow_count;) {
-        if (is_excluded(c, c->exclusions.slow[i].stage)) {
+            now_ms < c->lead.phase_started_ms + SINK_TIMEOUT_MS && i < c->blocked.slow_count;) {
+        if (is_skipped(c, c->blocked.slow[i].stage)) {
             i++;
         } else {
-            c->exclusions.slow[i] = c->exclusions.slow[--c->exclusions.slow_count];
+            c->blocked.slow[i] = c->blocked.slow[--c->blocked.slow_count];
         }
     }
     commit_blocked_update(c, now_ms);
@@ -273,12 +273,12 @@ uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
     size_t stages_to_cut = 0;
 
     for (size_t i = 0; i < count; i++) {
-        stages_to_cut += shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL ? 1 : 0;
+        stages_to_cut += shuffle_waits_find(&c->blocked.skipped_stages, names[i]) == NULL ? 1 : 0;
     }
-    for (size_t i = 0; i < c->exclusions.slow_count; i++) {
-        if (!is_excluded(c, c->exclusions.slow[i].stage) &&
-                c->exclusions.slow[i].sink_timeout_ms > sink_timeout_ms) {
-            sink_timeout_ms = c->exclusions.slow[i].sink_timeout_ms;
+    for (size_t i = 0; i < c->blocked.slow_count; i++) {
+        if (!is_skipped(c, c->blocked.slow[i].stage) &&
+                c->blocked.slow[i].sink_timeout_ms > sink_timeout_ms) {
+            sink_timeout_ms = c->blocked.slow[i].sink_timeout_ms;
         }
     }
     return stages_to_cut < 2 || sink_timeout_ms > max_ms ? max_ms : sink_timeout_ms;
@@ -288,27 +288,27 @@ uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
 
 static struct commit_report *find_or_add_report(struct commit *c, uint64_t node)
 {
-    for (size_t i = 0; i < c->exclusions.reports_count; i++) {
-        if (c->exclusions.reports[i].node == node) {
-            return &c->exclusions.reports[i];
+    for (size_t i = 0; i < c->blocked.reports_count; i++) {
+        if (c->blocked.reports[i].node == node) {
+            return &c->blocked.reports[i];
         }
     }
-    c->exclusions.reports = array_grow(
-            c->exclusions.reports, c->exclusions.reports_count, sizeof(*c->exclusions.reports));
-    c->exclusions.reports[c->exclusions.reports_count] = (struct commit_report){.node = node};
-    return &c->exclusions.reports[c->exclusions.reports_count++];
+    c->blocked.reports =
+            array_grow(c->blocked.reports, c->blocked.reports_count, sizeof(*c->blocked.reports));
+    c->blocked.reports[c->blocked.reports_count] = (struct commit_report){.node = node};
+    return &c->blocked.reports[c->blocked.reports_count++];
 }
 
 static void drop_old_reports(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0; i < c->exclusions.reports_count;) {
-        struct commit_report *report = &c->exclusions.reports[i];
+    for (size_t i = 0; i < c->blocked.reports_count;) {
+        struct commit_report *report = &c->blocked.reports[i];
         const struct shuffle_member_entry *entry = commit_find_node(c, report->node);
 
         if (now_ms >= report->until_ms || report->blocked.count == 0 || entry == NULL ||
                 !commit_is_participant(c, entry)) {
             shuffle_waits_clear(&report->blocked);
-            *report = c->exclusions.reports[--c->exclusions.reports_count];
+            *report = c->blocked.reports[--c->blocked.reports_count];
         } else {
             i++;
         }
@@ -330,13 +330,13 @@ static bool apply_report_to_cut(
     }
     participant->heard_ms = now_ms;
     value = commit_read_value(c, &c->lead.value);
-    for (size_t i = 0; i < msg->excluded_stages_count; i++) {
-        if (commit_skips_stage(&value, msg->excluded_stages[i].stage)) {
+    for (size_t i = 0; i < msg->blocked_stages_count; i++) {
+        if (commit_skips_stage(&value, msg->blocked_stages[i].stage)) {
             continue;
         }
         is_failed = true;
         if (now_ms >= c->lead.phase_started_ms + c->lead.sink_timeout_ms) {
-            note_late(c, msg->excluded_stages[i].stage);
+            note_late(c, msg->blocked_stages[i].stage);
         }
     }
     return is_failed;
@@ -348,7 +348,7 @@ bool commit_blocked_on_report(
     struct commit_report *report = find_or_add_report(c, from);
     bool is_failed = apply_report_to_cut(c, now_ms, from, msg);
 
-    shuffle_waits_set(&report->blocked, msg->excluded_stages, msg->excluded_stages_count);
+    shuffle_waits_set(&report->blocked, msg->blocked_stages, msg->blocked_stages_count);
     report->until_ms = now_ms + REPORT_MS;
     commit_blocked_update(c, now_ms);
     return is_failed;
@@ -356,8 +356,8 @@ bool commit_blocked_on_report(
 
 static void add_reported(const struct commit *c, struct shuffle_waits *found)
 {
-    for (size_t i = 0; i < c->exclusions.reports_count; i++) {
-        const struct shuffle_waits *blocked = &c->exclusions.reports[i].blocked;
+    for (size_t i = 0; i < c->blocked.reports_count; i++) {
+        const struct shuffle_waits *blocked = &c->blocked.reports[i].blocked;
 
         for (size_t k = 0; k < blocked->count; k++) {
             shuffle_waits_add(found, blocked->items[k].stage, "%.*s",
@@ -368,7 +368,7 @@ static void add_reported(const struct commit *c, struct shuffle_waits *found)
 
 static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found)
 {
-    for (size_t i = 0; c->exclusions.silent_count > 0 && i < c->places_count; i++) {
+    for (size_t i = 0; c->blocked.silent_count > 0 && i < c->places_count; i++) {
         const struct commit_place *place = &c->places[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
@@ -392,18 +392,18 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
         add_silent_sinks(c, &found);
         commit_stages_trim(c, &found);
     }
-    for (size_t i = 0; i < c->exclusions.stages.count; i++) {
-        if (shuffle_waits_find(&found, c->exclusions.stages.items[i].stage) == NULL) {
-            /* The stage is no longer excluded, and may have records to commit. */
+    for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
+        if (shuffle_waits_find(&found, c->blocked.skipped_stages.items[i].stage) == NULL) {
+            /* The stage is no longer skipped, and may have records to commit. */
             commit_agenda_add(c, COMMIT_DUE_CUT);
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         }
     }
-    shuffle_waits_update(&c->exclusions.stages, &found, now_ms);
-    if (c->exclusions.next_check_ms == DEADLINE_NEVER &&
-            (c->exclusions.stages.count > 0 || c->exclusions.silent_count > 0 ||
+    shuffle_waits_update(&c->blocked.skipped_stages, &found, now_ms);
+    if (c->blocked.next_check_ms == DEADLINE_NEVER &&
+            (c->blocked.skipped_stages.count > 0 || c->blocked.silent_count > 0 ||
                     is_any_lost_attached(c))) {
-        c->exclusions.next_check_ms = now_ms + WATCH_MS;
+        c->blocked.next_check_ms = now_ms + WATCH_MS;
     }
 }
 
@@ -413,7 +413,7 @@ bool commit_blocked_has_stage_to_cut(const struct commit *c)
     size_t count = commit_list_stages(c, names);
 
     for (size_t i = 0; i < count; i++) {
-        if (shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL) {
+        if (shuffle_waits_find(&c->blocked.skipped_stages, names[i]) == NULL) {
             return true;
         }
     }
@@ -428,8 +428,8 @@ static void probe_silent(struct commit *c)
 {
     const struct control_commit elect = commit_lead_elect_record(c);
 
-    for (size_t i = 0; i < c->exclusions.silent_count; i++) {
-        commit_send(c, c->exclusions.silent[i].id, &elect);
+    for (size_t i = 0; i < c->blocked.silent_count; i++) {
+        commit_send(c, c->blocked.silent[i].id, &elect);
     }
 }
 
@@ -447,8 +447,8 @@ static void report_waiting(struct commit *c)
 
     shuffle_waits_set(&waits, c->waiting.items, c->waiting.count);
     commit_stages_trim(c, &waits);
-    blocked.excluded_stages = waits.items;
-    blocked.excluded_stages_count = waits.count;
+    blocked.blocked_stages = waits.items;
+    blocked.blocked_stages_count = waits.count;
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
@@ -472,21 +472,21 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
 {
     bool was_waiting = c->waiting.count > 0;
 
-    if (now_ms >= c->exclusions.review_ms) {
-        c->exclusions.review_ms = DEADLINE_NEVER;
+    if (now_ms >= c->blocked.review_ms) {
+        c->blocked.review_ms = DEADLINE_NEVER;
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
-    if (now_ms < c->exclusions.next_check_ms) {
+    if (now_ms < c->blocked.next_check_ms) {
         return;
     }
-    c->exclusions.next_check_ms = DEADLINE_NEVER;
+    c->blocked.next_check_ms = DEADLINE_NEVER;
     check_silent(c, now_ms);
     report_attached_lost(c);
     commit_blocked_update(c, now_ms);
     commit_waiting_update(c, now_ms);
     if (was_waiting || c->waiting.count > 0) {
         report_waiting(c);
-        c->exclusions.next_check_ms = now_ms + WATCH_MS;
+        c->blocked.next_check_ms = now_ms + WATCH_MS;
     }
     if (c->lead.state >= COMMIT_LEADING) {
         probe_silent(c);

@@ -61,7 +61,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = DEADLINE_NEVER;
     c->part.keepalive_ms = DEADLINE_NEVER;
-    c->exclusions.next_check_ms = DEADLINE_NEVER;
+    c->blocked.next_check_ms = DEADLINE_NEVER;
     c->histories.request_ms = DEADLINE_NEVER;
     actions_init(&c->actions, sizeof(struct commit_action));
     control_memory_init(&c->memory);
@@ -232,7 +232,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
         c->unanswered_since_ms = 0;
     }
     own->is_disk_failing = c->disk.is_failing;
-    own->can_lead = !c->disk.is_failing && !c->exclusions.is_isolated;
+    own->can_lead = !c->disk.is_failing && !c->blocked.is_isolated;
     own->is_waiting =
             c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS;
 }

@@ -35,7 +35,7 @@
  * takes part in elections and cuts and holds the whole state, whether or not it votes. A stage
  * gets its first placement only when no live, active node lacks a `data_dir`.
  *
- * Exclusions (blocked.c). A member that does not answer within a second is excluded from cuts
+ * Blocked stages (blocked.c). A member that does not answer within a second is left out of cuts
  * until it answers again. Cuts skip a stage while a member reports it as blocked or one of its
  * sinks is on a silent member; its records then go into a later epoch. A stage with slow sinks
  * is cut less often. While a node of Weft 0.2 is live, no stage can be skipped.

@@ -42,8 +42,8 @@ static inline int commit_compare_terms(struct commit_term a, struct commit_term 
 /* Returns whether the message's cut skips that stage. */
 static inline bool commit_skips_stage(const struct control_commit *msg, struct bytes stage)
 {
-    for (size_t i = 0; i < msg->excluded_stages_count; i++) {
-        if (bytes_equal(msg->excluded_stages[i].stage, stage)) {
+    for (size_t i = 0; i < msg->skipped_stages_count; i++) {
+        if (bytes_equal(msg->skipped_stages[i].stage, stage)) {
             return true;
         }
     }
@@ -382,14 +382,14 @@ uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live);
 void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle_member *member);
 void commit_keeper_publish(struct commit *c);
 
-/* --- blocked.c: stages and members that cuts exclude --- */
+/* --- blocked.c: blocked stages and silent members --- */
 
 void commit_blocked_close(struct commit *c);
 
-/* Forgets all exclusions, because another node leads. */
+/* Forgets all reports and silent members, because another node leads. */
 void commit_blocked_reset(struct commit *c);
 
-/* Makes sure that the exclusions are checked within a second. */
+/* Makes sure that the reports and the silent members are checked within a second. */
 void commit_blocked_watch(struct commit *c, uint64_t now_ms);
 
 /* Gives all silent members another chance in the next cut. */
@@ -419,7 +419,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms);
  * stage, no other stage has to wait for it, so its sinks get the maximum. */
 uint64_t commit_blocked_sink_timeout_ms(const struct commit *c);
 
-/* Returns whether any admitted stage is not excluded. */
+/* Returns whether any admitted stage is not skipped. */
 bool commit_blocked_has_stage_to_cut(const struct commit *c);
 
 /* Call this when a cut is decided. If the cut was quick, its stages no longer count as slow. */

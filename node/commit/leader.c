@@ -183,5 +183,5 @@ static uint64_t next_step_ms(const struct commit *c)
 
 uint64_t commit_lead_deadline_ms(const struct commit *c)
 {
-    return deadline_earlier(c->exclusions.next_check_ms, next_step_ms(c));
+    return deadline_earlier(c->blocked.next_check_ms, next_step_ms(c));
 }

@@ -94,8 +94,8 @@ void commit_send_blocked(struct commit *c, uint64_t to)
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     commit_stages_trim(c, &waits);
-    blocked.excluded_stages = waits.items;
-    blocked.excluded_stages_count = waits.count;
+    blocked.blocked_stages = waits.items;
+    blocked.blocked_stages_count = waits.count;
     commit_send(c, to, &blocked);
     shuffle_waits_clear(&waits);
 }

@@ -293,8 +293,8 @@ static void find_usage(const struct commit *c, const struct bytes *admitted, siz
     for (size_t i = 0; i < c->places_count; i++) {
         struct bytes stage = bytes_text(c->places[i].stage);
 
-        usage[i] = shuffle_waits_find(&c->exclusions.stages, stage) != NULL ? USAGE_SOURCES
-                                                                            : USAGE_NONE;
+        usage[i] = shuffle_waits_find(&c->blocked.skipped_stages, stage) != NULL ? USAGE_SOURCES
+                                                                                 : USAGE_NONE;
     }
     for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
         bool is_lost = i < c->lost_count;
@@ -418,7 +418,8 @@ void commit_plan(struct commit *c, struct commit_plan *plan)
     for (int has_cut = 0; has_cut < 2 && plan->count == 0; has_cut++) {
         plan->has_cut = has_cut != 0;
         for (size_t i = 0; i < count; i++) {
-            if (!plan->has_cut || shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL) {
+            if (!plan->has_cut ||
+                    shuffle_waits_find(&c->blocked.skipped_stages, names[i]) == NULL) {
                 plan_stage(c, plan, &w, names[i]);
             }
         }

@@ -84,15 +84,15 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             /* The plan is valid only for the kind of epoch that it was made for, with or without a
              * cut. If this epoch is of the other kind, the placements wait for a later one. */
             .places_count = has_cut == plan->has_cut ? plan->count : 0,
-            .excluded_stages = c->exclusions.stages.items,
-            .excluded_stages_count = has_cut ? c->exclusions.stages.count : 0,
+            .skipped_stages = c->blocked.skipped_stages.items,
+            .skipped_stages_count = has_cut ? c->blocked.skipped_stages.count : 0,
             .names = names.items,
             .names_count = names.count};
     bool has_value = is_useful && set_value(c, plan, value);
 
     shuffle_names_clear(&names);
     if (!is_useful) {
-        /* A cut was wanted, but every stage is excluded. */
+        /* A cut was wanted, but every stage is skipped. */
         commit_agenda_remove(c, COMMIT_DUE_CUT);
         return;
     }

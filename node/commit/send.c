@@ -54,7 +54,7 @@ static const struct control_commit *copy_message(struct commit *c, const struct 
     }
     copy.places = places;
     copy.names = copy_names(c, msg->names, msg->names_count);
-    copy.excluded_stages = copy_waits(c, msg->excluded_stages, msg->excluded_stages_count);
+    copy.skipped_stages = copy_waits(c, msg->skipped_stages, msg->skipped_stages_count);
     copy.members =
             actions_copy(&c->actions, msg->members, msg->members_count * sizeof(*msg->members));
     copy.lagging_count = 0;

@@ -234,10 +234,11 @@ struct commit_forget_order {
     uint64_t until_ms;
 };
 
-/* The stages and members that the leader excludes from cuts (blocked.c). */
-struct commit_exclusions {
+/* What the leader knows about blocked stages and silent members, and the stages that it skips as a
+ * result (blocked.c). */
+struct commit_blocked {
     /* The stages that the next cut skips. They are derived from `reports` and `silent`. */
-    struct shuffle_waits stages;
+    struct shuffle_waits skipped_stages;
     struct commit_report *reports;
     size_t reports_count;
     struct commit_slow slow[COMMIT_SLOW_MAX];
@@ -246,7 +247,7 @@ struct commit_exclusions {
     size_t silent_count;
     /* Most members are silent, so this node is probably isolated and another should lead. */
     bool is_isolated;
-    /* When the exclusions are checked again, or DEADLINE_NEVER. */
+    /* When the reports and the silent members are checked again, or DEADLINE_NEVER. */
     uint64_t next_check_ms;
     /* When a member that was silent is considered as a voter again, or DEADLINE_NEVER. */
     uint64_t review_ms;
@@ -385,7 +386,7 @@ struct commit {
 
     struct commit_lead lead;
     struct commit_agenda agenda;
-    struct commit_exclusions exclusions;
+    struct commit_blocked blocked;
     struct commit_forget_order forgetting;
     /* The highest round of any term that this node has begun or has yielded to. */
     uint64_t highest_round;

@@ -124,8 +124,8 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     char text[SHUFFLE_WAIT_BYTES];
 
     commit_stages_add_refused(c, names, count, &found);
-    for (size_t i = 0; i < c->exclusions.stages.count; i++) {
-        const struct shuffle_wait *reason = &c->exclusions.stages.items[i];
+    for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
+        const struct shuffle_wait *reason = &c->blocked.skipped_stages.items[i];
 
         if (now_ms >= reason->since_ms + WAIT_MIN_MS) {
             add_reason(&found, reason->stage, reason);
@@ -159,6 +159,6 @@ void commit_waiting_tick(struct commit *c, uint64_t now_ms)
 
 void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
 {
-    shuffle_waits_set(&c->diagnosis.reported, msg->excluded_stages, msg->excluded_stages_count);
+    shuffle_waits_set(&c->diagnosis.reported, msg->blocked_stages, msg->blocked_stages_count);
     c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
 }

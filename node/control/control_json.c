@@ -157,7 +157,7 @@ static const struct field STEPS[] = {
         {"place", PLACES, S(places), S(places_count), VALUE | STATE | 1 << CONTROL_WANT},
         {"members", ASCENDING_IDS, S(members), S(members_count), CUT | 1 << CONTROL_BLOCKED},
         {"wait_ms", NUMBER, S(sink_timeout_ms), 0, CUT | OPTIONAL},
-        {"without", REASONS, S(excluded_stages), S(excluded_stages_count),
+        {"without", REASONS, S(skipped_stages), S(skipped_stages_count),
                 VALUE | 1 << CONTROL_BLOCKED | OPTIONAL},
         {"difference", DIGITS, S(stream_checksum), 0, 1 << CONTROL_WRITTEN},
         {"cut_epoch", DIGITS, S(cut_epoch), 0, STATE},

@@ -236,7 +236,7 @@ struct control_node {
  *   REFUSE        a state, attempt, reason
  *   WRITTEN       attempt, stream_checksum, names
  *   ACCEPTED      disk
- *   BLOCKED       attempt, excluded_stages, members
+ *   BLOCKED       attempt, blocked_stages, members
  *   WANT          places, names, history, roster_epoch, forgets_voters, is_forced */
 struct control_commit {
     /* --- Every message --- */
@@ -256,10 +256,17 @@ struct control_commit {
     uint64_t proposer;
     uint64_t generation;
     uint64_t attempt;
-    /* The stages that the cut skips, each with the reason. BLOCKED lists the stages that cannot be
-     * cut at present. */
-    const struct shuffle_wait *excluded_stages;
-    size_t excluded_stages_count;
+    /* A value lists the stages that the leader has decided to skip, and a BLOCKED lists the stages
+     * that its sender cannot cut at present. Each stage comes with the reason. Both lists use the
+     * same field on the wire, so they share their storage. */
+    union {
+        const struct shuffle_wait *skipped_stages;
+        const struct shuffle_wait *blocked_stages;
+    };
+    union {
+        size_t skipped_stages_count;
+        size_t blocked_stages_count;
+    };
     /* The epoch commits records. Otherwise it changes only placements, names or the roster. */
     bool has_cut;
 

@@ -160,8 +160,8 @@ static void begin_cut(struct node *n, const struct control_commit *msg)
                     .members_count = msg->members_count,
                     .moved_stages = stages,
                     .moved_stages_count = msg->places_count,
-                    .skipped_stages = msg->excluded_stages,
-                    .skipped_stages_count = msg->excluded_stages_count,
+                    .skipped_stages = msg->skipped_stages,
+                    .skipped_stages_count = msg->skipped_stages_count,
                     .wait_ms = msg->sink_timeout_ms});
 }
 
