@@ -114,7 +114,7 @@ static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
     }
 }
 
-bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool with_old_releases)
+bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old_releases)
 {
     size_t before = c->blocked.silent_count;
 

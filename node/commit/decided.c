@@ -138,7 +138,8 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
     uint64_t previous_head;
     uint64_t own_cut_epoch;
 
-    if (is_other_history ? !commit_history_join(c, state) : commit_history_has_diverged(c, state)) {
+    if (is_other_history ? !commit_history_join(c, state)
+                         : commit_history_separate_if_diverged(c, state)) {
         return;
     }
     previous_head = commit_log_head(&c->log);

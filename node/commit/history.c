@@ -153,7 +153,7 @@ bool commit_history_join(struct commit *c, const struct control_commit *state)
 
 /* Logs of one history contradict each other only after a backup was restored, or a forced recovery
  * was interrupted. Merging them would report two cuts of one epoch as committed. */
-bool commit_history_has_diverged(struct commit *c, const struct control_commit *state)
+bool commit_history_separate_if_diverged(struct commit *c, const struct control_commit *state)
 {
     struct commit_log log = {.count = 0};
 

@@ -13,9 +13,9 @@ enum {
      * cut. */
     COMMIT_KEEPALIVE_MS = 400,
     /* The interval at which the leader resends unanswered messages. */
-    COMMIT_REPEAT_MS = 1000,
+    COMMIT_RETRANSMIT_MS = 1000,
     /* The pause after a cut that has failed. */
-    COMMIT_RETRY_MS = 100,
+    COMMIT_CUT_RETRY_MS = 100,
     /* The value of `ended` in the entry that evicts a name. Weft 0.3 ignores `removed`, and
      * evicts the name that ended first. No source ends in epoch 1, which never has a cut, so
      * those nodes evict the same name. */
@@ -332,7 +332,7 @@ bool commit_history_join(struct commit *c, const struct control_commit *state);
 
 /* Returns whether a state of this node's own history contradicts its log. If so, the node is
  * separated from the others from now on, as if it belonged to another history. */
-bool commit_history_has_diverged(struct commit *c, const struct control_commit *state);
+bool commit_history_separate_if_diverged(struct commit *c, const struct control_commit *state);
 
 void commit_history_member_changed(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry);
@@ -404,7 +404,7 @@ void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from);
 /* Marks the participants as silent that have neither answered nor sent a keepalive for a second,
  * and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so they are
  * marked only if `with_old_releases` is set. */
-bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool with_old_releases);
+bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old_releases);
 bool commit_is_silent(const struct commit *c, uint64_t id);
 
 /* Notes the stages that a member reports as blocked. Returns whether the running cut includes one

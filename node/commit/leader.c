@@ -34,7 +34,7 @@ static void on_refuse(
              * all members again. */
             commit_blocked_clear_silent(c);
         }
-        commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
+        commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
     }
     if (commit_is_foreign_state(c, refusal)) {
         commit_catch_up(c, now_ms, refusal);
@@ -116,7 +116,7 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
     }
     for (size_t i = 0; c->lead.state == COMMIT_CUTTING && i < c->lead.participants_count; i++) {
         if (is_gone(c, &c->lead.participants[i])) {
-            commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
+            commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }
     }
 }
@@ -127,7 +127,7 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
 
     if (commit_leader(c) != c->options.id) {
         if (lead->state == COMMIT_CUTTING) {
-            commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
+            commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }
         if (lead->state != COMMIT_FOLLOWING) {
             commit_lead_step_down(c);
@@ -156,8 +156,8 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
         break;
     case COMMIT_CUTTING:
         if (now_ms >= lead->deadline_ms) {
-            (void)commit_blocked_find_silent(c, now_ms, true);
-            commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
+            (void)commit_blocked_mark_silent(c, now_ms, true);
+            commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         } else if (now_ms >= lead->retransmit_ms) {
             commit_phase_retransmit_cut(c, now_ms);
         }

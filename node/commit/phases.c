@@ -36,7 +36,7 @@ static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct c
             commit_send(c, c->lead.participants[i].id, msg);
         }
     }
-    c->lead.retransmit_ms = now_ms + COMMIT_REPEAT_MS;
+    c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
 }
 
 void commit_lead_step_down(struct commit *c)
@@ -241,7 +241,7 @@ void commit_phase_on_written(
     if (lead->stream_checksum == 0 && commit_names_add_to_value(c)) {
         commit_phase_begin_accepting(c, now_ms);
     } else {
-        commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
+        commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
     }
 }
 
@@ -282,7 +282,7 @@ static void send_accept(struct commit *c, uint64_t now_ms)
             commit_send(c, participant->id, &value);
         }
     }
-    c->lead.retransmit_ms = now_ms + COMMIT_REPEAT_MS;
+    c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
 }
 
 void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms)
@@ -314,7 +314,7 @@ void commit_phase_retransmit(struct commit *c, uint64_t now_ms)
     bool is_electing = c->lead.state == COMMIT_ELECTING;
 
     if (commit_quorum_needs_all(c)) {
-        (void)commit_blocked_find_silent(c, now_ms, false);
+        (void)commit_blocked_mark_silent(c, now_ms, false);
     }
     c->lead.participants = NULL;
     commit_list_participants(c, now_ms, true);
@@ -344,7 +344,7 @@ void commit_phase_retransmit(struct commit *c, uint64_t now_ms)
 /* The cut is retried at once without the members that do not answer. */
 void commit_phase_retransmit_cut(struct commit *c, uint64_t now_ms)
 {
-    if (commit_blocked_find_silent(c, now_ms, false)) {
+    if (commit_blocked_mark_silent(c, now_ms, false)) {
         commit_blocked_update(c, now_ms);
         commit_phase_cancel_cut(c, now_ms, 0);
     } else {

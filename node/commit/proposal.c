@@ -98,7 +98,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     }
     if (!has_value) {
         /* The value does not fit into a message. It may later, when there are fewer sinks. */
-        c->lead.next_proposal_ms = now_ms + COMMIT_REPEAT_MS;
+        c->lead.next_proposal_ms = now_ms + COMMIT_RETRANSMIT_MS;
         return;
     }
     c->lead.attempts++;
@@ -120,7 +120,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
 /* Reviews the roster if that is due, and returns whether it has to change. A change needs a new
  * election, because the roster changes only in the first epoch of a term. A change that the last
  * election has chosen is proposed before the roster is reviewed again. */
-static bool roster_needs_election(struct commit *c)
+static bool review_roster(struct commit *c)
 {
     if (!commit_agenda_has(c, COMMIT_DUE_ROSTER) || c->lead.change != COMMIT_KEEPS_ROSTER) {
         return false;
@@ -136,7 +136,7 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
     struct commit_plan plan;
 
     commit_blocked_update(c, now_ms);
-    if (roster_needs_election(c)) {
+    if (review_roster(c)) {
         commit_phase_begin_election(c, now_ms);
         return;
     }

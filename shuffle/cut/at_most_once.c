@@ -47,10 +47,10 @@ static bool before_sink_mark(struct shuffle_streams *st, struct shuffle_sink *si
 static bool sink_echoed(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_cut_match_echo(sink, mark)) {
+    if (!shuffle_cut_take_echo(sink, mark)) {
         return false;
     }
-    (void)shuffle_cut_echoed(st, sink, mark);
+    (void)shuffle_cut_on_echo(st, sink, mark);
     return true;
 }
 

@@ -100,7 +100,7 @@ void shuffle_barriers_stray_mark(
 
 /* Checks the end of a stream after `next` records against its mark. Returns false, and fails the
  * stream, if the mark counted more records. */
-bool shuffle_barriers_stream_ends(
+bool shuffle_barriers_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next);
 
 /* Called before the first records of a stream are stored. Parks them if their node's Barrier has

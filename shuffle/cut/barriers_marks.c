@@ -190,7 +190,7 @@ void shuffle_barriers_stray_mark(
 
 /* ---- streams that begin and end ---- */
 
-bool shuffle_barriers_stream_ends(
+bool shuffle_barriers_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
 {
     return in->park_at == UINT64_MAX || next >= in->mark.next ||

@@ -125,7 +125,7 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
 
 /* ---- reports ---- */
 
-void shuffle_blocked_find(struct shuffle_streams *st)
+void shuffle_blocked_rebuild(struct shuffle_streams *st)
 {
     shuffle_waits_clear(&st->commit->blocked);
     st->commit->checked_ms = st->now_ms;
@@ -174,7 +174,7 @@ void shuffle_blocked_flush(struct shuffle_streams *st)
     if (st->now_ms >= commit->checked_ms + CHECK_MS) {
         before = commit->blocked;
         commit->blocked = (struct shuffle_waits){.items = NULL};
-        shuffle_blocked_find(st);
+        shuffle_blocked_rebuild(st);
         if (!shuffle_waits_equal(&before, &commit->blocked) ||
                 st->now_ms >= commit->reported_ms + REPORT_MS) {
             report_blocked(st);

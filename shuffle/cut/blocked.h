@@ -19,7 +19,7 @@ void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage 
         enum shuffle_wait_code code, uint64_t node);
 
 /* Rebuilds the list of blocked stages. */
-void shuffle_blocked_find(struct shuffle_streams *st);
+void shuffle_blocked_rebuild(struct shuffle_streams *st);
 
 /* Adds the stages of sinks that have not written their part of the running cut in time. */
 void shuffle_blocked_add_late(struct shuffle_streams *st);

@@ -195,7 +195,7 @@ void shuffle_streams_begin_commit_cut(
     }
     copy_order(st, order);
     skip_unplaced(st);
-    shuffle_blocked_find(st);
+    shuffle_blocked_rebuild(st);
     if (shuffle_blocked_fails_cut(st)) {
         answer_cut(st, false);
         return;
@@ -308,7 +308,7 @@ static void roll_back_sinks(struct shuffle_streams *st)
 
 /* ---- lost sinks ---- */
 
-bool shuffle_commit_sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out)
+bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (!shuffle_source_is_established(out->source)) {
         return false;

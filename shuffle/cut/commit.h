@@ -135,7 +135,7 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out);
 
 /* Handles the loss of the stream's sink. Returns true if the source survives it, which an
  * established source does. */
-bool shuffle_commit_sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out);
+bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Drops the undelivered records of a lost source, and schedules the check for sinks that must roll
  * back. */

@@ -318,7 +318,7 @@ bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink
     return true;
 }
 
-bool shuffle_cut_echoed(
+bool shuffle_cut_on_echo(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
     if (!shuffle_cut_is_current(sink->mode->cut(st), mark->cut_id)) {
@@ -346,9 +346,9 @@ void shuffle_cut_send_mark(
     shuffle_pending_echoes_add(&sink->cut.echoes, mark);
 }
 
-bool shuffle_cut_match_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+bool shuffle_cut_take_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    return shuffle_pending_echoes_match(&sink->cut.echoes, mark);
+    return shuffle_pending_echoes_take(&sink->cut.echoes, mark);
 }
 
 /* ---- outcomes ---- */
@@ -367,7 +367,7 @@ bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source
             st, source->program.client, &source->cut.outcomes, outcome, is_for_all);
 }
 
-bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t cut_id, bool is_final)
+bool shuffle_cut_take_hold(struct shuffle_source *source, uint64_t cut_id, bool is_final)
 {
-    return shuffle_pending_outcomes_match(&source->cut.held_by, cut_id, is_final);
+    return shuffle_pending_outcomes_take(&source->cut.held_by, cut_id, is_final);
 }

@@ -126,7 +126,7 @@ bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink
 
 /* Handles an echo. Returns true if it belongs to the current cut, whose part the sink has then
  * written. */
-bool shuffle_cut_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
+bool shuffle_cut_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
 
 /* True if all sinks have written their part. */
@@ -137,7 +137,7 @@ void shuffle_cut_send_mark(struct shuffle_streams *st, struct shuffle_sink *sink
         const struct shuffle_wire_mark *mark);
 
 /* Handles an echo from the sink's client. Returns false if no such mark is outstanding. */
-bool shuffle_cut_match_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark);
+bool shuffle_cut_take_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark);
 
 /* --- outcomes --- */
 
@@ -153,4 +153,4 @@ bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source
 
 /* Returns true if the checkpoint has held the source. If the outcome is final, the record of that
  * hold is removed. */
-bool shuffle_cut_match_hold(struct shuffle_source *source, uint64_t cut_id, bool is_final);
+bool shuffle_cut_take_hold(struct shuffle_source *source, uint64_t cut_id, bool is_final);

@@ -47,13 +47,13 @@ static struct shuffle_wire_mark stream_mark(
 static bool sink_echoed(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_cut_match_echo(sink, mark)) {
+    if (!shuffle_cut_take_echo(sink, mark)) {
         return false;
     }
-    if (shuffle_cut_echoed(st, sink, mark)) {
+    if (shuffle_cut_on_echo(st, sink, mark)) {
         shuffle_pace_echoed(st, sink);
     }
-    if (shuffle_own_mark_echoed(st, sink, mark)) {
+    if (shuffle_own_mark_on_echo(st, sink, mark)) {
         shuffle_pace_written(st, sink);
     }
     return true;
@@ -177,7 +177,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .stream_opened = shuffle_cut_stream_opened,
         .source_established = shuffle_cut_hold_new_source,
         .done_received = done_received,
-        .sink_lost = shuffle_commit_sink_lost,
+        .sink_lost = shuffle_commit_on_sink_lost,
         .source_failed = source_failed,
         .input_abandoned = input_abandoned,
         .replay_finished = replay_finished,

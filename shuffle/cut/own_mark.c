@@ -30,7 +30,7 @@ bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink
     return true;
 }
 
-bool shuffle_own_mark_echoed(
+bool shuffle_own_mark_on_echo(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_wire_outcome aborted = {.cut_id = mark->cut_id,

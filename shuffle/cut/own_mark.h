@@ -13,5 +13,5 @@
 bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Handles an echo. Returns true if it belongs to the node's own mark. */
-bool shuffle_own_mark_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
+bool shuffle_own_mark_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);

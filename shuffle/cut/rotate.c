@@ -89,7 +89,7 @@ void shuffle_rotate_decided(
     struct shuffle_source *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
-        bool was_held = shuffle_cut_match_hold(s, outcome->cut_id, is_final);
+        bool was_held = shuffle_cut_take_hold(s, outcome->cut_id, is_final);
 
         next = s->next;
         if (was_held && is_missed && s->state == SHUFFLE_SOURCE_RUNNING &&

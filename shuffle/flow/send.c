@@ -139,7 +139,7 @@ bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
         bool is_for_all)
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
-    bool has_mark = shuffle_pending_outcomes_match(pending, outcome->cut_id, is_final);
+    bool has_mark = shuffle_pending_outcomes_take(pending, outcome->cut_id, is_final);
 
     if (has_mark || is_for_all) {
         shuffle_notify(st, client, SHUFFLE_TAG_OUTCOME, outcome);

@@ -18,7 +18,7 @@ void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint
     pending->cut_ids[pending->count++] = cut_id;
 }
 
-bool shuffle_pending_outcomes_match(
+bool shuffle_pending_outcomes_take(
         struct shuffle_pending_outcomes *pending, uint64_t cut_id, bool is_final)
 {
     for (size_t i = 0; i < pending->count; i++) {
@@ -50,7 +50,7 @@ static bool is_same(const struct shuffle_wire_mark *a, const struct shuffle_wire
            a->epoch == b->epoch && a->flags == b->flags;
 }
 
-bool shuffle_pending_echoes_match(
+bool shuffle_pending_echoes_take(
         struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark)
 {
     if (pending->count == 0 || !is_same(&pending->marks[0], mark)) {

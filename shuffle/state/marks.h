@@ -36,7 +36,7 @@ void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint
 
 /* Returns true if the client is owed the outcome of the cut. If `is_final` is set, also removes the
  * cut from the table. The outcome `unknown` is not final, because the real outcome follows it. */
-bool shuffle_pending_outcomes_match(
+bool shuffle_pending_outcomes_take(
         struct shuffle_pending_outcomes *pending, uint64_t cut_id, bool is_final);
 
 struct shuffle_pending_echoes {
@@ -50,5 +50,5 @@ void shuffle_pending_echoes_add(
 
 /* If `mark` equals the oldest pending mark, removes it and returns true. Otherwise returns
  * false. */
-bool shuffle_pending_echoes_match(
+bool shuffle_pending_echoes_take(
         struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark);

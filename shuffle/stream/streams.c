@@ -157,7 +157,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
     if (mark->next < in->received_records || (in->has_end && mark->next != in->total_records)) {
         return false;
     }
-    if (!shuffle_barriers_stream_ends(st, in, mark->next)) {
+    if (!shuffle_barriers_on_stream_end(st, in, mark->next)) {
         return true;
     }
     shuffle_instream_set_end(in, mark->next);

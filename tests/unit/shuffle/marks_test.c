@@ -9,11 +9,11 @@ TEST(an_outcome_is_pending_until_it_is_final)
     shuffle_pending_outcomes_add(&told, 7);
     shuffle_pending_outcomes_add(&told, 8);
     shuffle_pending_outcomes_add(&told, 9);
-    assert_true(shuffle_pending_outcomes_match(&told, 9, false));
-    assert_true(shuffle_pending_outcomes_match(&told, 8, true));
-    assert_false(shuffle_pending_outcomes_match(&told, 8, true));
-    assert_true(shuffle_pending_outcomes_match(&told, 9, true));
-    assert_true(shuffle_pending_outcomes_match(&told, 7, true));
+    assert_true(shuffle_pending_outcomes_take(&told, 9, false));
+    assert_true(shuffle_pending_outcomes_take(&told, 8, true));
+    assert_false(shuffle_pending_outcomes_take(&told, 8, true));
+    assert_true(shuffle_pending_outcomes_take(&told, 9, true));
+    assert_true(shuffle_pending_outcomes_take(&told, 7, true));
     assert_int_equal(told.count, 0);
 }
 
@@ -24,8 +24,8 @@ TEST(a_ninth_pending_outcome_drops_the_oldest)
     for (uint64_t i = 0; i <= SHUFFLE_PENDING_MAX; i++) {
         shuffle_pending_outcomes_add(&told, i);
     }
-    assert_false(shuffle_pending_outcomes_match(&told, 0, true));
-    assert_true(shuffle_pending_outcomes_match(&told, 1, true));
+    assert_false(shuffle_pending_outcomes_take(&told, 0, true));
+    assert_true(shuffle_pending_outcomes_take(&told, 1, true));
 }
 
 TEST(echoes_match_in_order)
@@ -34,11 +34,11 @@ TEST(echoes_match_in_order)
     const struct shuffle_wire_mark second = {.next = 9, .cut_id = 2};
     struct shuffle_pending_echoes echoes = {.count = 0};
 
-    assert_false(shuffle_pending_echoes_match(&echoes, &first));
+    assert_false(shuffle_pending_echoes_take(&echoes, &first));
     shuffle_pending_echoes_add(&echoes, &first);
     shuffle_pending_echoes_add(&echoes, &second);
-    assert_false(shuffle_pending_echoes_match(&echoes, &second));
-    assert_true(shuffle_pending_echoes_match(&echoes, &first));
-    assert_true(shuffle_pending_echoes_match(&echoes, &second));
+    assert_false(shuffle_pending_echoes_take(&echoes, &second));
+    assert_true(shuffle_pending_echoes_take(&echoes, &first));
+    assert_true(shuffle_pending_echoes_take(&echoes, &second));
     assert_false(shuffle_pending_echoes_is_full(&echoes));
 }
