@@ -7,7 +7,7 @@
  * the cause. */
 static void refuse(struct commit *c, uint64_t leader, uint64_t attempt)
 {
-    commit_send_state(c, leader, CONTROL_REFUSE, attempt, "");
+    commit_message_send_state(c, leader, CONTROL_REFUSE, attempt, "");
 }
 
 /* Returns whether the value is for the epoch after this node's latest one, in the same history. If
@@ -63,7 +63,7 @@ static void on_prepare(
 static void on_accept(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *value)
 {
-    if (!may_take_part(c, value) || !commit_copy_value(c, &c->acceptor.accepted, value)) {
+    if (!may_take_part(c, value) || !commit_message_copy_value(c, &c->acceptor.accepted, value)) {
         refuse(c, from, value->attempt);
         return;
     }
@@ -78,12 +78,12 @@ static void on_decided(
 
     if (is_newer && commit_history_of_proposer(value) == c->roster.history &&
             commit_compare_terms(commit_term_of(value), c->lead.term) != 0) {
-        commit_lead_yield(c, value->round);
+        commit_phases_yield(c, value->round);
     }
     if (continues_state(c, value)) {
-        commit_apply(c, now_ms, value);
+        commit_decided_apply(c, now_ms, value);
     } else if (is_newer) {
-        commit_request_state(c, from);
+        commit_message_request_state(c, from);
     }
 }
 
@@ -99,9 +99,9 @@ static void on_cancel(struct commit *c, const struct control_commit *cancel)
 static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *state)
 {
     if (state->history == c->roster.history && state->epoch > commit_log_head(&c->log)) {
-        commit_lead_yield(c, state->round);
+        commit_phases_yield(c, state->round);
     }
-    commit_catch_up(c, now_ms, state);
+    commit_decided_catch_up(c, now_ms, state);
 }
 
 /* A BLOCKED from a member lists the stages that it cannot cut. A BLOCKED from the leader lists all
@@ -109,11 +109,11 @@ static void on_member_state(struct commit *c, uint64_t now_ms, const struct cont
 static void on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
-    if (commit_leader(c) == c->options.id) {
-        commit_lead_receive(c, now_ms, from, msg);
+    if (commit_participants_leader(c) == c->options.id) {
+        commit_leader_receive(c, now_ms, from, msg);
     } else {
         commit_waiting_on_report(c, now_ms, msg);
-        commit_emit_members(c, msg);
+        commit_message_emit_members(c, msg);
     }
 }
 
@@ -128,7 +128,7 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
     if (!c->options.has_disk) {
         return true;
     }
-    if (from == commit_leader(c)) {
+    if (from == commit_participants_leader(c)) {
         c->unanswered_since_ms = 0;
     }
     switch (msg.step) {
@@ -158,7 +158,7 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
     case CONTROL_ACCEPTED:
     case CONTROL_REFUSE:
     case CONTROL_WANT:
-        commit_lead_receive(c, now_ms, from, &msg);
+        commit_leader_receive(c, now_ms, from, &msg);
         break;
     }
     commit_tick(c, now_ms);

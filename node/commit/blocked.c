@@ -73,7 +73,7 @@ void commit_blocked_note_connected(struct commit *c)
     c->blocked.is_isolated = false;
 }
 
-bool commit_is_silent(const struct commit *c, uint64_t id)
+bool commit_blocked_is_silent(const struct commit *c, uint64_t id)
 {
     for (size_t i = 0; i < c->blocked.silent_count; i++) {
         if (c->blocked.silent[i].id == id) {
@@ -106,7 +106,7 @@ void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from)
 
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
-    if (!commit_is_silent(c, id)) {
+    if (!commit_blocked_is_silent(c, id)) {
         c->blocked.silent =
                 array_grow(c->blocked.silent, c->blocked.silent_count, sizeof(*c->blocked.silent));
         c->blocked.silent[c->blocked.silent_count++] = (struct commit_silent){id, now_ms};
@@ -120,7 +120,8 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
+        const struct shuffle_member_entry *entry =
+                commit_participants_find_node(c, participant->id);
 
         if (!participant->has_answered && participant->id != c->options.id && entry != NULL &&
                 (with_old_releases || compat_knows_blocked(&entry->facts)) &&
@@ -139,9 +140,10 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
 static void check_silent(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->blocked.silent_count;) {
-        const struct shuffle_member_entry *entry = commit_find_node(c, c->blocked.silent[i].id);
+        const struct shuffle_member_entry *entry =
+                commit_participants_find_node(c, c->blocked.silent[i].id);
 
-        if (entry == NULL || !commit_is_participant(c, entry)) {
+        if (entry == NULL || !commit_participants_include(c, entry)) {
             remove_silent(c, i);
         } else {
             i++;
@@ -156,7 +158,7 @@ static void check_silent(struct commit *c, uint64_t now_ms)
             for (size_t m = 0; m < c->blocked.silent_count; m++) {
                 if (c->blocked.silent[m].id == sink.node &&
                         now_ms >= c->blocked.silent[m].since_ms + SILENT_LOST_MS) {
-                    commit_add_lost(c, now_ms, bytes_text(place->stage), &sink);
+                    commit_placement_add_lost(c, now_ms, bytes_text(place->stage), &sink);
                 }
             }
         }
@@ -169,9 +171,9 @@ static void check_silent(struct commit *c, uint64_t now_ms)
  * outage may not have noticed, and may still be attached. */
 static bool is_attached(const struct commit *c, const struct commit_lost *lost)
 {
-    const struct shuffle_member_entry *entry = commit_find_node(c, lost->sink.node);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, lost->sink.node);
 
-    return entry != NULL && commit_is_participant(c, entry) &&
+    return entry != NULL && commit_participants_include(c, entry) &&
            entry->facts.generation == lost->sink.generation &&
            commit_stages_sink_number(&entry->facts, bytes_text(lost->stage)) == lost->sink.number;
 }
@@ -196,7 +198,7 @@ static void report_lost(struct commit *c, const struct commit_lost *lost)
 
     shuffle_wire_put_sink(&w, &lost->sink);
     place.sinks.packed = writer_bytes(&w);
-    commit_send(c, lost->sink.node,
+    commit_message_send(c, lost->sink.node,
             &(struct control_commit){.step = CONTROL_WANT, .places = &place, .places_count = 1});
 }
 
@@ -267,7 +269,7 @@ void commit_blocked_on_decided(struct commit *c, uint64_t now_ms)
 uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
 {
     struct bytes names[COMMIT_STAGES_MAX];
-    size_t count = commit_list_stages(c, names);
+    size_t count = commit_stages_list(c, names);
     uint64_t max_ms = sink_timeout_max_ms(c);
     uint64_t sink_timeout_ms = SINK_TIMEOUT_MS;
     size_t stages_to_cut = 0;
@@ -303,10 +305,10 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->blocked.reports_count;) {
         struct commit_report *report = &c->blocked.reports[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, report->node);
+        const struct shuffle_member_entry *entry = commit_participants_find_node(c, report->node);
 
         if (now_ms >= report->until_ms || report->blocked.count == 0 || entry == NULL ||
-                !commit_is_participant(c, entry)) {
+                !commit_participants_include(c, entry)) {
             shuffle_waits_clear(&report->blocked);
             *report = c->blocked.reports[--c->blocked.reports_count];
         } else {
@@ -320,7 +322,7 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 static bool apply_report_to_cut(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
-    struct commit_participant *participant = commit_find_participant(&c->lead, from);
+    struct commit_participant *participant = commit_participants_find(&c->lead, from);
     struct control_commit value;
     bool is_failed = false;
 
@@ -329,7 +331,7 @@ static bool apply_report_to_cut(
         return false;
     }
     participant->heard_ms = now_ms;
-    value = commit_read_value(c, &c->lead.value);
+    value = commit_message_read_value(c, &c->lead.value);
     for (size_t i = 0; i < msg->blocked_stages_count; i++) {
         if (commit_skips_stage(&value, msg->blocked_stages[i].stage)) {
             continue;
@@ -374,7 +376,7 @@ static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found
         for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
             uint64_t node = shuffle_wire_sink_at(&place->sinks, k).node;
 
-            if (commit_is_silent(c, node)) {
+            if (commit_blocked_is_silent(c, node)) {
                 commit_waiting_add(found, bytes_text(place->stage),
                         (struct commit_wait){COMMIT_WAIT_SINK_SILENT, node});
             }
@@ -387,7 +389,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     struct shuffle_waits found = {.items = NULL};
 
     drop_old_reports(c, now_ms);
-    if (commit_can_skip_stages(c)) {
+    if (commit_participants_can_skip_stages(c)) {
         add_reported(c, &found);
         add_silent_sinks(c, &found);
         commit_stages_trim(c, &found);
@@ -410,7 +412,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
 bool commit_blocked_has_stage_to_cut(const struct commit *c)
 {
     struct bytes names[COMMIT_STAGES_MAX];
-    size_t count = commit_list_stages(c, names);
+    size_t count = commit_stages_list(c, names);
 
     for (size_t i = 0; i < count; i++) {
         if (shuffle_waits_find(&c->blocked.skipped_stages, names[i]) == NULL) {
@@ -426,10 +428,10 @@ bool commit_blocked_has_stage_to_cut(const struct commit *c)
  * promise. */
 static void probe_silent(struct commit *c)
 {
-    const struct control_commit elect = commit_lead_elect_record(c);
+    const struct control_commit elect = commit_phases_elect_message(c);
 
     for (size_t i = 0; i < c->blocked.silent_count; i++) {
-        commit_send(c, c->blocked.silent[i].id, &elect);
+        commit_message_send(c, c->blocked.silent[i].id, &elect);
     }
 }
 
@@ -450,20 +452,21 @@ static void report_waiting(struct commit *c)
     blocked.blocked_stages = waits.items;
     blocked.blocked_stages_count = waits.count;
     for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
 
-        if (commit_is_participant(c, entry) && !commit_is_silent(c, entry->facts.id)) {
+        if (commit_participants_include(c, entry) &&
+                !commit_blocked_is_silent(c, entry->facts.id)) {
             ids[blocked.members_count++] = entry->facts.id;
         }
     }
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_participant(c, entry) && compat_knows_blocked(&entry->facts)) {
-            commit_send(c, entry->facts.id, &blocked);
+        if (commit_participants_include(c, entry) && compat_knows_blocked(&entry->facts)) {
+            commit_message_send(c, entry->facts.id, &blocked);
         }
     }
-    commit_emit_members(c, &blocked);
+    commit_message_emit_members(c, &blocked);
     shuffle_waits_clear(&waits);
     free(ids);
 }

@@ -29,7 +29,7 @@ static bool restore(struct commit *c, const char *stored)
          commit_log_merge(&c->log, state.log) &&
          (state.accepted.size == 0 ||
                  (control_read_commit(&c->memory, state.accepted, &accepted) &&
-                         commit_copy_value(c, &c->acceptor.accepted, &accepted)));
+                         commit_message_copy_value(c, &c->acceptor.accepted, &accepted)));
     if (ok) {
         c->acceptor.promised = commit_term_of(&state);
         commit_roster_read(&c->roster, &state);
@@ -37,7 +37,7 @@ static bool restore(struct commit *c, const char *stored)
         commit_self(c)->epochs.disk = state.disk;
         c->keeper = state.keeper;
         c->keeper_epoch = state.keeper_epoch != 0 ? state.keeper_epoch : state.epoch;
-        commit_replace_places(c, &state);
+        commit_decided_replace_places(c, &state);
         commit_names_replace(c, &state, 0);
         c->startup.may_be_stale = c->places_count > 0;
     }
@@ -83,17 +83,17 @@ int commit_init(struct commit *c, const struct commit_options *options,
 
 void commit_close(struct commit *c)
 {
-    commit_lead_close(&c->lead);
+    commit_phases_close(&c->lead);
     commit_blocked_close(c);
     shuffle_waits_clear(&c->part.blocked);
     shuffle_waits_clear(&c->waiting);
     shuffle_waits_clear(&c->diagnosis.reported);
-    commit_clear_places(c);
+    commit_placement_clear(c);
     shuffle_members_close(&c->own);
     shuffle_names_clear(&c->names);
     shuffle_names_clear(&c->part.names);
     shuffle_names_clear(&c->requested_names);
-    commit_free_value(&c->acceptor.accepted);
+    commit_message_free_value(&c->acceptor.accepted);
     control_memory_close(&c->memory);
     free(c->text);
     free(c->log_text);
@@ -107,7 +107,7 @@ void commit_set_generation(struct commit *c, uint64_t generation)
     commit_self(c)->generation = generation;
     /* The other members may still commit the cut, so its outcome is unknown. */
     commit_part_cancel(c, SHUFFLE_OUTCOME_UNKNOWN);
-    commit_lead_close(&c->lead);
+    commit_phases_close(&c->lead);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
@@ -118,7 +118,7 @@ static void members_changed(struct commit *c, uint64_t now_ms)
     if (c->startup.request_ms == DEADLINE_NEVER) {
         c->startup.request_ms = now_ms + ASK_MS;
     }
-    commit_lead_members_changed(c, now_ms);
+    commit_leader_members_changed(c, now_ms);
     commit_tick(c, now_ms);
 }
 
@@ -150,8 +150,8 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
 
     if (c->options.has_disk && entry != NULL) {
-        if (entry->facts.epochs.is_waiting && commit_can_commit(c, entry) &&
-                !commit_is_silent(c, id)) {
+        if (entry->facts.epochs.is_waiting && commit_participants_can_commit(c, entry) &&
+                !commit_blocked_is_silent(c, id)) {
             commit_agenda_add(c, COMMIT_DUE_CUT);
         }
         commit_keeper_learn(c, now_ms, &entry->facts);
@@ -160,12 +160,12 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     members_changed(c, now_ms);
 }
 
-void commit_send_want(struct commit *c, uint64_t now_ms, const struct control_commit *want)
+void commit_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want)
 {
-    uint64_t leader = commit_leader(c);
+    uint64_t leader = commit_participants_leader(c);
 
     if (leader != 0) {
-        commit_send(c, leader, want);
+        commit_message_send(c, leader, want);
     }
     if (leader != c->options.id && c->unanswered_since_ms == 0) {
         c->unanswered_since_ms = now_ms;
@@ -175,7 +175,7 @@ void commit_send_want(struct commit *c, uint64_t now_ms, const struct control_co
 
 void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
-    commit_send_want(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
+    commit_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
 }
 
 void commit_request_epoch(
@@ -191,7 +191,7 @@ void commit_request_epoch(
         shuffle_wire_put_sink(&w, sink);
         lost.sinks.packed = writer_bytes(&w);
     }
-    commit_send_want(c, now_ms, &message);
+    commit_ask_leader(c, now_ms, &message);
 }
 
 /* --- time and state --- */
@@ -201,11 +201,11 @@ void commit_request_epoch(
  * node therefore assumes that its state is current. */
 static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
-    uint64_t leader = commit_leader(c);
+    uint64_t leader = commit_participants_leader(c);
 
     c->startup.request_ms = DEADLINE_NEVER;
     if (!c->startup.has_joined || leader == 0 ||
-            (!c->startup.may_be_stale && !commit_lacks_places(c))) {
+            (!c->startup.may_be_stale && !commit_placement_is_incomplete(c))) {
         return;
     }
     if (leader == c->options.id) {
@@ -214,10 +214,10 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
         }
         /* The election for the next epoch will reveal any missed epochs. */
     } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
-        commit_request_state(c, leader);
+        commit_message_request_state(c, leader);
         c->startup.request_ms = now_ms + ASK_MS;
     } else {
-        commit_confirm_places(c);
+        commit_decided_confirm_places(c);
     }
 }
 
@@ -228,7 +228,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
 
     commit_keeper_publish(c);
-    if (commit_leader(c) == c->options.id) {
+    if (commit_participants_leader(c) == c->options.id) {
         c->unanswered_since_ms = 0;
     }
     own->is_disk_failing = c->disk.is_failing;
@@ -246,7 +246,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     update_published_facts(c, now_ms);
     commit_part_report_disk(c, now_ms);
     commit_history_tick(c, now_ms);
-    commit_lead_tick(c, now_ms);
+    commit_leader_tick(c, now_ms);
     commit_waiting_tick(c, now_ms);
     if (now_ms >= c->startup.request_ms) {
         ask_for_state(c, now_ms);
@@ -260,13 +260,13 @@ uint64_t commit_deadline_ms(const struct commit *c)
         return DEADLINE_NEVER;
     }
     return deadline_earlier(
-            deadline_earlier(commit_lead_deadline_ms(c), commit_disk_deadline_ms(c)),
+            deadline_earlier(commit_leader_deadline_ms(c), commit_disk_deadline_ms(c)),
             c->part.keepalive_ms);
 }
 
 bool commit_delays_shutdown(const struct commit *c)
 {
-    uint64_t leader = commit_leader(c);
+    uint64_t leader = commit_participants_leader(c);
 
     if (!c->options.has_disk || leader == 0 || leader == c->options.id) {
         return false;

@@ -20,7 +20,7 @@ static void adopt_roster_and_keeper(struct commit *c, const struct control_commi
     commit_roster_read(&c->roster, decided);
     if (has_changed) {
         commit_forget_cancel(c);
-        commit_lead_step_down(c);
+        commit_phases_step_down(c);
     }
 }
 
@@ -33,7 +33,7 @@ static void finish_learning(struct commit *c, uint64_t now_ms, const struct cont
     }
     adopt_roster_and_keeper(c, decided);
     if (c->acceptor.accepted.epoch <= commit_log_head(&c->log)) {
-        commit_free_value(&c->acceptor.accepted);
+        commit_message_free_value(&c->acceptor.accepted);
     }
     commit_disk_mark_dirty(c, now_ms);
 }
@@ -51,7 +51,7 @@ static void note_cut(struct commit *c, const struct control_commit *value)
 
 /* Placements that were restored from disk reach the streams only once they are known to be current.
  * They are passed in a COMMIT_OUTCOME whose `cut_id` is 0. */
-void commit_confirm_places(struct commit *c)
+void commit_decided_confirm_places(struct commit *c)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
     const struct control_commit current = {.places = places, .places_count = c->places_count};
@@ -61,19 +61,20 @@ void commit_confirm_places(struct commit *c)
                 (struct shuffle_cut_placement){bytes_text(c->places[i].stage), c->places[i].sinks};
     }
     if (c->startup.may_be_stale) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_OUTCOME, .message = &current});
+        commit_message_emit_action(
+                c, (struct commit_action){.type = COMMIT_OUTCOME, .message = &current});
     }
     c->startup.may_be_stale = false;
 }
 
-void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value)
+void commit_decided_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value)
 {
     uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
     struct commit_action action = commit_part_end(
             c, c->part.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(value->epoch == commit_log_head(&c->log) + 1);
-    commit_confirm_places(c);
+    commit_decided_confirm_places(c);
     commit_log_add(&c->log, value->epoch, value->proposer, value->generation, value->attempt);
     if (value->has_cut) {
         note_cut(c, value);
@@ -81,21 +82,21 @@ void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
         commit_blocked_note_connected(c);
     }
-    commit_set_places(c, value->places, value->places_count);
+    commit_placement_set(c, value->places, value->places_count);
     action.message = value;
-    commit_emit(c, action);
+    commit_message_emit_action(c, action);
     commit_names_apply(c, value);
     finish_learning(c, now_ms, value);
 }
 
-void commit_replace_places(struct commit *c, const struct control_commit *state)
+void commit_decided_replace_places(struct commit *c, const struct control_commit *state)
 {
     c->cut_epoch = state->cut_epoch;
-    commit_clear_places(c);
-    commit_set_places(c, state->places, state->places_count);
+    commit_placement_clear(c);
+    commit_placement_set(c, state->places, state->places_count);
     for (size_t i = 0; i < state->lagging_count; i++) {
         struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_find_place(c, state->lagging[i].stage);
+                (struct commit_place *)(uintptr_t)commit_placement_find(c, state->lagging[i].stage);
 
         if (place != NULL) {
             place->cut_epoch = state->lagging[i].epoch;
@@ -119,7 +120,7 @@ static void end_streams_that_missed_a_cut(
             spared[count++] = (struct shuffle_wait){.stage = bytes_text(place->stage)};
         }
     }
-    commit_emit(c,
+    commit_message_emit_action(c,
             (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
 }
 
@@ -130,7 +131,7 @@ static void end_streams_that_missed_a_cut(
  *   3. This node is still starting and has no cut or streams to end: copy the state.
  *   4. Otherwise, end the running cut with the outcome that the log shows, end the streams that
  *      have missed a cut, and then apply the new placements and names. */
-void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state)
+void commit_decided_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state)
 {
     bool is_other_history = state->history != c->roster.history;
     enum shuffle_outcome_code outcome;
@@ -144,7 +145,7 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
     }
     previous_head = commit_log_head(&c->log);
     if (state->epoch == previous_head && c->startup.has_joined) {
-        commit_confirm_places(c);
+        commit_decided_confirm_places(c);
     }
     if (state->epoch == previous_head && is_other_history) {
         /* Only the roster is missing, as when an earlier release has rewritten the state. */
@@ -157,7 +158,7 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
      * a cut and its running streams must then be ended like those of any other node. */
     if (!c->startup.has_joined && c->part.cut_id == 0 &&
             (c->startup.may_be_stale || c->places_count == 0)) {
-        commit_replace_places(c, state);
+        commit_decided_replace_places(c, state);
         commit_names_replace(c, state, previous_head);
         c->startup.may_be_stale = true;
         finish_learning(c, now_ms, state);
@@ -167,17 +168,17 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
                                   : commit_log_find(&c->log, c->part.epoch, c->part.cut_id);
     own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
     action = commit_part_end(c, outcome);
-    commit_replace_places(c, state);
+    commit_decided_replace_places(c, state);
     if (state->cut_epoch > previous_head && state->cut_epoch != own_cut_epoch &&
             !c->startup.may_be_stale) {
         /* The old sinks must end before the new placements, which may name new sinks, take
          * effect. */
-        commit_emit(c, action);
+        commit_message_emit_action(c, action);
         end_streams_that_missed_a_cut(c, previous_head, own_cut_epoch);
         action = (struct commit_action){.type = COMMIT_OUTCOME};
     }
     action.message = state;
-    commit_emit(c, action);
+    commit_message_emit_action(c, action);
     commit_names_replace(c, state, previous_head);
     c->startup.may_be_stale = false;
     finish_learning(c, now_ms, state);

@@ -25,10 +25,11 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
     if (c->disk.is_storing || !c->disk.is_dirty || now_ms < c->disk.retry_ms) {
         return;
     }
-    if (!commit_encode_state(c, CONTROL_STATE, 0, "")) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_STORE_FAILED,
-                               .text = "the placements of all stages and the names of their "
-                                       "sources exceed the limit of 1 MiB"});
+    if (!commit_message_encode_state(c, CONTROL_STATE, 0, "")) {
+        commit_message_emit_action(
+                c, (struct commit_action){.type = COMMIT_STORE_FAILED,
+                           .text = "the placements of all stages and the names of their "
+                                   "sources exceed the limit of 1 MiB"});
         c->disk.is_failing = true;
         c->disk.retry_ms = now_ms + STORE_RETRY_MS;
         return;
@@ -38,7 +39,7 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
     c->disk.is_dirty = false;
     c->disk.running_answer = c->disk.next_answer;
     c->disk.next_answer.to = 0;
-    commit_emit(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
+    commit_message_emit_action(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
 }
 
 void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms)
@@ -69,11 +70,11 @@ static void answer_step(struct commit *c, uint64_t to, enum control_step step)
         return;
     }
     if (step == CONTROL_PROMISE) {
-        commit_send_state(c, to, step, 0, "");
+        commit_message_send_state(c, to, step, 0, "");
     } else if (step == CONTROL_WRITTEN) {
         commit_part_send_written(c);
     } else if (c->acceptor.accepted.text != NULL) {
-        commit_send(c, to, &accepted);
+        commit_message_send(c, to, &accepted);
     }
 }
 
@@ -89,7 +90,8 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
             answer_step(c, c->disk.running_answer.to, c->disk.running_answer.step);
         }
     } else {
-        commit_emit(c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
+        commit_message_emit_action(
+                c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
         c->disk.retry_ms = now_ms + STORE_RETRY_MS;
         c->disk.is_dirty = true;
         if (c->disk.next_answer.to == 0) {

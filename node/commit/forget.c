@@ -24,11 +24,11 @@ void commit_forget_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
     if (want->roster_epoch > c->roster.epoch) {
-        commit_request_state(c, from);
+        commit_message_request_state(c, from);
         return;
     }
     if (want->history != c->roster.history || want->roster_epoch != c->roster.epoch) {
-        commit_send_state(c, from, CONTROL_STATE, 0, "");
+        commit_message_send_state(c, from, CONTROL_STATE, 0, "");
         return;
     }
     if (c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
@@ -83,12 +83,12 @@ static int check_not_running(
 {
     for (size_t i = 0; i < forget->count; i++) {
         uint64_t id = forget->ids[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, id);
+        const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
         const struct control_node *voter = commit_roster_find_voter(&c->roster, id);
         bool is_lost = voter != NULL ? !commit_voter_is_present(c, voter)
                                      : c->roster.history == 0 && !commit_quorum_is_possible(c);
 
-        if (entry != NULL && commit_is_participant(c, entry) && !is_lost) {
+        if (entry != NULL && commit_participants_include(c, entry) && !is_lost) {
             return error_set(err, ERR_INVALID,
                     "node %" PRIu64 " is running; stop it first. A node that is stopped with "
                     "SIGTERM hands over its vote by itself",
@@ -160,7 +160,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
 
     *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);
     if (code == 0 && (has_voter || may_force)) {
-        commit_send_want(c, now_ms, &want);
+        commit_ask_leader(c, now_ms, &want);
     } else if (code == 0 && !commit_roster_is_confirmed(c)) {
         /* This node may have missed the epoch that confirms the new roster. */
         commit_want_outcome(c, now_ms, c->roster.epoch + 1);

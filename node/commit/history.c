@@ -53,7 +53,7 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
     return other != 0 && published_history(c) != 0 && other != published_history(c);
 }
 
-bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state)
+bool commit_history_is_foreign_state(const struct commit *c, const struct control_commit *state)
 {
     return state->history != 0 && state->history != c->roster.history;
 }
@@ -123,9 +123,9 @@ static void discard_state(struct commit *c)
     commit_history_renew_disk_id(c);
     c->log.count = 0;
     c->cut_epoch = 0;
-    commit_clear_places(c);
+    commit_placement_clear(c);
     commit_names_discard(c);
-    commit_emit(c, (struct commit_action){.type = COMMIT_DISCARDED});
+    commit_message_emit_action(c, (struct commit_action){.type = COMMIT_DISCARDED});
 }
 
 bool commit_history_join(struct commit *c, const struct control_commit *state)
@@ -147,7 +147,7 @@ bool commit_history_join(struct commit *c, const struct control_commit *state)
         }
         discard_state(c);
     }
-    commit_free_value(&c->acceptor.accepted);
+    commit_message_free_value(&c->acceptor.accepted);
     return true;
 }
 
@@ -191,7 +191,7 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
         const struct shuffle_member_entry *entry = &c->members->items[c->histories.turn++ % count];
 
         if (has_other_history(c, entry)) {
-            commit_request_state(c, entry->facts.id);
+            commit_message_request_state(c, entry->facts.id);
             c->histories.request_ms = now_ms + (published_history(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
         }

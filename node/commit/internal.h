@@ -74,40 +74,40 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
 /* --- commit.c: life cycle and timers --- */
 
 /* Sends WANT to the leader. */
-void commit_send_want(struct commit *c, uint64_t now_ms, const struct control_commit *want);
+void commit_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want);
 
-/* --- send.c: actions and messages --- */
+/* --- message.c: actions and messages --- */
 
 /* Queues an action, and copies everything that it points to. */
-void commit_emit(struct commit *c, struct commit_action action);
+void commit_message_emit_action(struct commit *c, struct commit_action action);
 
 /* Sends a message, unless it is too long. */
-void commit_send(struct commit *c, uint64_t peer, const struct control_commit *msg);
+void commit_message_send(struct commit *c, uint64_t peer, const struct control_commit *msg);
 
 /* Tells this node's streams which members take part in the next cut. */
-void commit_emit_members(struct commit *c, const struct control_commit *msg);
+void commit_message_emit_members(struct commit *c, const struct control_commit *msg);
 
 /* Encodes this node's state into `c->text`. Returns false if it is too long. */
-bool commit_encode_state(
+bool commit_message_encode_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason);
 
 /* Sends this node's state in a STATE, PROMISE or REFUSE. */
-void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
-        const char *reason);
+void commit_message_send_state(struct commit *c, uint64_t peer, enum control_step step,
+        uint64_t attempt, const char *reason);
 
 /* Requests the peer's state. On the wire this is a REFUSE without an attempt. The peer answers
  * unless it has fewer epochs than this node. */
-void commit_request_state(struct commit *c, uint64_t peer);
+void commit_message_request_state(struct commit *c, uint64_t peer);
 
 /* Replaces `value` with a copy of `msg`. Returns false, and keeps the old value, if `msg` is too
  * long. */
-bool commit_copy_value(
+bool commit_message_copy_value(
         struct commit *c, struct commit_value *value, const struct control_commit *msg);
 
-void commit_free_value(struct commit_value *value);
+void commit_message_free_value(struct commit_value *value);
 
 /* Decodes a value. The result is valid until the next message is read with `c->memory`. */
-struct control_commit commit_read_value(struct commit *c, const struct commit_value *value);
+struct control_commit commit_message_read_value(struct commit *c, const struct commit_value *value);
 
 /* --- disk.c: storing the state --- */
 
@@ -150,30 +150,30 @@ void commit_part_report_disk(struct commit *c, uint64_t now_ms);
 void commit_part_cancel(struct commit *c, enum shuffle_outcome_code outcome);
 
 /* Reports the stages that cannot be cut on this node. The message also serves as a keepalive. */
-void commit_send_blocked(struct commit *c, uint64_t to);
+void commit_part_send_blocked(struct commit *c, uint64_t to);
 
 /* --- decided.c: the Paxos learner --- */
 
 /* Passes the placements to the streams, if they were held back as possibly stale. */
-void commit_confirm_places(struct commit *c);
+void commit_decided_confirm_places(struct commit *c);
 
 /* Replaces all placements with the placements in a stored or received state. */
-void commit_replace_places(struct commit *c, const struct control_commit *state);
+void commit_decided_replace_places(struct commit *c, const struct control_commit *state);
 
 /* Applies a decided value, which must be for the epoch after the latest one in the log. */
-void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value);
+void commit_decided_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value);
 
 /* Adopts another node's state if it contains epochs that this node lacks. */
-void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state);
+void commit_decided_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state);
 
 /* --- leader.c: the leader's event handlers --- */
 
 /* Handles a message that members send to a leader. */
-void commit_lead_receive(
+void commit_leader_receive(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg);
-void commit_lead_members_changed(struct commit *c, uint64_t now_ms);
-void commit_lead_tick(struct commit *c, uint64_t now_ms);
-uint64_t commit_lead_deadline_ms(const struct commit *c);
+void commit_leader_members_changed(struct commit *c, uint64_t now_ms);
+void commit_leader_tick(struct commit *c, uint64_t now_ms);
+uint64_t commit_leader_deadline_ms(const struct commit *c);
 
 /* --- proposal.c: when to propose an epoch, and what it contains --- */
 
@@ -191,82 +191,84 @@ bool commit_proposal_is_due(const struct commit *c);
 /* --- phases.c: election, cut and acceptance --- */
 
 /* Begins a term above all that this node has seen, and asks for promises (phase 1 of Paxos). */
-void commit_phase_begin_election(struct commit *c, uint64_t now_ms);
+void commit_phases_begin_election(struct commit *c, uint64_t now_ms);
 
 /* Asks the voters to accept `lead.value` (phase 2 of Paxos). The leader must be elected. If it has
  * just run a cut, all participants must have written it, with a checksum of 0. */
-void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms);
+void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms);
 
 /* Asks the participants to write the cut of `lead.value`. The leader must be COMMIT_ESTABLISHED. */
-void commit_phase_begin_cut(struct commit *c, uint64_t now_ms);
+void commit_phases_begin_cut(struct commit *c, uint64_t now_ms);
 
 /* Cancels the running cut. The next attempt begins after `pause_ms`. */
-void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms);
+void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms);
 
 /* These count an answer, and end the phase when it is complete. Late answers are ignored. */
-void commit_phase_on_promise(
+void commit_phases_on_promise(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise);
 
-void commit_phase_on_written(
+void commit_phases_on_written(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *written);
 
-void commit_phase_on_accepted(
+void commit_phases_on_accepted(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *accepted);
 
 /* Resends ELECT or ACCEPT, or ends the phase if the missing answers are no longer needed. */
-void commit_phase_retransmit(struct commit *c, uint64_t now_ms);
+void commit_phases_retransmit(struct commit *c, uint64_t now_ms);
 
 /* Resends PREPARE_CUT, or cancels the cut if a participant has become silent. */
-void commit_phase_retransmit_cut(struct commit *c, uint64_t now_ms);
+void commit_phases_retransmit_cut(struct commit *c, uint64_t now_ms);
 
 /* Announces and applies `lead.value`. A quorum must have accepted it. */
-void commit_phase_decide(struct commit *c, uint64_t now_ms);
+void commit_phases_decide(struct commit *c, uint64_t now_ms);
 
-void commit_lead_close(struct commit_lead *lead);
+void commit_phases_close(struct commit_lead *lead);
 
 /* Steps down because another leader is ahead, and remembers its round for the next election. */
-void commit_lead_yield(struct commit *c, uint64_t round);
+void commit_phases_yield(struct commit *c, uint64_t round);
 
 /* Returns the ELECT of this node's term. */
-struct control_commit commit_lead_elect_record(const struct commit *c);
+struct control_commit commit_phases_elect_message(const struct commit *c);
 
 /* Ends this node's term, if it has one. Its next epoch needs a new election. */
-void commit_lead_step_down(struct commit *c);
+void commit_phases_step_down(struct commit *c);
 
 /* --- participants.c: the members that a leader asks --- */
 
 /* Returns the leader according to this node's view of the members, or 0 if there is none. */
-uint64_t commit_leader(const struct commit *c);
+uint64_t commit_participants_leader(const struct commit *c);
 
 /* Iterates over all nodes, including this one, in ascending order of id. `i` runs from 0 to
  * `members->count` inclusive. */
-const struct shuffle_member_entry *commit_node_at(const struct commit *c, size_t i);
-const struct shuffle_member_entry *commit_find_node(const struct commit *c, uint64_t id);
+const struct shuffle_member_entry *commit_participants_node_at(const struct commit *c, size_t i);
+const struct shuffle_member_entry *commit_participants_find_node(
+        const struct commit *c, uint64_t id);
 
 /* Returns whether the node is live, has a disk, and can belong to this node's history. Once there
  * is a history, that excludes nodes of earlier releases. */
-bool commit_can_commit(const struct commit *c, const struct shuffle_member_entry *entry);
+bool commit_participants_can_commit(
+        const struct commit *c, const struct shuffle_member_entry *entry);
 
 /* Returns whether the node can commit, and is active or leaving. */
-bool commit_is_participant(const struct commit *c, const struct shuffle_member_entry *entry);
+bool commit_participants_include(const struct commit *c, const struct shuffle_member_entry *entry);
 
 /* Counts the participants, including this node. */
-size_t commit_count_participants(const struct commit *c, bool only_active);
+size_t commit_participants_count(const struct commit *c, bool only_active);
 
 /* Returns whether the releases of all participants allow a cut to skip stages. */
-bool commit_can_skip_stages(const struct commit *c);
+bool commit_participants_can_skip_stages(const struct commit *c);
 
 /* Returns a participant whose release lacks that feature (node/control/compat.h), or 0. */
-uint64_t commit_find_node_without_feature(
+uint64_t commit_participants_find_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
 
 /* Lists the participants of the next phase in `c->lead`, and clears their answers. */
-void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silent);
+void commit_participants_list(struct commit *c, uint64_t now_ms, bool with_silent);
 
-struct commit_participant *commit_find_participant(const struct commit_lead *lead, uint64_t id);
+struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id);
 
 /* Counts the first answer of a participant that was asked, and returns false for any other. */
-bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk);
+bool commit_participants_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk);
 
 /* --- quorum.c: whose answers are needed --- */
 
@@ -315,7 +317,7 @@ void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
 bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
 
 /* Returns whether a received state belongs to another history. */
-bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state);
+bool commit_history_is_foreign_state(const struct commit *c, const struct control_commit *state);
 
 /* If this node can still join any history, returns a member, live or not, that has one. Otherwise
  * returns 0. */
@@ -405,7 +407,7 @@ void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from);
  * and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so they are
  * marked only if `with_old_releases` is set. */
 bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old_releases);
-bool commit_is_silent(const struct commit *c, uint64_t id);
+bool commit_blocked_is_silent(const struct commit *c, uint64_t id);
 
 /* Notes the stages that a member reports as blocked. Returns whether the running cut includes one
  * of them, and must therefore be cancelled. */
@@ -431,10 +433,10 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 /* --- name_requests.c: granting and removing source names --- */
 
 /* Notes, at the leader, the source names that a WANT asks to grant or remove. */
-void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *want);
+void commit_name_requests_add(struct commit *c, uint64_t from, const struct control_commit *want);
 
 /* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
-struct shuffle_names commit_names_plan(struct commit *c);
+struct shuffle_names commit_name_requests_plan(struct commit *c);
 
 /* --- names.c: the table of source names --- */
 
@@ -500,6 +502,11 @@ void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct co
 bool commit_waiting_explain(
         const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES]);
 
+/* --- stages.c: the stages that take part in commits --- */
+
+/* Lists the admitted stages (node/commit/stages.h), and returns their number. */
+size_t commit_stages_list(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
+
 /* --- placement.c: which sinks own a stage --- */
 
 /* The placements that the next epoch changes, and whether that needs a cut. */
@@ -514,29 +521,27 @@ struct commit_plan {
 };
 
 /* Computes the changes of placement that the next epoch should make. */
-void commit_plan(struct commit *c, struct commit_plan *plan);
+void commit_placement_plan(struct commit *c, struct commit_plan *plan);
 
 /* Returns the current placement of the stage, or NULL. */
-const struct commit_place *commit_find_place(const struct commit *c, struct bytes stage);
+const struct commit_place *commit_placement_find(const struct commit *c, struct bytes stage);
 
 /* Puts new placements into force. */
-void commit_set_places(struct commit *c, const struct shuffle_cut_placement *places, size_t count);
-void commit_clear_places(struct commit *c);
+void commit_placement_set(
+        struct commit *c, const struct shuffle_cut_placement *places, size_t count);
+void commit_placement_clear(struct commit *c);
 
 /* Notes that a sink is lost, because a source has reported it or its node is silent. The call is
  * ignored unless the sink is placed or belongs to this node. */
-void commit_add_lost(
+void commit_placement_add_lost(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Call this when a cut is decided. It forgets the lost sinks that have been replaced for some time
  * and whose nodes have accepted the cut. */
-void commit_remove_lost(struct commit *c, uint64_t now_ms);
-
-/* Lists the admitted stages (node/commit/stages.h), and returns their number. */
-size_t commit_list_stages(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
+void commit_placement_remove_lost(struct commit *c, uint64_t now_ms);
 
 /* Returns whether an admitted stage has no placement. */
-bool commit_lacks_places(const struct commit *c);
+bool commit_placement_is_incomplete(const struct commit *c);
 
 /* Returns a live, active node that cannot take part in commits, or 0 if there is none. */
-uint64_t commit_find_node_unable_to_commit(const struct commit *c);
+uint64_t commit_placement_find_unable_node(const struct commit *c);

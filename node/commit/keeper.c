@@ -24,7 +24,8 @@ static bool have_old_nodes_answered(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
+        const struct shuffle_member_entry *entry =
+                commit_participants_find_node(c, participant->id);
 
         if (!participant->has_answered &&
                 (entry == NULL || !compat_publishes_epochs(&entry->facts))) {
@@ -41,7 +42,8 @@ static bool all_know_keeper(const struct commit *c)
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
+        const struct shuffle_member_entry *entry =
+                commit_participants_find_node(c, participant->id);
 
         if (!participant->has_answered && entry != NULL &&
                 !(compat_publishes_epochs(&entry->facts) &&
@@ -60,7 +62,7 @@ bool commit_keeper_is_vacant(const struct commit *c)
 
 bool commit_keeper_agrees(const struct commit *c)
 {
-    const struct commit_participant *keeper = commit_find_participant(&c->lead, c->keeper);
+    const struct commit_participant *keeper = commit_participants_find(&c->lead, c->keeper);
 
     assert(c->roster.history == 0);
     if (c->keeper != 0 && (keeper == NULL || !keeper->has_answered)) {
@@ -78,10 +80,10 @@ bool commit_keeper_agrees(const struct commit *c)
 
 bool commit_keeper_is_absent(const struct commit *c)
 {
-    const struct shuffle_member_entry *keeper = commit_find_node(c, c->keeper);
+    const struct shuffle_member_entry *keeper = commit_participants_find_node(c, c->keeper);
 
     return c->roster.history == 0 && c->keeper != 0 && c->keeper != c->options.id &&
-           (keeper == NULL || !commit_is_participant(c, keeper));
+           (keeper == NULL || !commit_participants_include(c, keeper));
 }
 
 /* --- the keeper of the next epoch --- */
@@ -91,8 +93,8 @@ bool commit_keeper_must_change(const struct commit *c, const struct commit_plan 
     const struct shuffle_member_entry *keeper = shuffle_members_find(c->members, c->keeper);
 
     return c->roster.history == 0 && c->keeper != 0 &&
-           (!plan->has_sinks ||
-                   (keeper != NULL && commit_is_participant(c, keeper) && keeper->facts.draining));
+           (!plan->has_sinks || (keeper != NULL && commit_participants_include(c, keeper) &&
+                                        keeper->facts.draining));
 }
 
 uint64_t commit_keeper_choose(
@@ -137,10 +139,10 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why)
                 outdated);
         return true;
     }
-    if (commit_log_head(&c->log) > 0 && commit_count_participants(c, true) < c->options.expect) {
+    if (commit_log_head(&c->log) > 0 && commit_participants_count(c, true) < c->options.expect) {
         (void)error_set(why, 0,
                 "only %zu of the %" PRIu32 " expected nodes (checkpoint.expect) are active",
-                commit_count_participants(c, true), c->options.expect);
+                commit_participants_count(c, true), c->options.expect);
         return true;
     }
     return false;

@@ -20,34 +20,34 @@ static void on_refuse(
 {
     uint64_t head = commit_log_head(&c->log);
     bool is_same_history = refusal->history == c->roster.history;
-    const struct shuffle_member_entry *entry = commit_find_node(c, from);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, from);
 
     if (lacks_state(c, refusal)) {
-        commit_send_state(c, from, CONTROL_STATE, 0, "");
+        commit_message_send_state(c, from, CONTROL_STATE, 0, "");
     }
     if (c->lead.state == COMMIT_FOLLOWING) {
         return;
     }
     if (c->lead.state == COMMIT_CUTTING && refusal->attempt == c->lead.attempts) {
-        if (!commit_can_skip_stages(c)) {
+        if (!commit_participants_can_skip_stages(c)) {
             /* The cut may have failed because it excluded a silent member, so the next cut includes
              * all members again. */
             commit_blocked_clear_silent(c);
         }
-        commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
+        commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
     }
-    if (commit_is_foreign_state(c, refusal)) {
-        commit_catch_up(c, now_ms, refusal);
+    if (commit_history_is_foreign_state(c, refusal)) {
+        commit_decided_catch_up(c, now_ms, refusal);
     } else if ((is_same_history && refusal->epoch > head) ||
                commit_compare_terms(commit_term_of(refusal), c->lead.term) > 0) {
-        commit_lead_yield(c, refusal->round);
-        commit_catch_up(c, now_ms, refusal);
+        commit_phases_yield(c, refusal->round);
+        commit_decided_catch_up(c, now_ms, refusal);
     } else if (c->lead.state == COMMIT_ACCEPTING && refusal->epoch < head && entry != NULL &&
-               commit_is_participant(c, entry) && commit_quorum_must_ask(c, from)) {
+               commit_participants_include(c, entry) && commit_quorum_must_ask(c, from)) {
         /* The member lacked epochs. It can accept the value now that the state is on its way. */
-        const struct control_commit value = commit_read_value(c, &c->lead.value);
+        const struct control_commit value = commit_message_read_value(c, &c->lead.value);
 
-        commit_send(c, from, &value);
+        commit_message_send(c, from, &value);
     }
 }
 
@@ -56,25 +56,25 @@ static void on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
     if (commit_blocked_on_report(c, now_ms, from, msg)) {
-        commit_phase_cancel_cut(c, now_ms, 0);
+        commit_phases_cancel_cut(c, now_ms, 0);
     }
 }
 
-void commit_lead_receive(
+void commit_leader_receive(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
     switch (msg->step) {
     case CONTROL_PROMISE:
         if (commit_compare_terms(commit_term_of(msg), c->lead.term) == 0) {
             commit_blocked_on_answer(c, now_ms, from);
-            commit_phase_on_promise(c, now_ms, from, msg);
+            commit_phases_on_promise(c, now_ms, from, msg);
         }
         break;
     case CONTROL_WRITTEN:
-        commit_phase_on_written(c, now_ms, from, msg);
+        commit_phases_on_written(c, now_ms, from, msg);
         break;
     case CONTROL_ACCEPTED:
-        commit_phase_on_accepted(c, now_ms, from, msg);
+        commit_phases_on_accepted(c, now_ms, from, msg);
         break;
     case CONTROL_REFUSE:
         on_refuse(c, now_ms, from, msg);
@@ -103,34 +103,34 @@ static bool is_gone(const struct commit *c, const struct commit_participant *par
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, participant->id);
 
     return participant->id != c->options.id &&
-           (entry == NULL || !commit_is_participant(c, entry) ||
+           (entry == NULL || !commit_participants_include(c, entry) ||
                    entry->facts.generation != participant->generation);
 }
 
-void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
+void commit_leader_members_changed(struct commit *c, uint64_t now_ms)
 {
     if (c->lead.state == COMMIT_ACCEPTING && commit_keeper_is_vacant(c) &&
             commit_quorum_is_reached(c)) {
         /* Gossip shows that all other nodes know the new keeper. */
-        commit_phase_decide(c, now_ms);
+        commit_phases_decide(c, now_ms);
     }
     for (size_t i = 0; c->lead.state == COMMIT_CUTTING && i < c->lead.participants_count; i++) {
         if (is_gone(c, &c->lead.participants[i])) {
-            commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
+            commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }
     }
 }
 
-void commit_lead_tick(struct commit *c, uint64_t now_ms)
+void commit_leader_tick(struct commit *c, uint64_t now_ms)
 {
     struct commit_lead *lead = &c->lead;
 
-    if (commit_leader(c) != c->options.id) {
+    if (commit_participants_leader(c) != c->options.id) {
         if (lead->state == COMMIT_CUTTING) {
-            commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
+            commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }
         if (lead->state != COMMIT_FOLLOWING) {
-            commit_lead_step_down(c);
+            commit_phases_step_down(c);
         }
         commit_blocked_reset(c);
         return;
@@ -143,9 +143,9 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
     case COMMIT_ELECTING:
     case COMMIT_ACCEPTING:
         if (!lead->is_forced && commit_forget_needs_force(c)) {
-            commit_phase_begin_election(c, now_ms);
+            commit_phases_begin_election(c, now_ms);
         } else if (now_ms >= lead->retransmit_ms) {
-            commit_phase_retransmit(c, now_ms);
+            commit_phases_retransmit(c, now_ms);
         }
         break;
     case COMMIT_FOLLOWING:
@@ -157,9 +157,9 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
     case COMMIT_CUTTING:
         if (now_ms >= lead->deadline_ms) {
             (void)commit_blocked_mark_silent(c, now_ms, true);
-            commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
+            commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         } else if (now_ms >= lead->retransmit_ms) {
-            commit_phase_retransmit_cut(c, now_ms);
+            commit_phases_retransmit_cut(c, now_ms);
         }
         break;
     }
@@ -181,7 +181,7 @@ static uint64_t next_step_ms(const struct commit *c)
     return DEADLINE_NEVER;
 }
 
-uint64_t commit_lead_deadline_ms(const struct commit *c)
+uint64_t commit_leader_deadline_ms(const struct commit *c)
 {
     return deadline_earlier(c->blocked.next_check_ms, next_step_ms(c));
 }

@@ -101,16 +101,16 @@ static bool is_outdated(const struct shuffle_name *wanted, const struct shuffle_
     return known != NULL && shuffle_name_has_same_source(known, wanted);
 }
 
-void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *want)
+void commit_name_requests_add(struct commit *c, uint64_t from, const struct control_commit *want)
 {
-    for (size_t i = 0;
-            i < want->names_count && commit_find_node_without_feature(c, compat_knows_names) == 0;
+    for (size_t i = 0; i < want->names_count &&
+                       commit_participants_find_without_feature(c, compat_knows_names) == 0;
             i++) {
         const struct shuffle_name *wanted = &want->names[i];
         const struct shuffle_name *known = commit_names_find(c, wanted);
 
         if (is_outdated(wanted, known)) {
-            commit_send_state(c, from, CONTROL_STATE, 0, "");
+            commit_message_send_state(c, from, CONTROL_STATE, 0, "");
         } else if (known == NULL ? !has_room(c) : commit_names_is_held(c, known)) {
             /* A source may have ended since the latest cut, which only another cut can reveal. */
             commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);
@@ -159,7 +159,7 @@ static void plan_request(const struct commit *c, struct shuffle_names *changes, 
         return;
     }
     if (wanted->is_removed) {
-        if (commit_find_node_without_feature(c, compat_removes_names) == 0) {
+        if (commit_participants_find_without_feature(c, compat_removes_names) == 0) {
             plan_removal(changes, o, known, 0);
         }
         return;
@@ -175,7 +175,7 @@ static void plan_request(const struct commit *c, struct shuffle_names *changes, 
     }
 }
 
-struct shuffle_names commit_names_plan(struct commit *c)
+struct shuffle_names commit_name_requests_plan(struct commit *c)
 {
     struct shuffle_names changes = {.items = NULL};
     struct occupancy o;
@@ -196,7 +196,7 @@ struct shuffle_names commit_names_plan(struct commit *c)
 
 static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
 {
-    commit_send_want(c, now_ms,
+    commit_ask_leader(c, now_ms,
             &(struct control_commit){.step = CONTROL_WANT, .names = wanted, .names_count = 1});
 }
 
@@ -204,7 +204,7 @@ void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_na
         char why[static SHUFFLE_WAIT_BYTES])
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
-    uint64_t outdated = commit_find_node_without_feature(c, compat_knows_names);
+    uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_names);
     int size = (int)wanted->name.size;
     const char *name = (const char *)wanted->name.data;
 
@@ -225,7 +225,7 @@ void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_na
     } else if (!commit_waiting_explain(c, now_ms, why)) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
                 "waiting for node %" PRIu64 ", the leader, to register the source name \"%.*s\"",
-                commit_leader(c), size, name);
+                commit_participants_leader(c), size, name);
     }
     send_request(c, now_ms, wanted);
 }
@@ -234,7 +234,7 @@ int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_n
         uint64_t since, struct error *err)
 {
     const struct shuffle_name *known = commit_names_find(c, name);
-    uint64_t outdated = commit_find_node_without_feature(c, compat_removes_names);
+    uint64_t outdated = commit_participants_find_without_feature(c, compat_removes_names);
     struct shuffle_name wanted;
 
     if (outdated != 0) {

@@ -15,7 +15,7 @@ const struct shuffle_name *commit_names_find(
 bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_member_entry *entry =
-            name->node == 0 ? NULL : commit_find_node(c, name->node);
+            name->node == 0 ? NULL : commit_participants_find_node(c, name->node);
 
     return entry != NULL && entry->facts.live && entry->facts.generation == name->generation;
 }
@@ -80,11 +80,11 @@ bool commit_names_add_to_value(struct commit *c)
     if (c->lead.names.count == 0) {
         return true;
     }
-    msg = commit_read_value(c, &c->lead.value);
+    msg = commit_message_read_value(c, &c->lead.value);
     msg.names = c->lead.names.items;
     msg.names_count = c->lead.names.count;
-    return msg.names_count <= CONTROL_NAMES_MAX && commit_can_skip_stages(c) &&
-           commit_copy_value(c, &c->lead.value, &msg);
+    return msg.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
+           commit_message_copy_value(c, &c->lead.value, &msg);
 }
 
 /* --- decided epochs --- */
@@ -99,8 +99,9 @@ static void report_holder(struct commit *c, const struct shuffle_name *name)
         pair[1] = *known;
     }
     if (!shuffle_name_has_same_source(&pair[0], &pair[1])) {
-        commit_emit(c, (struct commit_action){
-                               .type = COMMIT_NAMED, .name = &pair[0], .previous_name = &pair[1]});
+        commit_message_emit_action(
+                c, (struct commit_action){
+                           .type = COMMIT_NAMED, .name = &pair[0], .previous_name = &pair[1]});
     }
 }
 
@@ -109,8 +110,9 @@ static void remove_name(
         struct commit *c, const struct shuffle_name *known, enum commit_removal removal)
 {
     if (known != NULL) {
-        commit_emit(c, (struct commit_action){
-                               .type = COMMIT_NAME_REMOVED, .removal = removal, .name = known});
+        commit_message_emit_action(
+                c, (struct commit_action){
+                           .type = COMMIT_NAME_REMOVED, .removal = removal, .name = known});
         shuffle_names_remove(&c->names, (size_t)(known - c->names.items));
     }
 }

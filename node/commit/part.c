@@ -25,7 +25,7 @@ struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code
 void commit_part_cancel(struct commit *c, enum shuffle_outcome_code outcome)
 {
     if (c->part.cut_id != 0) {
-        commit_emit(c, commit_part_end(c, outcome));
+        commit_message_emit_action(c, commit_part_end(c, outcome));
     }
 }
 
@@ -36,7 +36,7 @@ static bool has_sinks(const struct commit *c, const struct control_commit *prepa
 
     for (size_t i = 0; i < self->sinks_count; i++) {
         if (!commit_skips_stage(prepare, self->sinks[i].stage) &&
-                commit_find_place(c, self->sinks[i].stage) != NULL) {
+                commit_placement_find(c, self->sinks[i].stage) != NULL) {
             return true;
         }
     }
@@ -58,7 +58,7 @@ void commit_part_begin(
     c->part.has_sinks = has_sinks(c, prepare);
     c->part.can_skip_stages = prepare->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
     c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
-    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .message = prepare});
+    commit_message_emit_action(c, (struct commit_action){.type = COMMIT_CUT, .message = prepare});
 }
 
 void commit_part_send_written(struct commit *c)
@@ -74,11 +74,11 @@ void commit_part_send_written(struct commit *c)
 
     if (c->part.cut_id != 0 && c->part.is_written) {
         c->part.keepalive_ms = DEADLINE_NEVER;
-        commit_send(c, c->part.leader, &written);
+        commit_message_send(c, c->part.leader, &written);
     }
 }
 
-void commit_send_blocked(struct commit *c, uint64_t to)
+void commit_part_send_blocked(struct commit *c, uint64_t to)
 {
     const struct shuffle_member *self = commit_self(c);
     struct shuffle_waits waits = {.items = NULL};
@@ -96,7 +96,7 @@ void commit_send_blocked(struct commit *c, uint64_t to)
     commit_stages_trim(c, &waits);
     blocked.blocked_stages = waits.items;
     blocked.blocked_stages_count = waits.count;
-    commit_send(c, to, &blocked);
+    commit_message_send(c, to, &blocked);
     shuffle_waits_clear(&waits);
 }
 
@@ -130,7 +130,7 @@ void commit_not_written(
     if (c->part.can_skip_stages) {
         commit_report_blocked(c, now_ms, blocked);
     } else {
-        commit_send_state(c, c->part.leader, CONTROL_REFUSE, c->part.attempt,
+        commit_message_send_state(c, c->part.leader, CONTROL_REFUSE, c->part.attempt,
                 "a stage is not ready to commit");
         commit_tick(c, now_ms);
     }
@@ -138,12 +138,12 @@ void commit_not_written(
 
 void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
 {
-    uint64_t leader = c->part.cut_id != 0 ? c->part.leader : commit_leader(c);
-    const struct shuffle_member_entry *entry = commit_find_node(c, leader);
+    uint64_t leader = c->part.cut_id != 0 ? c->part.leader : commit_participants_leader(c);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
     shuffle_waits_set(&c->part.blocked, blocked->items, blocked->count);
     if (entry != NULL && compat_knows_blocked(&entry->facts)) {
-        commit_send_blocked(c, leader);
+        commit_part_send_blocked(c, leader);
     }
     commit_tick(c, now_ms);
 }
@@ -153,13 +153,13 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuff
 void commit_part_report_disk(struct commit *c, uint64_t now_ms)
 {
     bool is_blocked = c->disk.is_failing && commit_self(c)->sinks_count > 0;
-    uint64_t leader = commit_leader(c);
-    const struct shuffle_member_entry *entry = commit_find_node(c, leader);
+    uint64_t leader = commit_participants_leader(c);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
     if (is_blocked ? now_ms >= c->part.disk_report_ms : c->part.disk_report_ms != 0) {
         c->part.disk_report_ms = is_blocked ? now_ms + DISK_REPORT_INTERVAL_MS : 0;
         if (entry != NULL && compat_knows_blocked(&entry->facts)) {
-            commit_send_blocked(c, leader);
+            commit_part_send_blocked(c, leader);
         }
     }
 }
@@ -168,6 +168,6 @@ void commit_part_keep_alive(struct commit *c, uint64_t now_ms)
 {
     if (now_ms >= c->part.keepalive_ms) {
         c->part.keepalive_ms = now_ms + COMMIT_KEEPALIVE_MS;
-        commit_send_blocked(c, c->part.leader);
+        commit_part_send_blocked(c, c->part.leader);
     }
 }

@@ -8,33 +8,35 @@
 
 /* --- nodes --- */
 
-bool commit_can_commit(const struct commit *c, const struct shuffle_member_entry *entry)
+bool commit_participants_can_commit(
+        const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live && entry->facts.can_commit &&
            (c->roster.history == 0 || compat_knows_voters(&entry->facts)) &&
            !commit_history_is_foreign(c, &entry->facts);
 }
 
-bool commit_is_participant(const struct commit *c, const struct shuffle_member_entry *entry)
+bool commit_participants_include(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return commit_can_commit(c, entry) && (entry->facts.active || entry->facts.draining);
+    return commit_participants_can_commit(c, entry) &&
+           (entry->facts.active || entry->facts.draining);
 }
 
-size_t commit_count_participants(const struct commit *c, bool only_active)
+size_t commit_participants_count(const struct commit *c, bool only_active)
 {
     size_t count = 0;
 
     for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
 
-        if (commit_is_participant(c, entry) && (entry->facts.active || !only_active)) {
+        if (commit_participants_include(c, entry) && (entry->facts.active || !only_active)) {
             count++;
         }
     }
     return count;
 }
 
-const struct shuffle_member_entry *commit_node_at(const struct commit *c, size_t i)
+const struct shuffle_member_entry *commit_participants_node_at(const struct commit *c, size_t i)
 {
     const struct shuffle_member_entry *others = c->members->items;
     uint64_t own = c->options.id;
@@ -45,7 +47,8 @@ const struct shuffle_member_entry *commit_node_at(const struct commit *c, size_t
     return i < c->members->count && others[i].facts.id < own ? &others[i] : c->own.items;
 }
 
-const struct shuffle_member_entry *commit_find_node(const struct commit *c, uint64_t id)
+const struct shuffle_member_entry *commit_participants_find_node(
+        const struct commit *c, uint64_t id)
 {
     return id == c->options.id ? c->own.items : shuffle_members_find(c->members, id);
 }
@@ -54,7 +57,7 @@ static bool is_active(const void *node, const void *c)
 {
     const struct shuffle_member_entry *entry = node;
 
-    return commit_is_participant(c, entry) && entry->facts.active;
+    return commit_participants_include(c, entry) && entry->facts.active;
 }
 
 static bool is_fit_to_lead(const void *node, const void *c)
@@ -74,34 +77,34 @@ static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const vo
 }
 
 /* If no node is fit to lead, the active node with the lowest id tries anyway. */
-uint64_t commit_leader(const struct commit *c)
+uint64_t commit_participants_leader(const struct commit *c)
 {
     uint64_t leader = find_leader(c, is_fit_to_lead);
 
     return leader != 0 ? leader : find_leader(c, is_active);
 }
 
-uint64_t commit_find_node_without_feature(
+uint64_t commit_participants_find_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *))
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_participant(c, entry) && !has_feature(&entry->facts)) {
+        if (commit_participants_include(c, entry) && !has_feature(&entry->facts)) {
             return entry->facts.id;
         }
     }
     return 0;
 }
 
-bool commit_can_skip_stages(const struct commit *c)
+bool commit_participants_can_skip_stages(const struct commit *c)
 {
-    return commit_find_node_without_feature(c, compat_knows_blocked) == 0;
+    return commit_participants_find_without_feature(c, compat_knows_blocked) == 0;
 }
 
 /* --- participants --- */
 
-void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silent)
+void commit_participants_list(struct commit *c, uint64_t now_ms, bool with_silent)
 {
     struct commit_lead *lead = &c->lead;
 
@@ -110,18 +113,18 @@ void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silen
     lead->participants_count = 0;
     lead->answers = 0;
     for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
         uint64_t id = entry->facts.id;
 
-        if (entry == c->own.items ||
-                (commit_is_participant(c, entry) && (with_silent || !commit_is_silent(c, id)))) {
+        if (entry == c->own.items || (commit_participants_include(c, entry) &&
+                                             (with_silent || !commit_blocked_is_silent(c, id)))) {
             lead->participants[lead->participants_count++] = (struct commit_participant){
                     .id = id, .generation = entry->facts.generation, .heard_ms = now_ms};
         }
     }
 }
 
-struct commit_participant *commit_find_participant(const struct commit_lead *lead, uint64_t id)
+struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id)
 {
     for (size_t i = 0; i < lead->participants_count; i++) {
         if (lead->participants[i].id == id) {
@@ -131,9 +134,9 @@ struct commit_participant *commit_find_participant(const struct commit_lead *lea
     return NULL;
 }
 
-bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
+bool commit_participants_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
 {
-    struct commit_participant *participant = commit_find_participant(lead, from);
+    struct commit_participant *participant = commit_participants_find(lead, from);
 
     if (participant == NULL || participant->has_answered) {
         return false;

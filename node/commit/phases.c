@@ -13,13 +13,13 @@ enum {
 static void begin_phase(
         struct commit *c, uint64_t now_ms, enum commit_state state, bool with_silent)
 {
-    commit_list_participants(c, now_ms, with_silent);
+    commit_participants_list(c, now_ms, with_silent);
     c->lead.state = state;
     c->lead.phase_started_ms = now_ms;
     commit_blocked_watch(c, now_ms);
 }
 
-void commit_lead_close(struct commit_lead *lead)
+void commit_phases_close(struct commit_lead *lead)
 {
     free(lead->participants);
     free(lead->value.text);
@@ -33,35 +33,35 @@ static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct c
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (!c->lead.participants[i].has_answered) {
-            commit_send(c, c->lead.participants[i].id, msg);
+            commit_message_send(c, c->lead.participants[i].id, msg);
         }
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
 }
 
-void commit_lead_step_down(struct commit *c)
+void commit_phases_step_down(struct commit *c)
 {
     uint64_t attempts = c->lead.attempts;
 
-    commit_lead_close(&c->lead);
+    commit_phases_close(&c->lead);
     c->lead.attempts = attempts;
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
 }
 
-void commit_lead_yield(struct commit *c, uint64_t round)
+void commit_phases_yield(struct commit *c, uint64_t round)
 {
     if (c->highest_round < round) {
         c->highest_round = round;
     }
     if (c->lead.state != COMMIT_FOLLOWING) {
-        commit_lead_step_down(c);
+        commit_phases_step_down(c);
     }
 }
 
 /* --- election --- */
 
-struct control_commit commit_lead_elect_record(const struct commit *c)
+struct control_commit commit_phases_elect_message(const struct commit *c)
 {
     return (struct control_commit){.step = CONTROL_ELECT,
             .round = c->lead.term.round,
@@ -72,7 +72,7 @@ struct control_commit commit_lead_elect_record(const struct commit *c)
 
 static void send_elect(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit elect = commit_lead_elect_record(c);
+    const struct control_commit elect = commit_phases_elect_message(c);
 
     send_to_unanswered(c, now_ms, &elect);
 }
@@ -89,9 +89,9 @@ static uint64_t next_round(const struct commit *c)
     return (highest | random_bits) + 1 + (c->options.seed & random_bits);
 }
 
-void commit_phase_begin_election(struct commit *c, uint64_t now_ms)
+void commit_phases_begin_election(struct commit *c, uint64_t now_ms)
 {
-    commit_lead_step_down(c);
+    commit_phases_step_down(c);
     commit_agenda_remove(c, COMMIT_DUE_ROSTER); /* The end of the election reviews the roster. */
     c->highest_round = next_round(c);
     c->lead.term = (struct commit_term){c->highest_round, c->options.id};
@@ -114,7 +114,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
     c->lead.state = COMMIT_LEADING;
     c->lead.tenure = COMMIT_ELECTED;
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
-        struct control_commit msg = commit_read_value(c, value);
+        struct control_commit msg = commit_message_read_value(c, value);
 
         /* A forced recovery only rescues records. Completing a change of the voters could restore
          * a majority, and continue a history that the absent voters may have continued too. */
@@ -123,8 +123,8 @@ static void end_election(struct commit *c, uint64_t now_ms)
         }
         msg.round = c->lead.term.round;
         msg.term_leader = c->lead.term.leader;
-        (void)commit_copy_value(c, value, &msg);
-        commit_phase_begin_accepting(c, now_ms);
+        (void)commit_message_copy_value(c, value, &msg);
+        commit_phases_begin_accepting(c, now_ms);
     }
 }
 
@@ -143,19 +143,19 @@ static void note_accepted(struct commit *c, struct bytes text)
     if (best->text == NULL || msg.epoch > best->epoch ||
             (msg.epoch == best->epoch &&
                     commit_compare_terms(commit_term_of(&msg), best->term) > 0)) {
-        (void)commit_copy_value(c, best, &msg);
+        (void)commit_message_copy_value(c, best, &msg);
     }
 }
 
-void commit_phase_on_promise(
+void commit_phases_on_promise(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise)
 {
     /* The sender may have changed to another history while it was storing its promise. */
-    if (c->lead.state != COMMIT_ELECTING || commit_is_foreign_state(c, promise) ||
-            !commit_count_answer(&c->lead, from, promise->disk)) {
+    if (c->lead.state != COMMIT_ELECTING || commit_history_is_foreign_state(c, promise) ||
+            !commit_participants_count_answer(&c->lead, from, promise->disk)) {
         return;
     }
-    commit_catch_up(c, now_ms, promise);
+    commit_decided_catch_up(c, now_ms, promise);
     if (c->lead.state != COMMIT_ELECTING) {
         /* The promise contained a new roster or keeper, which has ended this term. */
         return;
@@ -169,14 +169,14 @@ void commit_phase_on_promise(
 /* --- cut --- */
 
 /* The next attempt begins after `pause_ms`. */
-void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
+void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 {
-    struct control_commit msg = commit_read_value(c, &c->lead.value);
+    struct control_commit msg = commit_message_read_value(c, &c->lead.value);
 
     assert(c->lead.state == COMMIT_CUTTING);
     msg.step = CONTROL_CANCEL;
     for (size_t i = 0; i < c->lead.participants_count; i++) {
-        commit_send(c, c->lead.participants[i].id, &msg);
+        commit_message_send(c, c->lead.participants[i].id, &msg);
     }
     c->lead.state = COMMIT_LEADING;
     c->lead.next_proposal_ms = now_ms + pause_ms;
@@ -185,7 +185,7 @@ void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_m
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit prepare = commit_read_value(c, &c->lead.value);
+    struct control_commit prepare = commit_message_read_value(c, &c->lead.value);
     size_t count = c->lead.participants_count;
     uint64_t *ids = xcalloc(count, sizeof(*ids));
 
@@ -195,13 +195,13 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
     prepare.step = CONTROL_PREPARE_CUT;
     prepare.members = ids;
     prepare.members_count = count;
-    prepare.sink_timeout_ms =
-            commit_can_skip_stages(c) ? c->lead.sink_timeout_ms : COMPAT_NO_SINK_TIMEOUT;
+    prepare.sink_timeout_ms = commit_participants_can_skip_stages(c) ? c->lead.sink_timeout_ms
+                                                                     : COMPAT_NO_SINK_TIMEOUT;
     send_to_unanswered(c, now_ms, &prepare);
     free(ids);
 }
 
-void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
+void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
 {
     assert(c->lead.state == COMMIT_LEADING && c->lead.tenure == COMMIT_ESTABLISHED);
     begin_phase(c, now_ms, COMMIT_CUTTING, false);
@@ -224,13 +224,14 @@ static bool is_current(const struct commit *c, const struct control_commit *msg)
 /* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
  * are still in transit, or were lost with their sink. The cut is also retried if the new counts of
  * the named sources do not fit into the epoch. */
-void commit_phase_on_written(
+void commit_phases_on_written(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *written)
 {
     struct commit_lead *lead = &c->lead;
 
     if (lead->state != COMMIT_CUTTING || !is_current(c, written) ||
-            written->attempt != lead->attempts || !commit_count_answer(lead, from, 0)) {
+            written->attempt != lead->attempts ||
+            !commit_participants_count_answer(lead, from, 0)) {
         return;
     }
     lead->stream_checksum += written->stream_checksum;
@@ -239,17 +240,17 @@ void commit_phase_on_written(
         return;
     }
     if (lead->stream_checksum == 0 && commit_names_add_to_value(c)) {
-        commit_phase_begin_accepting(c, now_ms);
+        commit_phases_begin_accepting(c, now_ms);
     } else {
-        commit_phase_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
+        commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
     }
 }
 
 /* --- acceptance --- */
 
-void commit_phase_decide(struct commit *c, uint64_t now_ms)
+void commit_phases_decide(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit value = commit_read_value(c, &c->lead.value);
+    struct control_commit value = commit_message_read_value(c, &c->lead.value);
 
     assert(c->lead.state == COMMIT_ACCEPTING && commit_quorum_is_reached(c));
     value.step = CONTROL_DECIDED;
@@ -260,32 +261,32 @@ void commit_phase_decide(struct commit *c, uint64_t now_ms)
     c->lead.next_proposal_ms = now_ms;
     if (value.has_cut) {
         commit_blocked_on_decided(c, now_ms);
-        commit_remove_lost(c, now_ms);
+        commit_placement_remove_lost(c, now_ms);
     }
-    commit_list_participants(c, now_ms, true);
+    commit_participants_list(c, now_ms, true);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (c->lead.participants[i].id != c->options.id) {
-            commit_send(c, c->lead.participants[i].id, &value);
+            commit_message_send(c, c->lead.participants[i].id, &value);
         }
     }
-    commit_apply(c, now_ms, &value);
+    commit_decided_apply(c, now_ms, &value);
 }
 
 static void send_accept(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit value = commit_read_value(c, &c->lead.value);
+    const struct control_commit value = commit_message_read_value(c, &c->lead.value);
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
 
         if (!participant->has_answered && commit_quorum_must_ask(c, participant->id)) {
-            commit_send(c, participant->id, &value);
+            commit_message_send(c, participant->id, &value);
         }
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
 }
 
-void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms)
+void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
 {
     assert(c->lead.state == COMMIT_LEADING ||
             (c->lead.state == COMMIT_CUTTING && c->lead.answers == c->lead.participants_count &&
@@ -294,12 +295,13 @@ void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms)
     send_accept(c, now_ms);
 }
 
-void commit_phase_on_accepted(
+void commit_phases_on_accepted(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *accepted)
 {
     if (c->lead.state == COMMIT_ACCEPTING && is_current(c, accepted) &&
-            commit_count_answer(&c->lead, from, accepted->disk) && commit_quorum_is_reached(c)) {
-        commit_phase_decide(c, now_ms);
+            commit_participants_count_answer(&c->lead, from, accepted->disk) &&
+            commit_quorum_is_reached(c)) {
+        commit_phases_decide(c, now_ms);
     }
 }
 
@@ -307,7 +309,7 @@ void commit_phase_on_accepted(
 
 /* The list of participants is rebuilt, to include nodes that have returned. Earlier answers remain
  * valid, because what they report is on disk. */
-void commit_phase_retransmit(struct commit *c, uint64_t now_ms)
+void commit_phases_retransmit(struct commit *c, uint64_t now_ms)
 {
     struct commit_participant *before = c->lead.participants;
     size_t count = c->lead.participants_count;
@@ -317,13 +319,13 @@ void commit_phase_retransmit(struct commit *c, uint64_t now_ms)
         (void)commit_blocked_mark_silent(c, now_ms, false);
     }
     c->lead.participants = NULL;
-    commit_list_participants(c, now_ms, true);
+    commit_participants_list(c, now_ms, true);
     for (size_t i = 0; i < count; i++) {
-        const struct shuffle_member_entry *entry = commit_find_node(c, before[i].id);
+        const struct shuffle_member_entry *entry = commit_participants_find_node(c, before[i].id);
 
         /* A node that has returned with another disk has not answered with that disk yet. */
         if (before[i].has_answered && entry != NULL && entry->facts.epochs.disk == before[i].disk) {
-            (void)commit_count_answer(&c->lead, before[i].id, before[i].disk);
+            (void)commit_participants_count_answer(&c->lead, before[i].id, before[i].disk);
         }
     }
     free(before);
@@ -332,7 +334,7 @@ void commit_phase_retransmit(struct commit *c, uint64_t now_ms)
         if (is_electing) {
             end_election(c, now_ms);
         } else {
-            commit_phase_decide(c, now_ms);
+            commit_phases_decide(c, now_ms);
         }
     } else if (is_electing) {
         send_elect(c, now_ms);
@@ -342,11 +344,11 @@ void commit_phase_retransmit(struct commit *c, uint64_t now_ms)
 }
 
 /* The cut is retried at once without the members that do not answer. */
-void commit_phase_retransmit_cut(struct commit *c, uint64_t now_ms)
+void commit_phases_retransmit_cut(struct commit *c, uint64_t now_ms)
 {
     if (commit_blocked_mark_silent(c, now_ms, false)) {
         commit_blocked_update(c, now_ms);
-        commit_phase_cancel_cut(c, now_ms, 0);
+        commit_phases_cancel_cut(c, now_ms, 0);
     } else {
         send_prepare(c, now_ms);
     }

@@ -16,7 +16,7 @@ enum {
 
 /* --- placements in force --- */
 
-const struct commit_place *commit_find_place(const struct commit *c, struct bytes stage)
+const struct commit_place *commit_placement_find(const struct commit *c, struct bytes stage)
 {
     for (size_t i = 0; i < c->places_count; i++) {
         if (bytes_equal_text(stage, c->places[i].stage)) {
@@ -48,11 +48,12 @@ static struct commit_place *add_place(struct commit *c, struct bytes stage)
     return place;
 }
 
-void commit_set_places(struct commit *c, const struct shuffle_cut_placement *places, size_t count)
+void commit_placement_set(
+        struct commit *c, const struct shuffle_cut_placement *places, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_find_place(c, places[i].stage);
+                (struct commit_place *)(uintptr_t)commit_placement_find(c, places[i].stage);
         struct bytes packed = places[i].sinks.packed;
         uint8_t *copy = xmalloc(packed.size + 1);
 
@@ -67,7 +68,7 @@ void commit_set_places(struct commit *c, const struct shuffle_cut_placement *pla
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
-void commit_clear_places(struct commit *c)
+void commit_placement_clear(struct commit *c)
 {
     while (c->places_count > 0) {
         free_place(&c->places[--c->places_count]);
@@ -109,7 +110,7 @@ static bool is_sink_lost(
 static bool is_placed(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    const struct commit_place *place = commit_find_place(c, stage);
+    const struct commit_place *place = commit_placement_find(c, stage);
 
     return place != NULL && has_sink(place->sinks.packed, sink);
 }
@@ -117,9 +118,9 @@ static bool is_placed(
 static bool is_published(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    const struct shuffle_member_entry *entry = commit_find_node(c, sink->node);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, sink->node);
 
-    return entry != NULL && commit_can_commit(c, entry) &&
+    return entry != NULL && commit_participants_can_commit(c, entry) &&
            entry->facts.generation == sink->generation &&
            commit_stages_sink_number(&entry->facts, stage) == sink->number;
 }
@@ -138,7 +139,7 @@ static bool drop_redundant_lost(struct commit *c)
 
 /* A node may have missed the placement of its own sink, so it accepts any report about one. If the
  * table stays full, the report is ignored. It is repeated every second. */
-void commit_add_lost(
+void commit_placement_add_lost(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     struct commit_lost *entry;
@@ -160,12 +161,12 @@ void commit_add_lost(
 /* A member that has accepted a cut has applied the placement without its lost sink, and has ended
  * that sink if it held any records. A sink that it still publishes some time later is safe to
  * place. */
-void commit_remove_lost(struct commit *c, uint64_t now_ms)
+void commit_placement_remove_lost(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->lost_count;) {
         const struct commit_lost *lost = &c->lost[i];
         const struct commit_participant *participant =
-                commit_find_participant(&c->lead, lost->sink.node);
+                commit_participants_find(&c->lead, lost->sink.node);
 
         if (participant != NULL && participant->has_answered &&
                 now_ms >= lost->since_ms + LOST_MS &&
@@ -186,14 +187,15 @@ static struct bytes list_sinks(
     size_t before = w->size;
 
     for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
         const struct shuffle_member *facts = &entry->facts;
         const struct shuffle_sink_id sink = {
                 facts->id, facts->generation, commit_stages_sink_number(facts, stage)};
 
-        if (commit_can_commit(c, entry) && (facts->active || (with_leaving && facts->draining)) &&
-                sink.number != 0 && !is_sink_lost(c, stage, &sink) &&
-                (!commit_is_silent(c, facts->id) || is_placed(c, stage, &sink))) {
+        if (commit_participants_can_commit(c, entry) &&
+                (facts->active || (with_leaving && facts->draining)) && sink.number != 0 &&
+                !is_sink_lost(c, stage, &sink) &&
+                (!commit_blocked_is_silent(c, facts->id) || is_placed(c, stage, &sink))) {
             shuffle_wire_put_sink(w, &sink);
         }
     }
@@ -218,13 +220,14 @@ static struct bytes intersect(struct writer *w, struct bytes a, struct bytes b)
 
 /* --- the next placements --- */
 
-uint64_t commit_find_node_unable_to_commit(const struct commit *c)
+uint64_t commit_placement_find_unable_node(const struct commit *c)
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (entry->is_member && entry->facts.live && entry->facts.active &&
-                !commit_can_commit(c, entry) && !commit_history_is_foreign(c, &entry->facts)) {
+                !commit_participants_can_commit(c, entry) &&
+                !commit_history_is_foreign(c, &entry->facts)) {
             return entry->facts.id;
         }
     }
@@ -239,7 +242,7 @@ static struct bytes choose_sinks(
         const struct commit *c, bool has_cut, struct writer *w, struct bytes stage)
 {
     const struct bytes none = bytes_of(NULL, 0);
-    const struct commit_place *place = commit_find_place(c, stage);
+    const struct commit_place *place = commit_placement_find(c, stage);
     struct bytes current = place == NULL ? none : place->sinks.packed;
     struct bytes live = list_sinks(c, w, stage, true);
     struct bytes staying = list_sinks(c, w, stage, false);
@@ -252,7 +255,7 @@ static struct bytes choose_sinks(
     if (left.size > 0 && left.size == current.size) {
         return has_cut && !bytes_equal(staying, current) ? staying : none;
     }
-    if (has_cut || (left.size == 0 && commit_find_node_unable_to_commit(c) != 0)) {
+    if (has_cut || (left.size == 0 && commit_placement_find_unable_node(c) != 0)) {
         return none;
     }
     return left.size > 0 ? left : staying;
@@ -298,7 +301,7 @@ static void find_usage(const struct commit *c, const struct bytes *admitted, siz
     }
     for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
         bool is_lost = i < c->lost_count;
-        const struct commit_place *place = commit_find_place(
+        const struct commit_place *place = commit_placement_find(
                 c, is_lost ? bytes_text(c->lost[i].stage) : admitted[i - c->lost_count]);
 
         if (place != NULL) {
@@ -342,7 +345,7 @@ static void protect_from_eviction(const struct commit *c, struct commit_plan *pl
     size_t end;
 
     for (size_t i = 0; i < plan->count; i++) {
-        const struct commit_place *place = commit_find_place(c, plan->places[i].stage);
+        const struct commit_place *place = commit_placement_find(c, plan->places[i].stage);
 
         if (place == NULL) {
             added[added_count++] = plan->places[i];
@@ -369,13 +372,13 @@ static void protect_from_eviction(const struct commit *c, struct commit_plan *pl
 
 /* --- the plan --- */
 
-bool commit_lacks_places(const struct commit *c)
+bool commit_placement_is_incomplete(const struct commit *c)
 {
     struct bytes names[COMMIT_STAGES_MAX];
-    size_t count = commit_list_stages(c, names);
+    size_t count = commit_stages_list(c, names);
 
     for (size_t i = 0; i < count; i++) {
-        if (commit_find_place(c, names[i]) == NULL) {
+        if (commit_placement_find(c, names[i]) == NULL) {
             return true;
         }
     }
@@ -393,7 +396,7 @@ static void remove_lost(struct commit *c, struct writer *w)
     for (size_t i = 0; i < count; i++) {
         const struct commit_lost lost = c->lost[i];
         struct bytes stage = bytes_text(lost.stage);
-        const struct commit_place *place = commit_find_place(c, stage);
+        const struct commit_place *place = commit_placement_find(c, stage);
         size_t before = w->size;
 
         if ((place != NULL && has_sink(place->sinks.packed, &lost.sink)) ||
@@ -405,10 +408,10 @@ static void remove_lost(struct commit *c, struct writer *w)
     c->lost_count = (size_t)(kept - c->lost);
 }
 
-void commit_plan(struct commit *c, struct commit_plan *plan)
+void commit_placement_plan(struct commit *c, struct commit_plan *plan)
 {
     struct bytes names[COMMIT_STAGES_MAX];
-    size_t count = commit_list_stages(c, names);
+    size_t count = commit_stages_list(c, names);
     struct writer w;
 
     *plan = (struct commit_plan){.has_sinks = count > 0};

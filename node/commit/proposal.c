@@ -18,7 +18,7 @@ bool commit_proposal_is_due(const struct commit *c)
 /* Plans the next placements, and returns whether there is any reason for an epoch. */
 static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 {
-    commit_plan(c, plan);
+    commit_placement_plan(c, plan);
     if (plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
             !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan)) {
         commit_agenda_add(c, COMMIT_DUE_PLAN);
@@ -62,13 +62,13 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
     }
     commit_roster_write(next, &value);
     value.keeper = commit_keeper_choose(c, plan, next);
-    return commit_copy_value(c, &c->lead.value, &value);
+    return commit_message_copy_value(c, &c->lead.value, &value);
 }
 
 /* Proposes the next epoch. An epoch that grants or removes names has no cut. */
 static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
-    struct shuffle_names names = commit_names_plan(c);
+    struct shuffle_names names = commit_name_requests_plan(c);
     bool has_cut = names.count == 0 && must_cut(c, plan);
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
                      names.count > 0 || is_outcome_wanted(c);
@@ -107,13 +107,13 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     }
     c->lead.change = COMMIT_KEEPS_ROSTER;
     if (has_cut) {
-        commit_phase_begin_cut(c, now_ms);
+        commit_phases_begin_cut(c, now_ms);
     } else {
         /* A wanted cut stays due if this epoch had to precede it. */
         if (!commit_term_is_new(c) && value.names_count == 0) {
             commit_agenda_remove(c, COMMIT_DUE_CUT);
         }
-        commit_phase_begin_accepting(c, now_ms);
+        commit_phases_begin_accepting(c, now_ms);
     }
 }
 
@@ -137,12 +137,12 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 
     commit_blocked_update(c, now_ms);
     if (review_roster(c)) {
-        commit_phase_begin_election(c, now_ms);
+        commit_phases_begin_election(c, now_ms);
         return;
     }
     if (plan_next_epoch(c, &plan)) {
         if (c->lead.state == COMMIT_FOLLOWING) {
-            commit_phase_begin_election(c, now_ms);
+            commit_phases_begin_election(c, now_ms);
         } else {
             propose(c, now_ms, &plan);
         }
@@ -155,7 +155,7 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 /* The running cut serves every request that a member has sent before writing its part. */
 static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 {
-    const struct commit_participant *participant = commit_find_participant(&c->lead, from);
+    const struct commit_participant *participant = commit_participants_find(&c->lead, from);
 
     return c->lead.state == COMMIT_CUTTING && participant != NULL && !participant->has_answered;
 }
@@ -167,7 +167,7 @@ void commit_proposal_on_want(
         commit_forget_request(c, now_ms, from, want);
         return;
     }
-    commit_names_request(c, from, want);
+    commit_name_requests_add(c, from, want);
     if (want->places_count == 0 && want->names_count == 0 && !is_served_by_running_cut(c, from)) {
         commit_agenda_add(c, COMMIT_DUE_CUT);
     }
@@ -176,7 +176,7 @@ void commit_proposal_on_want(
     }
     if (want->epoch != 0 && want->epoch <= commit_log_head(&c->log)) {
         /* The requested epoch is decided already, and the sender has missed it. */
-        commit_send_state(c, from, CONTROL_STATE, 0, "");
+        commit_message_send_state(c, from, CONTROL_STATE, 0, "");
     }
     for (size_t i = 0; i < want->places_count; i++) {
         const struct shuffle_cut_placement *lost = &want->places[i];
@@ -184,7 +184,7 @@ void commit_proposal_on_want(
         for (size_t k = 0; k < shuffle_wire_sinks_count(&lost->sinks); k++) {
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&lost->sinks, k);
 
-            commit_add_lost(c, now_ms, lost->stage, &sink);
+            commit_placement_add_lost(c, now_ms, lost->stage, &sink);
         }
     }
 }

@@ -10,11 +10,12 @@ static bool has_heard_all(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
+        const struct shuffle_member_entry *entry =
+                commit_participants_find_node(c, participant->id);
 
         /* Weft 0.2 sends no keepalives, so its nodes are never found to be silent. */
-        if (!participant->has_answered && !commit_is_silent(c, participant->id) && entry != NULL &&
-                compat_knows_blocked(&entry->facts)) {
+        if (!participant->has_answered && !commit_blocked_is_silent(c, participant->id) &&
+                entry != NULL && compat_knows_blocked(&entry->facts)) {
             return false;
         }
     }
@@ -27,7 +28,8 @@ size_t commit_quorum_count_votes(const struct commit *c)
 
     for (size_t i = 0; i < c->roster.voters_count; i++) {
         const struct control_node *voter = &c->roster.voters[i];
-        const struct commit_participant *participant = commit_find_participant(&c->lead, voter->id);
+        const struct commit_participant *participant =
+                commit_participants_find(&c->lead, voter->id);
 
         if (participant != NULL && participant->has_answered &&
                 participant->disk == voter->incarnation) {
@@ -70,7 +72,7 @@ bool commit_quorum_must_ask(const struct commit *c, uint64_t id)
 
 bool commit_quorum_is_reached(const struct commit *c)
 {
-    const struct commit_participant *self = commit_find_participant(&c->lead, c->options.id);
+    const struct commit_participant *self = commit_participants_find(&c->lead, c->options.id);
 
     assert(c->lead.state == COMMIT_ELECTING || c->lead.state == COMMIT_ACCEPTING);
     if (!self->has_answered || (commit_quorum_needs_all(c) && !has_heard_all(c))) {
@@ -83,9 +85,9 @@ bool commit_quorum_is_reached(const struct commit *c)
 
 bool commit_voter_is_present(const struct commit *c, const struct control_node *voter)
 {
-    const struct shuffle_member_entry *entry = commit_find_node(c, voter->id);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, voter->id);
 
-    return entry != NULL && commit_is_participant(c, entry) &&
+    return entry != NULL && commit_participants_include(c, entry) &&
            entry->facts.epochs.disk == voter->incarnation;
 }
 
@@ -104,6 +106,6 @@ bool commit_quorum_is_possible(const struct commit *c)
     if (c->roster.history != 0) {
         return commit_roster_is_majority(&c->roster, commit_quorum_count_present(c));
     }
-    return commit_count_participants(c, false) > c->options.expect / 2 &&
+    return commit_participants_count(c, false) > c->options.expect / 2 &&
            commit_history_holder(c) == 0 && !commit_keeper_is_absent(c);
 }

@@ -12,9 +12,9 @@ struct sink_cursor {
 static bool next_sink(const struct commit *c, struct sink_cursor *at, struct bytes *stage)
 {
     for (; at->node <= c->members->count; at->node++, at->sink = 0) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, at->node);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, at->node);
 
-        while (commit_can_commit(c, entry) && at->sink < entry->facts.sinks_count) {
+        while (commit_participants_can_commit(c, entry) && at->sink < entry->facts.sinks_count) {
             const struct shuffle_member_sink *sink = &entry->facts.sinks[at->sink++];
 
             if (sink->commits) {
@@ -41,9 +41,10 @@ static size_t count_sinks(const struct commit *c, struct bytes stage)
     size_t count = 0;
 
     for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
 
-        if (commit_can_commit(c, entry) && commit_stages_sink_number(&entry->facts, stage) != 0) {
+        if (commit_participants_can_commit(c, entry) &&
+                commit_stages_sink_number(&entry->facts, stage) != 0) {
             count++;
         }
     }
@@ -80,7 +81,7 @@ static size_t admit_new(const struct commit *c, struct bytes names[static COMMIT
     return count;
 }
 
-size_t commit_list_stages(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX])
+size_t commit_stages_list(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX])
 {
     bool is_listed[COMMIT_STAGES_MAX] = {false};
     struct sink_cursor at = {0};
@@ -90,7 +91,7 @@ size_t commit_list_stages(const struct commit *c, struct bytes names[static COMM
     bool has_new = false;
 
     while (next_sink(c, &at, &stage)) {
-        const struct commit_place *place = commit_find_place(c, stage);
+        const struct commit_place *place = commit_placement_find(c, stage);
 
         if (place == NULL) {
             has_new = true;
@@ -129,7 +130,7 @@ static void add_while_room(const struct commit *c, const struct shuffle_waits *w
     for (size_t i = 0; i < waits->count && kept->count < COMMIT_STAGES_MAX; i++) {
         const struct shuffle_wait *wait = &waits->items[i];
 
-        if ((commit_find_place(c, wait->stage) != NULL) == placed) {
+        if ((commit_placement_find(c, wait->stage) != NULL) == placed) {
             shuffle_waits_add(
                     kept, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);
         }

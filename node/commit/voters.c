@@ -18,7 +18,7 @@ enum {
 
 static bool is_leaving(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return entry != NULL && commit_is_participant(c, entry) &&
+    return entry != NULL && commit_participants_include(c, entry) &&
            (entry->facts.draining ||
                    commit_roster_has_leaving(&c->roster, entry->facts.id, entry->facts.generation));
 }
@@ -35,9 +35,9 @@ static bool is_responding(const struct commit *c, const struct shuffle_member *f
     const struct commit_participant *participant;
 
     if (c->lead.state != COMMIT_ELECTING) {
-        return !commit_is_silent(c, facts->id);
+        return !commit_blocked_is_silent(c, facts->id);
     }
-    participant = commit_find_participant(&c->lead, facts->id);
+    participant = commit_participants_find(&c->lead, facts->id);
     return participant != NULL && participant->has_answered &&
            participant->disk == facts->epochs.disk;
 }
@@ -45,7 +45,7 @@ static bool is_responding(const struct commit *c, const struct shuffle_member *f
 static bool is_candidate(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry == c->own.items ||
-           (commit_is_participant(c, entry) && !is_leaving(c, entry) &&
+           (commit_participants_include(c, entry) && !is_leaving(c, entry) &&
                    compat_knows_voters(&entry->facts) && !entry->facts.epochs.is_disk_failing &&
                    is_responding(c, &entry->facts));
 }
@@ -61,7 +61,7 @@ static struct candidates count_candidates(const struct commit *c)
     struct candidates found = {0};
 
     for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
 
         if (is_candidate(c, entry)) {
             found.count++;
@@ -91,7 +91,7 @@ static void pick_voters(const struct commit *c, struct commit_roster *next,
         return;
     }
     for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
         size_t *wanted = is_voter(c, entry) ? &kept : &added;
 
         if (*wanted > 0 && is_candidate(c, entry)) {
@@ -110,7 +110,7 @@ static bool must_shrink(const struct commit *c, struct candidates candidates)
         return true;
     }
     for (size_t i = 0; i < c->roster.voters_count; i++) {
-        if (is_leaving(c, commit_find_node(c, c->roster.voters[i].id))) {
+        if (is_leaving(c, commit_participants_find_node(c, c->roster.voters[i].id))) {
             return !commit_roster_is_majority(&c->roster, candidates.voters);
         }
     }
@@ -146,7 +146,7 @@ static bool list_leaving(const struct commit *c, struct commit_roster *next)
 
     next->leaving_count = 0;
     for (size_t i = 0; i <= c->members->count && next->leaving_count < CONTROL_LEAVING_MAX; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
         const struct shuffle_member *facts = &entry->facts;
 
         if (is_leaving(c, entry)) {

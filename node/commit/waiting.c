@@ -68,7 +68,7 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
     uint64_t unanswered = find_unanswered(c);
 
     if (c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS) {
-        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_leader(c)};
+        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_participants_leader(c)};
     }
     if (is_stuck && c->disk.is_failing) {
         return (struct commit_wait){COMMIT_WAIT_DISK_FAILING, c->options.id};
@@ -119,8 +119,8 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_waits found = {.items = NULL};
     struct bytes names[COMMIT_STAGES_MAX];
-    size_t count = commit_list_stages(c, names);
-    uint64_t unable = commit_find_node_unable_to_commit(c);
+    size_t count = commit_stages_list(c, names);
+    uint64_t unable = commit_placement_find_unable_node(c);
     char text[SHUFFLE_WAIT_BYTES];
 
     commit_stages_add_refused(c, names, count, &found);
@@ -136,7 +136,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
         add_reason(&found, c->diagnosis.reported.items[i].stage, &c->diagnosis.reported.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
-        if (commit_find_place(c, names[i]) == NULL) {
+        if (commit_placement_find(c, names[i]) == NULL) {
             commit_waiting_add(
                     &found, names[i], (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, unable});
         }

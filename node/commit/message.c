@@ -6,7 +6,7 @@
 
 #include "base/xmalloc.h"
 
-void commit_free_value(struct commit_value *value)
+void commit_message_free_value(struct commit_value *value)
 {
     free(value->text);
     *value = (struct commit_value){.text = NULL};
@@ -66,7 +66,7 @@ static const struct control_commit *copy_message(struct commit *c, const struct 
     return actions_copy(&c->actions, &copy, sizeof(copy));
 }
 
-void commit_emit(struct commit *c, struct commit_action action)
+void commit_message_emit_action(struct commit *c, struct commit_action action)
 {
     if (action.message != NULL) {
         action.message = copy_message(c, action.message);
@@ -91,19 +91,20 @@ static bool encode_message(struct commit *c, const struct control_commit *msg)
     return control_write_commit(msg, c->text, COMMIT_TEXT_BYTES) == 0;
 }
 
-void commit_send(struct commit *c, uint64_t peer, const struct control_commit *msg)
+void commit_message_send(struct commit *c, uint64_t peer, const struct control_commit *msg)
 {
     if (encode_message(c, msg)) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
+        commit_message_emit_action(
+                c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }
 }
 
-void commit_emit_members(struct commit *c, const struct control_commit *msg)
+void commit_message_emit_members(struct commit *c, const struct control_commit *msg)
 {
-    commit_emit(c, (struct commit_action){.type = COMMIT_MEMBERS, .message = msg});
+    commit_message_emit_action(c, (struct commit_action){.type = COMMIT_MEMBERS, .message = msg});
 }
 
-bool commit_encode_state(
+bool commit_message_encode_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
@@ -143,20 +144,21 @@ bool commit_encode_state(
     return encode_message(c, &state);
 }
 
-void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
-        const char *reason)
+void commit_message_send_state(struct commit *c, uint64_t peer, enum control_step step,
+        uint64_t attempt, const char *reason)
 {
-    if (commit_encode_state(c, step, attempt, reason)) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
+    if (commit_message_encode_state(c, step, attempt, reason)) {
+        commit_message_emit_action(
+                c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }
 }
 
-void commit_request_state(struct commit *c, uint64_t peer)
+void commit_message_request_state(struct commit *c, uint64_t peer)
 {
-    commit_send_state(c, peer, CONTROL_REFUSE, 0, "");
+    commit_message_send_state(c, peer, CONTROL_REFUSE, 0, "");
 }
 
-bool commit_copy_value(
+bool commit_message_copy_value(
         struct commit *c, struct commit_value *value, const struct control_commit *msg)
 {
     struct control_commit accept = *msg;
@@ -165,7 +167,7 @@ bool commit_copy_value(
     if (!encode_message(c, &accept)) {
         return false;
     }
-    commit_free_value(value);
+    commit_message_free_value(value);
     value->text = strcpy(xmalloc(strlen(c->text) + 1), c->text);
     value->epoch = msg->epoch;
     value->keeper = msg->keeper;
@@ -173,7 +175,7 @@ bool commit_copy_value(
     return true;
 }
 
-struct control_commit commit_read_value(struct commit *c, const struct commit_value *value)
+struct control_commit commit_message_read_value(struct commit *c, const struct commit_value *value)
 {
     struct control_commit msg;
     bool ok = control_read_commit(&c->memory, bytes_text(value->text), &msg);
