@@ -50,8 +50,8 @@ void keys_init(struct keys *k, const struct keys_options *options)
 
 static void reserve_key(struct keys *k, size_t record_bytes)
 {
-    k->record_max = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
-    k->scratch = xrealloc(k->scratch, k->record_max);
+    k->scratch_capacity = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
+    k->scratch = xrealloc(k->scratch, k->scratch_capacity);
 }
 
 void keys_close(struct keys *k)
@@ -221,6 +221,8 @@ static bool has_more_text(const struct keys *k, struct bytes record)
 static enum keys_status find_csv(
         struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
+    /* The record is too short to contain the key. A record with a single field, such as a blank line,
+     * has a key only if the file is known to have a single column. */
     if (fields < k->last || (fields == 1 && k->columns != 1)) {
         *key = bytes_of(record.data, 0);
         return KEYS_MISSING;
@@ -228,6 +230,8 @@ static enum keys_status find_csv(
     if (k->columns == 0) {
         k->columns = fields;
     }
+    /* Text after the last column suggests an unquoted separator, which may have shifted the key into
+     * another field. A key in the first field cannot be shifted. */
     if (k->last > 1 && fields > k->columns && has_more_text(k, record)) {
         return KEYS_SHIFTED;
     }
@@ -255,7 +259,7 @@ static enum keys_status find_json(struct keys *k, struct bytes record, struct by
 
 enum keys_status keys_find(struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
-    if (record.size > k->record_max || k->scratch == NULL) {
+    if (record.size > k->scratch_capacity || k->scratch == NULL) {
         reserve_key(k, record.size);
     }
     switch (k->options.kind) {

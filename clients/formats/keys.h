@@ -63,7 +63,7 @@ struct keys {
     struct csv_header header; /* the header of the first file */
     uint64_t columns; /* The number of fields in each CSV record, or 0 if it is not known yet. */
     uint8_t *scratch; /* A buffer for a key whose quotes or escapes have been removed. */
-    size_t record_max; /* the size of `scratch` */
+    size_t scratch_capacity; /* the size of `scratch` */
     struct writer joined; /* the latest key of several fields; it grows as needed */
 };
 

@@ -95,8 +95,7 @@ void commit_decided_replace_places(struct commit *c, const struct control_commit
     commit_placement_clear(c);
     commit_placement_set(c, state->places, state->places_count);
     for (size_t i = 0; i < state->lagging_count; i++) {
-        struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_placement_find(c, state->lagging[i].stage);
+        struct commit_place *place = commit_placement_find_mutable(c, state->lagging[i].stage);
 
         if (place != NULL) {
             place->cut_epoch = state->lagging[i].epoch;

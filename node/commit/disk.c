@@ -25,7 +25,7 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
     if (c->disk.is_storing || !c->disk.is_dirty || now_ms < c->disk.retry_ms) {
         return;
     }
-    if (!commit_message_encode_state(c, CONTROL_STATE, 0, "")) {
+    if (!commit_message_encode_state(c)) {
         commit_message_emit_action(
                 c, (struct commit_action){.type = COMMIT_STORE_FAILED,
                            .text = "the placements of all stages and the names of their "

@@ -87,9 +87,8 @@ void commit_message_send(struct commit *c, uint64_t peer, const struct control_c
 /* Tells this node's streams which members take part in the next cut. */
 void commit_message_emit_members(struct commit *c, const struct control_commit *msg);
 
-/* Encodes this node's state into `c->text`. Returns false if it is too long. */
-bool commit_message_encode_state(
-        struct commit *c, enum control_step step, uint64_t attempt, const char *reason);
+/* Encodes this node's state as a STATE into `c->text`. Returns false if it is too long. */
+bool commit_message_encode_state(struct commit *c);
 
 /* Sends this node's state in a STATE, PROMISE or REFUSE. */
 void commit_message_send_state(struct commit *c, uint64_t peer, enum control_step step,
@@ -262,8 +261,14 @@ bool commit_participants_can_skip_stages(const struct commit *c);
 uint64_t commit_participants_find_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
 
+/* Whether a phase also asks the members that have stopped answering the leader. */
+enum commit_audience {
+    COMMIT_WITHOUT_SILENT,
+    COMMIT_WITH_SILENT,
+};
+
 /* Lists the participants of the next phase in `c->lead`, and clears their answers. */
-void commit_participants_list(struct commit *c, uint64_t now_ms, bool with_silent);
+void commit_participants_list(struct commit *c, uint64_t now_ms, enum commit_audience audience);
 
 struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id);
 
@@ -525,6 +530,7 @@ void commit_placement_plan(struct commit *c, struct commit_plan *plan);
 
 /* Returns the current placement of the stage, or NULL. */
 const struct commit_place *commit_placement_find(const struct commit *c, struct bytes stage);
+struct commit_place *commit_placement_find_mutable(struct commit *c, struct bytes stage);
 
 /* Puts new placements into force. */
 void commit_placement_set(

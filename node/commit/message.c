@@ -104,7 +104,7 @@ void commit_message_emit_members(struct commit *c, const struct control_commit *
     commit_message_emit_action(c, (struct commit_action){.type = COMMIT_MEMBERS, .message = msg});
 }
 
-bool commit_message_encode_state(
+static bool encode_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
@@ -144,10 +144,18 @@ bool commit_message_encode_state(
     return encode_message(c, &state);
 }
 
+bool commit_message_encode_state(struct commit *c)
+{
+    const uint64_t no_attempt = 0;
+    const char *no_reason = "";
+
+    return encode_state(c, CONTROL_STATE, no_attempt, no_reason);
+}
+
 void commit_message_send_state(struct commit *c, uint64_t peer, enum control_step step,
         uint64_t attempt, const char *reason)
 {
-    if (commit_message_encode_state(c, step, attempt, reason)) {
+    if (encode_state(c, step, attempt, reason)) {
         commit_message_emit_action(
                 c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }

@@ -153,10 +153,13 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuff
 void commit_part_report_disk(struct commit *c, uint64_t now_ms)
 {
     bool is_blocked = c->disk.is_failing && commit_self(c)->sinks_count > 0;
+    /* A failure is reported periodically for as long as it lasts, and a recovery only once. */
+    bool must_report_failure = is_blocked && now_ms >= c->part.disk_report_ms;
+    bool must_report_recovery = !is_blocked && c->part.disk_report_ms != 0;
     uint64_t leader = commit_participants_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
-    if (is_blocked ? now_ms >= c->part.disk_report_ms : c->part.disk_report_ms != 0) {
+    if (must_report_failure || must_report_recovery) {
         c->part.disk_report_ms = is_blocked ? now_ms + DISK_REPORT_INTERVAL_MS : 0;
         if (entry != NULL && compat_knows_blocked(&entry->facts)) {
             commit_part_send_blocked(c, leader);

@@ -104,7 +104,7 @@ bool commit_participants_can_skip_stages(const struct commit *c)
 
 /* --- participants --- */
 
-void commit_participants_list(struct commit *c, uint64_t now_ms, bool with_silent)
+void commit_participants_list(struct commit *c, uint64_t now_ms, enum commit_audience audience)
 {
     struct commit_lead *lead = &c->lead;
 
@@ -116,8 +116,9 @@ void commit_participants_list(struct commit *c, uint64_t now_ms, bool with_silen
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
         uint64_t id = entry->facts.id;
 
-        if (entry == c->own.items || (commit_participants_include(c, entry) &&
-                                             (with_silent || !commit_blocked_is_silent(c, id)))) {
+        if (entry == c->own.items ||
+                (commit_participants_include(c, entry) &&
+                        (audience == COMMIT_WITH_SILENT || !commit_blocked_is_silent(c, id)))) {
             lead->participants[lead->participants_count++] = (struct commit_participant){
                     .id = id, .generation = entry->facts.generation, .heard_ms = now_ms};
         }

@@ -11,9 +11,9 @@ enum {
 
 /* Begins a phase with a fresh list of participants. */
 static void begin_phase(
-        struct commit *c, uint64_t now_ms, enum commit_state state, bool with_silent)
+        struct commit *c, uint64_t now_ms, enum commit_state state, enum commit_audience audience)
 {
-    commit_participants_list(c, now_ms, with_silent);
+    commit_participants_list(c, now_ms, audience);
     c->lead.state = state;
     c->lead.phase_started_ms = now_ms;
     commit_blocked_watch(c, now_ms);
@@ -96,7 +96,7 @@ void commit_phases_begin_election(struct commit *c, uint64_t now_ms)
     c->highest_round = next_round(c);
     c->lead.term = (struct commit_term){c->highest_round, c->options.id};
     c->lead.is_forced = commit_forget_needs_force(c);
-    begin_phase(c, now_ms, COMMIT_ELECTING, true);
+    begin_phase(c, now_ms, COMMIT_ELECTING, COMMIT_WITH_SILENT);
     send_elect(c, now_ms);
 }
 
@@ -204,7 +204,7 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
 void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
 {
     assert(c->lead.state == COMMIT_LEADING && c->lead.tenure == COMMIT_ESTABLISHED);
-    begin_phase(c, now_ms, COMMIT_CUTTING, false);
+    begin_phase(c, now_ms, COMMIT_CUTTING, COMMIT_WITHOUT_SILENT);
     c->lead.sink_timeout_ms = commit_blocked_sink_timeout_ms(c);
     c->lead.stream_checksum = 0;
     shuffle_names_clear(&c->lead.names);
@@ -291,7 +291,7 @@ void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
     assert(c->lead.state == COMMIT_LEADING ||
             (c->lead.state == COMMIT_CUTTING && c->lead.answers == c->lead.participants_count &&
                     c->lead.stream_checksum == 0));
-    begin_phase(c, now_ms, COMMIT_ACCEPTING, true);
+    begin_phase(c, now_ms, COMMIT_ACCEPTING, COMMIT_WITH_SILENT);
     send_accept(c, now_ms);
 }
 

@@ -16,14 +16,29 @@ enum {
 
 /* --- placements in force --- */
 
+/* Returns the index of the stage's placement, or `places_count` if it has none. */
+static size_t find_index(const struct commit *c, struct bytes stage)
+{
+    size_t i = 0;
+
+    while (i < c->places_count && !bytes_equal_text(stage, c->places[i].stage)) {
+        i++;
+    }
+    return i;
+}
+
 const struct commit_place *commit_placement_find(const struct commit *c, struct bytes stage)
 {
-    for (size_t i = 0; i < c->places_count; i++) {
-        if (bytes_equal_text(stage, c->places[i].stage)) {
-            return &c->places[i];
-        }
-    }
-    return NULL;
+    size_t i = find_index(c, stage);
+
+    return i < c->places_count ? &c->places[i] : NULL;
+}
+
+struct commit_place *commit_placement_find_mutable(struct commit *c, struct bytes stage)
+{
+    size_t i = find_index(c, stage);
+
+    return i < c->places_count ? &c->places[i] : NULL;
 }
 
 static void free_place(struct commit_place *place)
@@ -52,8 +67,7 @@ void commit_placement_set(
         struct commit *c, const struct shuffle_cut_placement *places, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_placement_find(c, places[i].stage);
+        struct commit_place *place = commit_placement_find_mutable(c, places[i].stage);
         struct bytes packed = places[i].sinks.packed;
         uint8_t *copy = xmalloc(packed.size + 1);
 

@@ -160,6 +160,13 @@ static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
     return c->lead.state == COMMIT_CUTTING && participant != NULL && !participant->has_answered;
 }
 
+/* A WANT has no field that asks for a cut. It does so unless it reports lost sinks, which it lists
+ * in `places`, or asks for source names. */
+static bool wants_cut(const struct control_commit *want)
+{
+    return want->places_count == 0 && want->names_count == 0;
+}
+
 void commit_proposal_on_want(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
@@ -168,7 +175,7 @@ void commit_proposal_on_want(
         return;
     }
     commit_name_requests_add(c, from, want);
-    if (want->places_count == 0 && want->names_count == 0 && !is_served_by_running_cut(c, from)) {
+    if (wants_cut(want) && !is_served_by_running_cut(c, from)) {
         commit_agenda_add(c, COMMIT_DUE_CUT);
     }
     if (want->epoch > c->agenda.wanted_epoch) {

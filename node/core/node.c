@@ -112,13 +112,13 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     pool.blocks = &n->blocks;
     pool.keys = &n->keys;
     pool.is_insecure = n->options.is_insecure;
-    pool.seed = n->options.seed + 1;
+    pool.seed = n->options.seed + NODE_SEED_OFFSET_POOL;
     shuffle_pool_init(&n->pool, &pool, now_ms);
     streams.id = n->options.id;
     streams.generation = n->options.generation;
     streams.blocks = &n->blocks;
     streams.budget = &n->budget;
-    streams.seed = n->options.seed + 2;
+    streams.seed = n->options.seed + NODE_SEED_OFFSET_STREAMS;
     streams.can_commit = n->options.checkpoint.has_disk;
     streams.asks_for_placement = true;
     shuffle_streams_init(&n->streams, &streams, now_ms);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/control/compat.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/requests/names.h"
@@ -26,7 +27,7 @@ int node_commit_init(struct node *n, struct error *err)
             .align_timeout_ms = n->options.checkpoint.align_timeout_ms,
             .expect = n->options.checkpoint.expect,
             .voters_max = n->options.voters_max != 0 ? n->options.voters_max : CONTROL_VOTERS_MAX,
-            .seed = n->options.seed + 3,
+            .seed = n->options.seed + NODE_SEED_OFFSET_COMMIT,
             .has_disk = n->options.checkpoint.has_disk,
             .stored = n->options.commits};
     int code;
@@ -162,7 +163,8 @@ static void begin_cut(struct node *n, const struct control_commit *msg)
                     .moved_stages_count = msg->places_count,
                     .skipped_stages = msg->skipped_stages,
                     .skipped_stages_count = msg->skipped_stages_count,
-                    .wait_ms = msg->sink_timeout_ms});
+                    .can_skip_stages = msg->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT,
+                    .sink_timeout_ms = msg->sink_timeout_ms});
 }
 
 static void pass_outcome(struct node *n, const struct commit_action *action)

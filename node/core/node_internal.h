@@ -10,6 +10,14 @@
 
 #include "node/core/requests/answer.h"
 
+/* Each part of a node derives its random seed by adding an offset to the node's seed. */
+enum {
+    NODE_SEED_OFFSET_POOL = 1,
+    NODE_SEED_OFFSET_STREAMS = 2,
+    NODE_SEED_OFFSET_COMMIT = 3,
+    NODE_SEED_OFFSET_PLACEMENT = 3,
+};
+
 /* --- node.c: the life cycle --- */
 
 /* Changes the advertised address of the shuffle, without publishing it. */

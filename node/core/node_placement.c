@@ -5,7 +5,7 @@ void node_placement_init(struct node *n)
 {
     const struct placement_options options = {.id = n->options.id,
             .interval_ms = n->options.gossip.interval_ms,
-            .seed = n->options.seed + 3};
+            .seed = n->options.seed + NODE_SEED_OFFSET_PLACEMENT};
 
     placement_init(&n->placement, &options, &n->streams.members);
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/cut/blocked.h"
 #include "shuffle/cut/cuts.h"
@@ -54,7 +55,7 @@ static uint64_t mark_hash(
     const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
             sink->generation, sink->number, next};
 
-    return next == 0 ? 0 : hash_words(parts, 7);
+    return next == 0 ? 0 : hash_words(parts, COUNT_OF(parts));
 }
 
 /* ---- the cut ---- */
@@ -85,7 +86,7 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
 /* Returns the time after which a sink is late for the running cut. */
 static uint64_t late_ms(const struct shuffle_streams *st)
 {
-    return st->commit->begun_ms + st->commit->wait_ms;
+    return st->commit->begun_ms + st->commit->sink_timeout_ms;
 }
 
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
@@ -171,8 +172,9 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     commit->cut.cut_id = order->cut_id;
     commit->cut.epoch = order->epoch;
     commit->begun_ms = st->now_ms;
-    commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
-    commit->can_skip_stages = order->wait_ms != 0;
+    commit->sink_timeout_ms =
+            order->can_skip_stages ? order->sink_timeout_ms : shuffle_commit_wait_max_ms(st);
+    commit->can_skip_stages = order->can_skip_stages;
     commit->stream_checksum = 0;
     shuffle_waits_set(
             &commit->cut.skipped_stages, order->skipped_stages, order->skipped_stages_count);
@@ -189,7 +191,7 @@ void shuffle_streams_begin_commit_cut(
     assert(order->cut_id != 0);
     assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
     shuffle_streams_begin(st, now_ms);
-    if (order->wait_ms == 0) {
+    if (!order->can_skip_stages) {
         /* The leader or a member runs Weft 0.2, which does not support names. */
         shuffle_named_fail(st);
     }
@@ -529,6 +531,8 @@ void shuffle_streams_commit_outcome(
 {
     shuffle_streams_begin(st, now_ms);
     st->commit->repeat_ms = 0;
+    /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
+     * date. */
     if (outcome->places_count > 0) {
         shuffle_waits_clear(&st->commit->skipped_by_leader);
     }
@@ -646,6 +650,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
     if (is_late) {
         shuffle_blocked_add_late(st);
     }
+    /* Failing before the timeout helps only if the leader can retry without the blocked stages. */
     if ((is_late || st->commit->can_skip_stages) && shuffle_blocked_fails_cut(st)) {
         answer_cut(st, false);
     } else {

@@ -50,7 +50,7 @@ enum {
 struct shuffle_commit {
     struct shuffle_cut cut;
     uint64_t begun_ms;
-    uint64_t wait_ms; /* how long sinks may take to write their part */
+    uint64_t sink_timeout_ms; /* how long sinks may take to write their part */
     uint64_t stream_checksum; /* hashes of the marks sent, minus those received */
     bool can_skip_stages; /* the leader can skip blocked stages; release 0.2 cannot */
     uint64_t *members; /* the nodes that take part in the latest cut */
@@ -80,7 +80,11 @@ struct shuffle_commit_order {
     size_t moved_stages_count;
     const struct shuffle_wait *skipped_stages; /* the stages that the cut leaves out */
     size_t skipped_stages_count;
-    uint64_t wait_ms; /* how long sinks may take; 0 if the leader cannot skip stages */
+    /* The leader can repeat the cut without blocked stages. This is false if the leader or a member
+     * runs Weft 0.2. */
+    bool can_skip_stages;
+    /* How long sinks may take to write their part. Valid only if can_skip_stages is set. */
+    uint64_t sink_timeout_ms;
 };
 
 void shuffle_commit_close(struct shuffle_commit *commit);
@@ -95,7 +99,7 @@ void shuffle_commit_check(const struct shuffle_streams *st);
 void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order);
 
-/* Applies the outcome of the current cut, unless `outcome->checkpoint` is 0, and then installs the
+/* Applies the outcome of the current cut, unless `outcome->cut_id` is 0, and then installs the
  * new placements. */
 void shuffle_streams_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);

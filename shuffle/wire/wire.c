@@ -6,6 +6,12 @@
 #include "base/macros.h"
 #include "shuffle/wire/record.h"
 
+/* A receiver skips an unknown frame if its tag is in this range. */
+enum {
+    SKIPPABLE_TAG_MIN = 0x80,
+    SKIPPABLE_TAG_MAX = 0xBF,
+};
+
 /* True for the tags of Weft, and for Close. */
 static bool is_weft(uint8_t tag)
 {
@@ -41,7 +47,7 @@ size_t shuffle_wire_local_payload_max(uint8_t tag, size_t max_frame_bytes)
 
 bool shuffle_wire_is_skippable(uint8_t tag)
 {
-    return tag >= 0x80 && tag <= 0xBF;
+    return tag >= SKIPPABLE_TAG_MIN && tag <= SKIPPABLE_TAG_MAX;
 }
 
 static bool is_stage_character(uint8_t c)

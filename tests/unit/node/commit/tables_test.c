@@ -83,7 +83,7 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_d
     add_nodes(l, nodes, COMMIT_STAGES_MAX);
     settle(&l->commit);
     assert_int_equal(l->commit.places_count, admitted);
-    assert_true(commit_message_encode_state(&l->commit, CONTROL_STATE, 0, ""));
+    assert_true(commit_message_encode_state(&l->commit));
     commit_waiting_update(&l->commit, 1);
     assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
     wait = &l->commit.waiting.items[0];
