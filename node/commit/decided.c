@@ -123,50 +123,59 @@ static void end_streams_that_missed_a_cut(
             (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
 }
 
-/* Adopts the decided state of another node. The cases are, in order:
- *
- *   1. The state is from a history that this node cannot join, or contradicts its log: ignore it.
- *   2. The state has no newer epoch: use it only to confirm the placements or to learn the roster.
- *   3. This node is still starting and has no cut or streams to end: copy the state.
- *   4. Otherwise, end the running cut with the outcome that the log shows, end the streams that
- *      have missed a cut, and then apply the new placements and names. */
-void commit_decided_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state)
+/* Joins the state's history if it is not this node's own. Returns false if this node cannot join
+ * it, or if the state contradicts this node's log, which separates the node from the others. */
+static bool reconcile_history(struct commit *c, const struct control_commit *state)
 {
-    bool is_other_history = state->history != c->roster.history;
-    enum shuffle_outcome_code outcome;
-    struct commit_action action;
-    uint64_t previous_head;
-    uint64_t own_cut_epoch;
-
-    if (is_other_history ? !commit_history_join(c, state)
-                         : commit_history_separate_if_diverged(c, state)) {
-        return;
+    if (state->history != c->roster.history) {
+        return commit_history_join(c, state);
     }
-    previous_head = commit_log_head(&c->log);
-    if (state->epoch == previous_head && c->startup.has_joined) {
+    return !commit_history_separate_if_diverged(c, state);
+}
+
+/* A state with the same latest epoch as this node proves that the placements are current. */
+static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
+        const struct control_commit *state, bool is_other_history)
+{
+    if (c->startup.has_joined) {
         commit_decided_confirm_places(c);
     }
-    if (state->epoch == previous_head && is_other_history) {
+    if (is_other_history) {
         /* Only the roster is missing, as when an earlier release has rewritten the state. */
         finish_learning(c, now_ms, state);
     }
-    if (state->epoch <= previous_head || !commit_log_merge(&c->log, state->log)) {
-        return;
-    }
-    /* The leader may include a node in epochs before that node considers itself joined. Its part in
-     * a cut and its running streams must then be ended like those of any other node. */
-    if (!c->startup.has_joined && c->part.cut_id == 0 &&
-            (c->startup.may_be_stale || c->places_count == 0)) {
-        commit_decided_replace_places(c, state);
-        commit_names_replace(c, state, previous_head);
-        c->startup.may_be_stale = true;
-        finish_learning(c, now_ms, state);
-        return;
-    }
-    outcome = c->part.cut_id == 0 ? SHUFFLE_OUTCOME_UNKNOWN
-                                  : commit_log_find(&c->log, c->part.epoch, c->part.cut_id);
-    own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
-    action = commit_part_end(c, outcome);
+}
+
+/* Returns whether this node is still starting and has no cut or streams to end. The leader may
+ * include a node in epochs before that node considers itself joined, so `has_joined` alone does not
+ * tell. */
+static bool is_starting_and_idle(const struct commit *c)
+{
+    return !c->startup.has_joined && c->part.cut_id == 0 &&
+           (c->startup.may_be_stale || c->places_count == 0);
+}
+
+/* Copies a newer state, but holds its placements back from the streams until they are confirmed. */
+static void adopt_while_starting(struct commit *c, uint64_t now_ms,
+        const struct control_commit *state, uint64_t previous_head)
+{
+    commit_decided_replace_places(c, state);
+    commit_names_replace(c, state, previous_head);
+    c->startup.may_be_stale = true;
+    finish_learning(c, now_ms, state);
+}
+
+/* Ends the running cut with the outcome that the merged log shows, ends the streams that have
+ * missed a cut, and then applies the placements and names of a newer state. */
+static void adopt_while_running(struct commit *c, uint64_t now_ms,
+        const struct control_commit *state, uint64_t previous_head)
+{
+    enum shuffle_outcome_code outcome =
+            c->part.cut_id == 0 ? SHUFFLE_OUTCOME_UNKNOWN
+                                : commit_log_find(&c->log, c->part.epoch, c->part.cut_id);
+    uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
+    struct commit_action action = commit_part_end(c, outcome);
+
     commit_decided_replace_places(c, state);
     if (state->cut_epoch > previous_head && state->cut_epoch != own_cut_epoch &&
             !c->startup.may_be_stale) {
@@ -181,4 +190,28 @@ void commit_decided_catch_up(struct commit *c, uint64_t now_ms, const struct con
     commit_names_replace(c, state, previous_head);
     c->startup.may_be_stale = false;
     finish_learning(c, now_ms, state);
+}
+
+void commit_decided_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *state)
+{
+    bool is_other_history = state->history != c->roster.history;
+    uint64_t previous_head;
+
+    if (!reconcile_history(c, state)) {
+        return;
+    }
+    /* Joining a history may discard the log, so its head is read only now. */
+    previous_head = commit_log_head(&c->log);
+    if (state->epoch == previous_head) {
+        learn_from_same_epoch(c, now_ms, state, is_other_history);
+        return;
+    }
+    if (state->epoch < previous_head || !commit_log_merge(&c->log, state->log)) {
+        return;
+    }
+    if (is_starting_and_idle(c)) {
+        adopt_while_starting(c, now_ms, state, previous_head);
+    } else {
+        adopt_while_running(c, now_ms, state, previous_head);
+    }
 }
