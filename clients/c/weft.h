@@ -196,7 +196,9 @@ struct weft_sink *weft_sink_open_committing(const char *path, const char *stage,
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);
 
-#define WEFT_NO_EPOCH ((uint64_t)-1) /* only sources that end from now on count */
+/* Pass this as `since` if the program has no earlier run to resume. Only sources that end after the
+ * sink is opened then count towards `sources`. */
+#define WEFT_NO_EPOCH ((uint64_t)-1)
 
 /* Frees the sink and closes its connection. Records that are not acknowledged are lost, and their
  * sources report the loss. */

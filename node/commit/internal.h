@@ -16,11 +16,12 @@ enum {
     COMMIT_RETRANSMIT_MS = 1000,
     /* The pause after a cut that has failed. */
     COMMIT_CUT_RETRY_MS = 100,
-    /* The value of `ended` in the entry that evicts a name. Weft 0.3 ignores `removed`, and
-     * evicts the name that ended first. No source ends in epoch 1, which never has a cut, so
-     * those nodes evict the same name. */
+    /* To evict a source name, the leader sends its entry with `removed` set and with this epoch in
+     * `ended`. Weft 0.3 ignores `removed` and evicts the name that ended earliest. Epoch 1 never has
+     * a cut, so no source really ends that early, and Weft 0.3 evicts the intended name. */
     COMMIT_EVICTED_EPOCH = 1,
-    /* A name that is still held after this many epochs has a running source. */
+    /* The number of epochs for which a request to forget a source name waits for the name to be
+     * released. If the name is still held after that, its source is considered to be running. */
     COMMIT_FORGET_EPOCHS = 4,
 };
 

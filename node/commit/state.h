@@ -1,7 +1,9 @@
 /* The state of the commit core. commit.h describes the protocol.
  *
- * Each embedded part names the file that maintains it. Other folders should read only the
- * decided state, `lost` and `waiting`. Times are monotonic milliseconds. */
+ * struct commit is divided into parts, and most parts name the file that is responsible for them.
+ * All files of node/commit share the whole struct. Code in other folders reads some fields directly,
+ * mainly the decided state, `lost` and `waiting`, and makes changes through commit.h. Times are
+ * monotonic milliseconds. */
 #pragma once
 
 #include "base/actions.h"
@@ -19,7 +21,8 @@ enum {
     COMMIT_LOST_MAX = 256,
     /* The number of stages that can be given extra time in a cut. */
     COMMIT_SLOW_MAX = 16,
-    /* Users who have no more source names than this never lose one by eviction. */
+    /* When the table of source names is full, a name is evicted to make room. Names that users have
+     * chosen are safe from eviction as long as there are at most this many of them. */
     COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
 };
 
@@ -365,9 +368,10 @@ struct commit {
     /* The table of source names, and the latest epoch that removed a name from it. */
     struct shuffle_names names;
     uint64_t removal_epoch;
-    /* The keeper is the node whose disk alone holds the decisions, so that every leader needs its
-     * promise. It is 0 if there is none. Until there is a history, it is also learned from gossip
-     * (keeper.c). */
+    /* The keeper matters only before a roster exists. It is then the node whose disk alone holds the
+     * decisions, so that every leader needs its promise, or 0 if there is none. It is also learned
+     * from gossip (keeper.c). Once there is a roster, the voters decide. This field then
+     * serves only earlier releases, and holds COMMIT_KEEPER_FENCE or the id of a sole voter. */
     uint64_t keeper;
     /* An epoch at which that node was the keeper, usually the first. */
     uint64_t keeper_epoch;
