@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""How much of each folder the tests reach: coverage.py --build build/coverage [FILE...]
+"""Reports the test coverage of each folder: coverage.py --build build/coverage [FILE...]
 
-Reads what the programs of a build with --coverage left behind, and prints the lines
-and branches of each folder, its cores and its adaptors apart. Of the files that are
-named, and of cores of which less than all is reached with --missing, the lines that
-are not are printed. Branches inside of assert() do not count: the untaken side is
-what must never be. The exit code is 1 if a folder's cores are reached by less than
-95 % of their lines.
+Reads the counters of a build with --coverage, and prints the line and branch coverage
+of each folder, separately for its cores and its adaptors. It also lists the unreached
+lines of the named files, or with --missing those of all cores. The simulator and the
+branches inside assert() are not counted. The exit code is 1 if the tests reach less
+than 95 % of the lines in any folder's cores.
 """
 
 import argparse
@@ -47,7 +46,8 @@ class Count:
 def measure(build):
     """gcovr's account of every file of ours."""
     command = ["gcovr", "--root", str(ROOT), "--object-directory", str(build), str(build),
-               "--filter", f"{ROOT}/(?:{'|'.join(FOLDERS)})/", "--exclude", r".*/node/sim/",
+               "--filter", f"{ROOT}/(?:{'|'.join(FOLDERS)})/",
+               "--exclude", f"{ROOT}/node/sim/",
                "--exclude-branches-by-pattern", r".*\bassert\(.*", "--json", "-"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode != 0:
