@@ -178,19 +178,21 @@ void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
     commit_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
 }
 
-void commit_request_epoch(
+void commit_request_epoch(struct commit *c, uint64_t now_ms)
+{
+    commit_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+}
+
+void commit_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_cut_placement lost = {.stage = stage};
-    const struct control_commit message = {
-            .step = CONTROL_WANT, .places = &lost, .places_count = sink == NULL ? 0 : 1};
+    const struct control_commit message = {.step = CONTROL_WANT, .places = &lost, .places_count = 1};
 
-    if (sink != NULL) {
-        shuffle_wire_put_sink(&w, sink);
-        lost.sinks.packed = writer_bytes(&w);
-    }
+    shuffle_wire_put_sink(&w, sink);
+    lost.sinks.packed = writer_bytes(&w);
     commit_ask_leader(c, now_ms, &message);
 }
 

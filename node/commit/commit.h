@@ -77,9 +77,11 @@ enum commit_action_type {
     /* Begin the cut of `message`, a PREPARE_CUT. Report the result with commit_written or
      * commit_not_written. */
     COMMIT_CUT,
-    /* If `cut_id` is not 0, this node's part in that cut for `epoch` has ended with `outcome`. If
-     * `message` is not NULL, its placements are now in force. */
+    /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. If `message` is not
+     * NULL, its placements are now in force. */
     COMMIT_OUTCOME,
+    /* No cut of this node has ended. If `message` is not NULL, its placements are now in force. */
+    COMMIT_INSTALL_PLACEMENTS,
     /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for
      * the stages in `spared`. */
     COMMIT_MISSED,
@@ -176,9 +178,13 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuff
 /* Completes COMMIT_STORE. `error` is NULL, or the system's description of the failure. */
 void commit_stored(struct commit *c, uint64_t now_ms, const char *error);
 
-/* Asks the leader for an epoch. `sink` is NULL, or a sink of `stage` that a local source has lost.
- * The request can get lost, so repeat it for as long as the epoch is needed. */
-void commit_request_epoch(
+/* Asks the leader for an epoch. The request can get lost, so repeat it for as long as the epoch is
+ * needed. */
+void commit_request_epoch(struct commit *c, uint64_t now_ms);
+
+/* Tells the leader that a local source has lost a sink of `stage`. Repeat the report until the stage
+ * has a new placement. */
+void commit_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Requests a name for a local source, and writes the reason for the wait to `why`. Repeat the call

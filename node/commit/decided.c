@@ -50,7 +50,7 @@ static void note_cut(struct commit *c, const struct control_commit *value)
 }
 
 /* Placements that were restored from disk reach the streams only once they are known to be current.
- * They are passed in a COMMIT_OUTCOME whose `cut_id` is 0. */
+ */
 void commit_decided_confirm_places(struct commit *c)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
@@ -62,7 +62,7 @@ void commit_decided_confirm_places(struct commit *c)
     }
     if (c->startup.may_be_stale) {
         commit_message_emit_action(
-                c, (struct commit_action){.type = COMMIT_OUTCOME, .message = &current});
+                c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .message = &current});
     }
     c->startup.may_be_stale = false;
 }
@@ -183,7 +183,7 @@ static void adopt_while_running(struct commit *c, uint64_t now_ms,
          * effect. */
         commit_message_emit_action(c, action);
         end_streams_that_missed_a_cut(c, previous_head, own_cut_epoch);
-        action = (struct commit_action){.type = COMMIT_OUTCOME};
+        action = (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS};
     }
     action.message = state;
     commit_message_emit_action(c, action);

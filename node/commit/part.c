@@ -12,7 +12,7 @@ enum {
 /* The `cut_id` of the returned action is 0 if no cut was running. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    struct commit_action action = {.type = COMMIT_OUTCOME,
+    struct commit_action action = {.type = c->part.cut_id != 0 ? COMMIT_OUTCOME : COMMIT_INSTALL_PLACEMENTS,
             .cut_id = c->part.cut_id,
             .epoch = c->part.epoch,
             .outcome = outcome};

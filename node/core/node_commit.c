@@ -181,6 +181,12 @@ static void pass_outcome(struct node *n, const struct commit_action *action)
     node_update_ended_sources(n);
 }
 
+static void install_placements(struct node *n, const struct control_commit *msg)
+{
+    shuffle_streams_install_placements(&n->streams, n->now_ms, msg == NULL ? NULL : msg->places, msg == NULL ? 0 : msg->places_count);
+    node_update_ended_sources(n);
+}
+
 bool node_commit_action(
         struct node *n, const struct commit_action *action, struct node_action *for_process)
 {
@@ -197,6 +203,9 @@ bool node_commit_action(
         break;
     case COMMIT_OUTCOME:
         pass_outcome(n, action);
+        break;
+    case COMMIT_INSTALL_PLACEMENTS:
+        install_placements(n, action->message);
         break;
     case COMMIT_MISSED:
         shuffle_streams_commit_missed(&n->streams, n->now_ms, action->spared, action->spared_count);

@@ -256,15 +256,11 @@ static void answer_summary(struct node *n, const struct shuffle_streams_action *
     report_free(json);
 }
 
-static void request_commit(struct node *n, const struct shuffle_streams_action *action)
+static void report_lost_sink(struct node *n, const struct shuffle_streams_action *action)
 {
-    struct shuffle_sink_id lost = {0};
+    const struct shuffle_sink_id lost = shuffle_wire_sink_at(&action->sinks, 0);
 
-    if (action->has_lost_sink) {
-        lost = shuffle_wire_sink_at(&action->sinks, 0);
-    }
-    commit_request_epoch(
-            &n->commit, n->now_ms, action->stage, action->has_lost_sink ? &lost : NULL);
+    commit_report_lost_sink(&n->commit, n->now_ms, action->stage, &lost);
 }
 
 static void request_source_name(struct node *n, const struct shuffle_streams_action *action)
@@ -339,13 +335,10 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
-        if (action->is_written) {
-            commit_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum,
-                    &n->streams.commit->names);
-        } else {
-            commit_not_written(
-                    &n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);
-        }
+        commit_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum, &n->streams.commit->names);
+        break;
+    case SHUFFLE_STREAMS_COMMIT_FAILED:
+        commit_not_written(&n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);
         break;
     case SHUFFLE_STREAMS_COMMIT_BLOCKED:
         commit_report_blocked(&n->commit, n->now_ms, &n->streams.commit->blocked);
@@ -354,7 +347,10 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         request_source_name(n, action);
         break;
     case SHUFFLE_STREAMS_COMMIT_WANTED:
-        request_commit(n, action);
+        commit_request_epoch(&n->commit, n->now_ms);
+        break;
+    case SHUFFLE_STREAMS_SINK_LOST:
+        report_lost_sink(n, action);
         break;
     case SHUFFLE_STREAMS_CUT:
         checkpoint_report_cut(&n->checkpoint, node_now_us(n), action->barrier.cut_id, action->event,

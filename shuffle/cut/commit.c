@@ -60,18 +60,26 @@ static uint64_t mark_hash(
 
 /* ---- the cut ---- */
 
-/* Reports the result of the running cut to the node, and does nothing if no cut is running. If
- * `is_written` is false, the cut has failed, and `blocked` holds the reasons. */
-static void answer_cut(struct shuffle_streams *st, bool is_written)
+/* Tells the node that its part of the running cut is on disk. */
+static void report_cut_written(struct shuffle_streams *st)
 {
-    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
             .barrier = {.cut_id = st->commit->cut.cut_id},
-            .stream_checksum = st->commit->stream_checksum,
-            .is_written = is_written};
+            .stream_checksum = st->commit->stream_checksum};
+
+    st->commit->cut.phase = SHUFFLE_PHASE_WRITTEN;
+    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+}
+
+/* Tells the node that the running cut, if there is one, has failed. `blocked` holds the reasons. */
+static void fail_cut(struct shuffle_streams *st)
+{
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_FAILED,
+            .barrier = {.cut_id = st->commit->cut.cut_id}};
 
     if (shuffle_cut_is_running(&st->commit->cut)) {
-        st->commit->cut.phase = is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
-        st->commit->reported_ms = is_written ? st->commit->reported_ms : st->now_ms;
+        st->commit->cut.phase = SHUFFLE_PHASE_FAILED;
+        st->commit->reported_ms = st->now_ms;
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
     }
 }
@@ -199,7 +207,7 @@ void shuffle_streams_begin_commit_cut(
     skip_unplaced(st);
     shuffle_blocked_rebuild(st);
     if (shuffle_blocked_fails_cut(st)) {
-        answer_cut(st, false);
+        fail_cut(st);
         return;
     }
     shuffle_cut_mark_sources(st, &st->commit->cut);
@@ -247,7 +255,7 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
 {
     if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit->cut)) {
         shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_LOST, st->options.id);
-        answer_cut(st, false);
+        fail_cut(st);
     }
 }
 
@@ -526,27 +534,37 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
     st->commit->must_check_rollback = true;
 }
 
+/* Installs the placements of a decided epoch, and resumes the sources that were held for them. */
+static void start_next_epoch(struct shuffle_streams *st, const struct shuffle_cut_placement *places, size_t count)
+{
+    st->commit->repeat_ms = 0;
+    /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
+     * date. */
+    if (count > 0) {
+        shuffle_waits_clear(&st->commit->skipped_by_leader);
+    }
+    for (size_t i = 0; i < count; i++) {
+        install_placement(st, &places[i]);
+    }
+    shuffle_cut_release_sources(st, &st->commit->cut);
+}
+
 void shuffle_streams_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
     shuffle_streams_begin(st, now_ms);
-    st->commit->repeat_ms = 0;
-    /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
-     * date. */
-    if (outcome->places_count > 0) {
-        shuffle_waits_clear(&st->commit->skipped_by_leader);
+    end_cut(st, outcome);
+    if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
+        /* This epoch served all nodes, so the interval until the next one starts now. */
+        st->commit->wanted_ms = now_ms;
     }
-    if (outcome->cut_id != 0) {
-        end_cut(st, outcome);
-        if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
-            /* This epoch served all nodes, so the interval until the next one starts now. */
-            st->commit->wanted_ms = now_ms;
-        }
-    }
-    for (size_t i = 0; i < outcome->places_count; i++) {
-        install_placement(st, &outcome->places[i]);
-    }
-    shuffle_cut_release_sources(st, &st->commit->cut);
+    start_next_epoch(st, outcome->places, outcome->places_count);
+}
+
+void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *places, size_t count)
+{
+    shuffle_streams_begin(st, now_ms);
+    start_next_epoch(st, places, count);
 }
 
 static bool is_listed(struct bytes stage, const struct shuffle_wait *stages, size_t count)
@@ -652,7 +670,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
     }
     /* Failing before the timeout helps only if the leader can retry without the blocked stages. */
     if ((is_late || st->commit->can_skip_stages) && shuffle_blocked_fails_cut(st)) {
-        answer_cut(st, false);
+        fail_cut(st);
     } else {
         shuffle_streams_arm(st, late_ms(st));
     }
@@ -666,7 +684,7 @@ void shuffle_commit_flush(struct shuffle_streams *st)
     if (!shuffle_cut_is_running(&st->commit->cut)) {
         shuffle_demand_request_epoch(st);
     } else if (shuffle_cut_is_written(st, &st->commit->cut)) {
-        answer_cut(st, true);
+        report_cut_written(st);
     } else {
         wait_for_sinks(st);
     }

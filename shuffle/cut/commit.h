@@ -94,13 +94,15 @@ void shuffle_commit_check(const struct shuffle_streams *st);
 
 /* --- for the node --- */
 
-/* Begins the cut of an epoch. The previous cut must have had its outcome. COMMIT_WRITTEN reports
- * the result. */
+/* Begins the cut of an epoch. The previous cut must have had its outcome. COMMIT_WRITTEN or
+ * COMMIT_FAILED reports the result. */
 void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order);
 
-/* Applies the outcome of the current cut, unless `outcome->cut_id` is 0, and then installs the
- * new placements. */
+/* Installs the placements of an epoch in which this node had no cut. */
+void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *places, size_t count);
+
+/* Applies the outcome of the current cut, and then installs the new placements. */
 void shuffle_streams_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 

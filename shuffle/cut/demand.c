@@ -116,20 +116,17 @@ static enum need find_need(struct shuffle_streams *st)
     return need;
 }
 
-/* Asks the node for an epoch. Unless `lost` is NULL, also reports that the stage has lost that
- * sink. */
-static void push_request(
+/* Asks the node to tell the leader that the stage has lost that sink. */
+static void push_lost_sink(
         struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
 {
     uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(copied, sizeof(copied));
     const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_COMMIT_WANTED, .stage = stage, .has_lost_sink = lost != NULL};
+            .type = SHUFFLE_STREAMS_SINK_LOST, .stage = stage};
 
     writer_put(&w, stage);
-    if (lost != NULL) {
-        shuffle_wire_put_sink(&w, lost);
-    }
+    shuffle_wire_put_sink(&w, lost);
     shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
 }
 
@@ -159,7 +156,7 @@ static void report_lost(struct shuffle_streams *st)
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
-                push_request(st, bytes_text(s->stage->name), &s->streams[i]->sink);
+                push_lost_sink(st, bytes_text(s->stage->name), &s->streams[i]->sink);
             }
         }
     }
@@ -183,7 +180,7 @@ static void ask_for_epoch(struct shuffle_streams *st)
     commit->repeat_ms = commit->repeat_ms == 0                  ? WANT_MIN_MS
                         : commit->repeat_ms < SHUFFLE_COMMIT_MS ? 2 * commit->repeat_ms
                                                                 : SHUFFLE_COMMIT_MS;
-    push_request(st, bytes_text(""), NULL);
+    shuffle_actions_push(&st->actions, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_WANTED}, bytes_of(NULL, 0));
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
 

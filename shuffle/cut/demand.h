@@ -5,7 +5,7 @@
  * has ended, when a stage is short of memory, or after the records of a lost sink were resent. An
  * urgent request that gets no outcome is repeated with exponential backoff.
  *
- * Lost sinks are reported with the same action, so that the leader replaces them. */
+ * Lost sinks are reported to the leader too, so that it replaces them. */
 #pragma once
 
 #include "shuffle/flow/context.h"

@@ -41,12 +41,12 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_LAMINAR_PAUSE,
     SHUFFLE_STREAMS_LINK_HOLD, /* Pause (`is_paused`) or resume reading from `link`. */
     SHUFFLE_STREAMS_BARRIER, /* Send `barrier` to `peer` in a Barrier frame. */
-    /* Answer the cut in `barrier` with `stream_checksum`. If `is_written` is false, the cut has
-     * failed, and the list of blocked stages contains the reasons. */
+    /* Report that this node's part of the cut in `barrier` is on disk, with `stream_checksum`. */
     SHUFFLE_STREAMS_COMMIT_WRITTEN,
-    /* Ask the leader for an epoch. If `has_lost_sink` is set, also report that `stage` has lost the
-     * sink in `sinks`. */
-    SHUFFLE_STREAMS_COMMIT_WANTED,
+    /* Report that the cut in `barrier` has failed. The list of blocked stages has the reasons. */
+    SHUFFLE_STREAMS_COMMIT_FAILED,
+    SHUFFLE_STREAMS_COMMIT_WANTED, /* Ask the leader for an epoch. */
+    SHUFFLE_STREAMS_SINK_LOST, /* Tell the leader that `stage` has lost the sink in `sinks`. */
     /* Request `name` in `stage` for the source whose number is `count`, and answer with
      * shuffle_streams_named or shuffle_streams_name_waits. */
     SHUFFLE_STREAMS_NAME_WANTED,
@@ -79,8 +79,6 @@ struct shuffle_streams_action {
         bool is_used; /* LINK_USED */
         bool should_read; /* CLIENT_READ */
         bool is_paused; /* LAMINAR_PAUSE and LINK_HOLD */
-        bool is_written; /* COMMIT_WRITTEN */
-        bool has_lost_sink; /* COMMIT_WANTED */
     };
     bool has_placement; /* PUBLISH_PLACE */
     struct bytes payload;

@@ -121,7 +121,8 @@ static void perform(struct fixture *f, const struct shuffle_streams_action *acti
         }
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
-        f->is_written = action->is_written;
+    case SHUFFLE_STREAMS_COMMIT_FAILED:
+        f->is_written = action->type == SHUFFLE_STREAMS_COMMIT_WRITTEN;
         break;
     default:
         break;

@@ -250,6 +250,7 @@ static void settle(struct cluster *c, size_t at)
             begin_cut(c, n, action.message);
             break;
         case COMMIT_OUTCOME:
+        case COMMIT_INSTALL_PLACEMENTS:
             if (action.cut_id != 0) {
                 check_outcome(c, action.cut_id, action.outcome);
             }
@@ -502,7 +503,7 @@ static void work(struct cluster *c)
 static void want(struct cluster *c, size_t at)
 {
     if (c->nodes[at].is_up) {
-        commit_request_epoch(&c->nodes[at].commit, c->now_ms, bytes_text(""), NULL);
+        commit_request_epoch(&c->nodes[at].commit, c->now_ms);
         settle(c, at);
     }
 }
