@@ -1,9 +1,8 @@
-/* The streams' part in committing an epoch: cutting the exactly-once stages, recovering from lost
- * sources and sinks, and applying the outcome. commit.h describes the protocol and its terms. */
+/* The streams' part in committing an epoch: cutting the exactly-once stages and applying the
+ * outcome. commit.h describes the protocol and its terms. */
 #include "shuffle/cut/commit.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/hash.h"
@@ -14,8 +13,8 @@
 #include "shuffle/cut/demand.h"
 #include "shuffle/cut/modes.h"
 #include "shuffle/cut/pace.h"
+#include "shuffle/cut/recovery.h"
 #include "shuffle/endpoint/named.h"
-#include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/places.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
@@ -28,7 +27,6 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/wait_reason.h"
-#include "shuffle/flow/window.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/names.h"
@@ -259,194 +257,6 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
     }
 }
 
-/* ---- lost sources ---- */
-
-/* True if the stream's mark is already part of the checksum, so that the cut may still commit its
- * records. */
-static bool is_in_checksum(const struct shuffle_streams *st, const struct shuffle_instream *in)
-{
-    return shuffle_cut_is_undecided(&st->commit->cut) &&
-           in->mark.cut_id == st->commit->cut.cut_id &&
-           in->sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
-           in->delivered_records >= in->mark.next;
-}
-
-void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
-{
-    if (!is_in_checksum(st, in)) {
-        shuffle_cut_remove_mark(in);
-    }
-    shuffle_window_drop(in);
-    st->commit->must_check_rollback = true;
-    shuffle_streams_request_turn(st);
-}
-
-bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
-{
-    return in->mark.cut_id == 0 && in->delivered_records == in->committed_records;
-}
-
-/* True if the sink has received records from a lost source that can never be committed: they are
- * uncommitted, and the stream has no mark through which a pending cut could still commit them. */
-static bool must_roll_back(const struct shuffle_sink *sink)
-{
-    const struct shuffle_instream *in = sink->streams;
-
-    while (in != NULL && (in->state != SHUFFLE_IN_LOST || in->mark.cut_id != 0 ||
-                                 shuffle_commit_is_source_settled(in))) {
-        in = in->next;
-    }
-    return in != NULL;
-}
-
-/* Rolls back each sink that holds records of a lost source which can never be committed. */
-static void roll_back_sinks(struct shuffle_streams *st)
-{
-    struct shuffle_sink *next;
-
-    if (!st->commit->must_check_rollback) {
-        return;
-    }
-    st->commit->must_check_rollback = false;
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
-        next = sink->next;
-        if (sink->mode->is_exactly_once && must_roll_back(sink)) {
-            shuffle_sink_rollback(st, sink);
-        }
-    }
-}
-
-/* ---- lost sinks ---- */
-
-bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out)
-{
-    if (!shuffle_source_is_established(out->source)) {
-        return false;
-    }
-    if (shuffle_source_is_lingering(out->source)) {
-        shuffle_outstream_finish(st, out); /* All its records are already committed. */
-        st->must_recheck = true;
-        return true;
-    }
-    if (out->state != SHUFFLE_OUT_LOST) {
-        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
-        shuffle_outstream_unlink(st, out);
-        out->state = SHUFFLE_OUT_LOST;
-        st->commit->report_lost_ms = 0;
-        shuffle_streams_request_turn(st);
-    }
-    return true;
-}
-
-void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_sink_id *sink)
-{
-    if (sink->node == st->options.id && shuffle_places_has_sink(st, stage, sink)) {
-        shuffle_streams_begin(st, now_ms);
-        shuffle_sink_evict(st, shuffle_stage_find(st, stage)->sink,
-                "was detached, because another node could not reach it");
-    }
-}
-
-/* True if the stream's uncommitted records must be resent to other sinks. A dropped sink whose
- * records are all committed ends by itself. A lost sink that is still in the placement may still
- * commit the records that it has received, so its loss is reported again instead. */
-static bool must_resend(const struct shuffle_outstream *out, const struct shuffle_wire_sinks *sinks)
-{
-    return out->state != SHUFFLE_OUT_DONE && !shuffle_wire_has_sink(sinks, &out->sink) &&
-           (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records);
-}
-
-/* Switches a source to a new placement. Streams to dropped sinks end, and their uncommitted records
- * are queued ahead of any others that are waiting to be resent, because those are newer. */
-static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
-        const struct shuffle_wire_sinks *sinks)
-{
-    struct block_list uncommitted = {.head = NULL};
-    bool is_ok = true;
-
-    if (!shuffle_source_is_established(source)) {
-        if (source->state == SHUFFLE_SOURCE_OPENING) {
-            shuffle_open_send_withdraw(st, source, "the stage's sinks have changed");
-        }
-        return;
-    }
-    if (source->placement.epoch >= sinks->epoch) {
-        return;
-    }
-
-    for (size_t i = 0; is_ok && i < source->streams_count; i++) {
-        struct shuffle_outstream *out = source->streams[i];
-
-        if (must_resend(out, sinks)) {
-            shuffle_outstream_fail(
-                    st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
-            is_ok = shuffle_outstream_take_back(st, out, &uncommitted);
-        }
-    }
-    shuffle_route_replay(source, &uncommitted);
-    source->has_replayed |= source->spill.replay.head != NULL;
-    if (is_ok) {
-        shuffle_open_send_replace(st, source, sinks);
-    } else {
-        shuffle_source_fail(st, source,
-                "the node does not have enough memory to switch to the stage's new sinks");
-    }
-}
-
-/* A mark may belong to a cut for which this node receives neither Prepare nor an outcome. Usually
- * the next mark replaces it. After a new placement, however, the stage is not cut until the records
- * of lost sinks have been resent, and the stale mark would park those records forever. */
-static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->mark.cut_id != 0 && in->mark.epoch <= sink->placement.epoch &&
-                !shuffle_cut_is_current(&st->commit->cut, in->mark.cut_id)) {
-            shuffle_cut_remove_mark(in);
-        }
-    }
-}
-
-/* Switches a sink to a new placement. A sink that was dropped is evicted, unless its node is
- * leaving and all its records are committed, in which case it ends its run normally. */
-static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_sinks *sinks)
-{
-    bool is_placed = shuffle_sink_is_in(st, sink, sinks);
-
-    if (is_placed) {
-        shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
-        remove_decided_marks(st, sink);
-    } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
-               shuffle_sink_is_fully_committed(sink)) {
-        shuffle_sink_retire(sink);
-    } else if (sink->placement.packed != NULL) {
-        shuffle_sink_evict(st, sink, "was detached, because its keys have moved to other sinks");
-    }
-}
-
-/* Stores a stage's new placement, and switches its local sources and its sink to it. */
-static void install_placement(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
-{
-    struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
-    struct shuffle_source *next;
-
-    shuffle_places_set(st, p);
-    if (stage == NULL) {
-        return;
-    }
-    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
-        next = s->next;
-        if (s->stage == stage && s->mode->is_exactly_once && !shuffle_source_is_lingering(s)) {
-            move_source(st, s, &p->sinks);
-        }
-    }
-    if (stage->sink != NULL && stage->sink->mode->is_exactly_once) {
-        move_sink(st, stage->sink, &p->sinks);
-    }
-    st->must_recheck = true;
-}
-
 /* ---- the outcome ---- */
 
 /* Withdraws a stream that was opened after its source's final cut, and will never carry a
@@ -544,7 +354,7 @@ static void start_next_epoch(struct shuffle_streams *st, const struct shuffle_cu
         shuffle_waits_clear(&st->commit->skipped_by_leader);
     }
     for (size_t i = 0; i < count; i++) {
-        install_placement(st, &places[i]);
+        shuffle_recovery_install_placement(st, &places[i]);
     }
     shuffle_cut_release_sources(st, &st->commit->cut);
 }
@@ -565,86 +375,6 @@ void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now
 {
     shuffle_streams_begin(st, now_ms);
     start_next_epoch(st, places, count);
-}
-
-static bool is_listed(struct bytes stage, const struct shuffle_wait *stages, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (bytes_equal(stage, stages[i].stage)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *spared, size_t spared_count)
-{
-    struct shuffle_source *next_source;
-    struct shuffle_sink *next;
-
-    shuffle_streams_begin(st, now_ms);
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
-            s != NULL; s = next_source) {
-        next_source = shuffle_source_with_mode(s->next, &shuffle_exactly_once);
-        if (shuffle_source_is_established(s) && !shuffle_source_is_lingering(s) &&
-                !is_listed(bytes_text(s->stage->name), spared, spared_count)) {
-            shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
-        }
-    }
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
-        next = sink->next;
-        if (sink->mode->is_exactly_once && sink->placement.packed != NULL &&
-                !is_listed(bytes_text(sink->stage->name), spared, spared_count)) {
-            shuffle_sink_evict(st, sink, "was detached, because an epoch was committed without it");
-        }
-    }
-}
-
-/* Ends the sources of the stage and detaches its sinks, which then attach again. */
-static void evict_stage(struct shuffle_streams *st, const char *name, const char *why)
-{
-    struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(name));
-    struct shuffle_source *next;
-    char text[SHUFFLE_MESSAGE_BYTES];
-
-    if (stage == NULL) {
-        return;
-    }
-    (void)snprintf(text, sizeof(text), "%s; start a sink and send again", why);
-    for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
-        next = s->next_of_stage;
-        if (s->mode->is_exactly_once && s->state == SHUFFLE_SOURCE_OPENING) {
-            shuffle_open_send_withdraw(st, s, "the stage has no sinks");
-        } else if (s->mode->is_exactly_once && shuffle_source_is_established(s) &&
-                   !shuffle_source_is_lingering(s)) {
-            shuffle_source_fail(st, s, text);
-        }
-    }
-    if (stage->sink != NULL && stage->sink->mode->is_exactly_once &&
-            stage->sink->placement.packed != NULL) {
-        (void)snprintf(text, sizeof(text), "was detached, because %s", why);
-        shuffle_sink_evict(st, stage->sink, text);
-    }
-}
-
-void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *stages, size_t count, const char *why)
-{
-    struct shuffle_place **at = &st->places;
-
-    shuffle_streams_begin(st, now_ms);
-    while (*at != NULL) {
-        struct shuffle_place *place = *at;
-
-        if (is_listed(bytes_text(place->stage), stages, count)) {
-            at = &place->next;
-        } else {
-            *at = place->next;
-            evict_stage(st, place->stage, why);
-            free(place);
-        }
-    }
 }
 
 void shuffle_streams_commit_waiting(
@@ -678,7 +408,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
 
 void shuffle_commit_flush(struct shuffle_streams *st)
 {
-    roll_back_sinks(st);
+    shuffle_recovery_roll_back_sinks(st);
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
     if (!shuffle_cut_is_running(&st->commit->cut)) {
