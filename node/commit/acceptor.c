@@ -109,7 +109,7 @@ static void on_member_state(struct commit *c, uint64_t now_ms, const struct cont
 static void on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
-    if (commit_participants_leader(c) == c->options.id) {
+    if (commit_participants_find_leader(c) == c->options.id) {
         commit_leader_receive(c, now_ms, from, msg);
     } else {
         commit_waiting_on_report(c, now_ms, msg);
@@ -128,7 +128,7 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
     if (!c->options.has_disk) {
         return true;
     }
-    if (from == commit_participants_leader(c)) {
+    if (from == commit_participants_find_leader(c)) {
         c->unanswered_since_ms = 0;
     }
     switch (msg.step) {

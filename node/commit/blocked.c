@@ -54,7 +54,7 @@ void commit_blocked_close(struct commit *c)
     free(c->blocked.silent);
 }
 
-void commit_blocked_watch(struct commit *c, uint64_t now_ms)
+void commit_blocked_schedule_check(struct commit *c, uint64_t now_ms)
 {
     if (c->blocked.next_check_ms == DEADLINE_NEVER) {
         c->blocked.next_check_ms = now_ms + WATCH_MS;
@@ -428,7 +428,7 @@ bool commit_blocked_has_stage_to_cut(const struct commit *c)
  * promise. */
 static void probe_silent(struct commit *c)
 {
-    const struct control_commit elect = commit_phases_elect_message(c);
+    const struct control_commit elect = commit_phases_make_elect_message(c);
 
     for (size_t i = 0; i < c->blocked.silent_count; i++) {
         commit_message_send(c, c->blocked.silent[i].id, &elect);

@@ -118,7 +118,7 @@ static void members_changed(struct commit *c, uint64_t now_ms)
     if (c->startup.request_ms == DEADLINE_NEVER) {
         c->startup.request_ms = now_ms + ASK_MS;
     }
-    commit_leader_members_changed(c, now_ms);
+    commit_leader_on_members_changed(c, now_ms);
     commit_tick(c, now_ms);
 }
 
@@ -145,7 +145,7 @@ void commit_set_sinks(
     members_changed(c, now_ms);
 }
 
-void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
+void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
 
@@ -155,14 +155,14 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
             commit_agenda_add(c, COMMIT_DUE_CUT);
         }
         commit_keeper_learn(c, now_ms, &entry->facts);
-        commit_history_member_changed(c, now_ms, entry);
+        commit_history_on_member_changed(c, now_ms, entry);
     }
     members_changed(c, now_ms);
 }
 
 void commit_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want)
 {
-    uint64_t leader = commit_participants_leader(c);
+    uint64_t leader = commit_participants_find_leader(c);
 
     if (leader != 0) {
         commit_message_send(c, leader, want);
@@ -173,7 +173,7 @@ void commit_ask_leader(struct commit *c, uint64_t now_ms, const struct control_c
     commit_tick(c, now_ms);
 }
 
-void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
+void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
     commit_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
 }
@@ -203,7 +203,7 @@ void commit_report_lost_sink(
  * node therefore assumes that its state is current. */
 static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
-    uint64_t leader = commit_participants_leader(c);
+    uint64_t leader = commit_participants_find_leader(c);
 
     c->startup.request_ms = DEADLINE_NEVER;
     if (!c->startup.has_joined || leader == 0 ||
@@ -230,7 +230,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
 
     commit_keeper_publish(c);
-    if (commit_participants_leader(c) == c->options.id) {
+    if (commit_participants_find_leader(c) == c->options.id) {
         c->unanswered_since_ms = 0;
     }
     own->is_disk_failing = c->disk.is_failing;
@@ -268,7 +268,7 @@ uint64_t commit_deadline_ms(const struct commit *c)
 
 bool commit_delays_shutdown(const struct commit *c)
 {
-    uint64_t leader = commit_participants_leader(c);
+    uint64_t leader = commit_participants_find_leader(c);
 
     if (!c->options.has_disk || leader == 0 || leader == c->options.id) {
         return false;

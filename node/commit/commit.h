@@ -72,10 +72,10 @@ enum commit_removal {
 enum commit_action_type {
     /* Send `text` as a CONTROL frame to `peer`, which may be this node. */
     COMMIT_SEND,
-    /* Replace the stored state with `text`, and then call commit_stored. */
+    /* Replace the stored state with `text`, and then call commit_on_stored. */
     COMMIT_STORE,
-    /* Begin the cut of `message`, a PREPARE_CUT. Report the result with commit_written or
-     * commit_not_written. */
+    /* Begin the cut of `message`, a PREPARE_CUT. Report the result with commit_on_cut_written or
+     * commit_on_cut_failed. */
     COMMIT_CUT,
     /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. If `message` is not
      * NULL, its placements are now in force. */
@@ -155,7 +155,7 @@ void commit_set_sinks(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count);
 
 /* Reports that the member with that id has changed or was removed from the table. */
-void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
+void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
 
 /* Handles a CONTROL frame, which may come from this node. Returns false if it is malformed. */
 bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
@@ -164,11 +164,11 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
 /* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
  * with the number of its records before the cut. The call is ignored unless `cut_id` is the running
  * cut. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
+void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
         const struct shuffle_names *names);
 
 /* Reports that the cut has failed on this node because of the stages in `blocked`. */
-void commit_not_written(
+void commit_on_cut_failed(
         struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct shuffle_waits *blocked);
 
 /* Reports the stages that cannot be cut on this node. Call it whenever the list changes, and every
@@ -176,7 +176,7 @@ void commit_not_written(
 void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
 
 /* Completes COMMIT_STORE. `error` is NULL, or the system's description of the failure. */
-void commit_stored(struct commit *c, uint64_t now_ms, const char *error);
+void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error);
 
 /* Asks the leader for an epoch. The request can get lost, so repeat it for as long as the epoch is
  * needed. */
@@ -189,13 +189,13 @@ void commit_report_lost_sink(
 
 /* Requests a name for a local source, and writes the reason for the wait to `why`. Repeat the call
  * until COMMIT_NAMED is emitted. */
-void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
+void commit_request_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
         char why[static SHUFFLE_WAIT_BYTES]);
 
 /* Asks the leader to remove the name of a source; only `stage` and `name` are used. `since` is
  * the latest decided epoch at the first call. Repeat the call until COMMIT_NAME_REMOVED, or until
  * it returns an error because the name does not exist, is in use or cannot be removed. */
-int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
+int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
         uint64_t since, struct error *err);
 
 /* The arguments of `weft forget node`. commit_forget_begin fills in the last two fields. */
@@ -219,10 +219,10 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
         bool *is_done, struct error *err);
 
 /* Returns how many named sources of the stage have ended after the epoch `since`. */
-uint64_t commit_names_ended(const struct commit *c, struct bytes stage, uint64_t since);
+uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since);
 
 /* Asks the leader to decide `epoch`, because a program needs to know its outcome. */
-void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);
+void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);
 
 /* --- time, actions, state --- */
 

@@ -78,7 +78,7 @@ static void answer_step(struct commit *c, uint64_t to, enum control_step step)
     }
 }
 
-void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
+void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error)
 {
     assert(c->disk.is_storing);
     c->disk.is_storing = false;

@@ -20,7 +20,7 @@ enum {
 /* The requesting node has checked the command against its own roster, so the leader accepts the
  * request only if it has the same roster. This also keeps a delayed copy of the request from
  * forcing a second recovery. */
-void commit_forget_request(
+void commit_forget_on_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
     if (want->roster_epoch > c->roster.epoch) {
@@ -163,7 +163,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
         commit_ask_leader(c, now_ms, &want);
     } else if (code == 0 && !commit_roster_is_confirmed(c)) {
         /* This node may have missed the epoch that confirms the new roster. */
-        commit_want_outcome(c, now_ms, c->roster.epoch + 1);
+        commit_request_outcome(c, now_ms, c->roster.epoch + 1);
     }
     return code;
 }

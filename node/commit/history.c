@@ -63,7 +63,7 @@ void commit_history_note_recovery(struct commit *c, uint64_t now_ms)
     c->histories.former_until_ms = now_ms + FORMER_MS;
 }
 
-uint64_t commit_history_holder(const struct commit *c)
+uint64_t commit_history_find_holder(const struct commit *c)
 {
     for (size_t i = 0; published_history(c) == 0 && i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
@@ -198,7 +198,7 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
     }
 }
 
-void commit_history_member_changed(
+void commit_history_on_member_changed(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry)
 {
     if (c->histories.request_ms == DEADLINE_NEVER && has_other_history(c, entry)) {

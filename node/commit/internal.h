@@ -171,7 +171,7 @@ void commit_decided_catch_up(struct commit *c, uint64_t now_ms, const struct con
 /* Handles a message that members send to a leader. */
 void commit_leader_receive(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg);
-void commit_leader_members_changed(struct commit *c, uint64_t now_ms);
+void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms);
 void commit_leader_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_leader_deadline_ms(const struct commit *c);
 
@@ -228,7 +228,7 @@ void commit_phases_close(struct commit_lead *lead);
 void commit_phases_yield(struct commit *c, uint64_t round);
 
 /* Returns the ELECT of this node's term. */
-struct control_commit commit_phases_elect_message(const struct commit *c);
+struct control_commit commit_phases_make_elect_message(const struct commit *c);
 
 /* Ends this node's term, if it has one. Its next epoch needs a new election. */
 void commit_phases_step_down(struct commit *c);
@@ -236,7 +236,7 @@ void commit_phases_step_down(struct commit *c);
 /* --- participants.c: the members that a leader asks --- */
 
 /* Returns the leader according to this node's view of the members, or 0 if there is none. */
-uint64_t commit_participants_leader(const struct commit *c);
+uint64_t commit_participants_find_leader(const struct commit *c);
 
 /* Iterates over all nodes, including this one, in ascending order of id. `i` runs from 0 to
  * `members->count` inclusive. */
@@ -327,7 +327,7 @@ bool commit_history_is_foreign_state(const struct commit *c, const struct contro
 
 /* If this node can still join any history, returns a member, live or not, that has one. Otherwise
  * returns 0. */
-uint64_t commit_history_holder(const struct commit *c);
+uint64_t commit_history_find_holder(const struct commit *c);
 
 /* Returns the history to which the proposer belonged when it proposed the value. This differs from
  * `value->history` only if the value starts a new history. */
@@ -342,14 +342,14 @@ bool commit_history_join(struct commit *c, const struct control_commit *state);
  * separated from the others from now on, as if it belonged to another history. */
 bool commit_history_separate_if_diverged(struct commit *c, const struct control_commit *state);
 
-void commit_history_member_changed(
+void commit_history_on_member_changed(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry);
 void commit_history_tick(struct commit *c, uint64_t now_ms);
 
 /* --- forget.c: removing voters that will not return --- */
 
 /* Notes, at the leader, that a WANT asks for the removal of voters. */
-void commit_forget_request(
+void commit_forget_on_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want);
 
 /* Returns whether a forced recovery is requested and necessary. */
@@ -398,7 +398,7 @@ void commit_blocked_close(struct commit *c);
 void commit_blocked_reset(struct commit *c);
 
 /* Makes sure that the reports and the silent members are checked within a second. */
-void commit_blocked_watch(struct commit *c, uint64_t now_ms);
+void commit_blocked_schedule_check(struct commit *c, uint64_t now_ms);
 
 /* Gives all silent members another chance in the next cut. */
 void commit_blocked_clear_silent(struct commit *c);

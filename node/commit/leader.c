@@ -107,7 +107,7 @@ static bool is_gone(const struct commit *c, const struct commit_participant *par
                    entry->facts.generation != participant->generation);
 }
 
-void commit_leader_members_changed(struct commit *c, uint64_t now_ms)
+void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms)
 {
     if (c->lead.state == COMMIT_ACCEPTING && commit_keeper_is_vacant(c) &&
             commit_quorum_is_reached(c)) {
@@ -125,7 +125,7 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
 {
     struct commit_lead *lead = &c->lead;
 
-    if (commit_participants_leader(c) != c->options.id) {
+    if (commit_participants_find_leader(c) != c->options.id) {
         if (lead->state == COMMIT_CUTTING) {
             commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }

@@ -200,7 +200,7 @@ static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle
             &(struct control_commit){.step = CONTROL_WANT, .names = wanted, .names_count = 1});
 }
 
-void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
+void commit_request_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
         char why[static SHUFFLE_WAIT_BYTES])
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
@@ -225,12 +225,12 @@ void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_na
     } else if (!commit_waiting_explain(c, now_ms, why)) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
                 "waiting for node %" PRIu64 ", the leader, to register the source name \"%.*s\"",
-                commit_participants_leader(c), size, name);
+                commit_participants_find_leader(c), size, name);
     }
     send_request(c, now_ms, wanted);
 }
 
-int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
+int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
         uint64_t since, struct error *err)
 {
     const struct shuffle_name *known = commit_names_find(c, name);
@@ -245,7 +245,7 @@ int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_n
     }
     /* This node's table is known to be current only after a new epoch. */
     if (known == NULL && commit_log_head(&c->log) <= since) {
-        commit_want_outcome(c, now_ms, since + 1);
+        commit_request_outcome(c, now_ms, since + 1);
         return 0;
     }
     if (known == NULL) {

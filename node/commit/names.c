@@ -20,7 +20,7 @@ bool commit_names_is_held(const struct commit *c, const struct shuffle_name *nam
     return entry != NULL && entry->facts.live && entry->facts.generation == name->generation;
 }
 
-uint64_t commit_names_ended(const struct commit *c, struct bytes stage, uint64_t since)
+uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since)
 {
     uint64_t count = 0;
 

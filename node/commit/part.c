@@ -103,7 +103,7 @@ void commit_part_send_blocked(struct commit *c, uint64_t to)
 /* A node with a sink in the cut sends WRITTEN only after its log is on disk. If it restarted
  * without the latest epochs, it would not know which nodes to ask whether its sinks' files were
  * committed. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
+void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
         const struct shuffle_names *names)
 {
     if (cut_id == 0 || cut_id != c->part.cut_id) {
@@ -120,7 +120,7 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t
     commit_tick(c, now_ms);
 }
 
-void commit_not_written(
+void commit_on_cut_failed(
         struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct shuffle_waits *blocked)
 {
     if (cut_id == 0 || cut_id != c->part.cut_id) {
@@ -138,7 +138,7 @@ void commit_not_written(
 
 void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
 {
-    uint64_t leader = c->part.cut_id != 0 ? c->part.leader : commit_participants_leader(c);
+    uint64_t leader = c->part.cut_id != 0 ? c->part.leader : commit_participants_find_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
     shuffle_waits_set(&c->part.blocked, blocked->items, blocked->count);
@@ -156,7 +156,7 @@ void commit_part_report_disk(struct commit *c, uint64_t now_ms)
     /* A failure is reported periodically for as long as it lasts, and a recovery only once. */
     bool must_report_failure = is_blocked && now_ms >= c->part.disk_report_ms;
     bool must_report_recovery = !is_blocked && c->part.disk_report_ms != 0;
-    uint64_t leader = commit_participants_leader(c);
+    uint64_t leader = commit_participants_find_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
     if (must_report_failure || must_report_recovery) {

@@ -77,7 +77,7 @@ static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const vo
 }
 
 /* If no node is fit to lead, the active node with the lowest id tries anyway. */
-uint64_t commit_participants_leader(const struct commit *c)
+uint64_t commit_participants_find_leader(const struct commit *c)
 {
     uint64_t leader = find_leader(c, is_fit_to_lead);
 

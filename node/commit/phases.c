@@ -16,7 +16,7 @@ static void begin_phase(
     commit_participants_list(c, now_ms, audience);
     c->lead.state = state;
     c->lead.phase_started_ms = now_ms;
-    commit_blocked_watch(c, now_ms);
+    commit_blocked_schedule_check(c, now_ms);
 }
 
 void commit_phases_close(struct commit_lead *lead)
@@ -61,7 +61,7 @@ void commit_phases_yield(struct commit *c, uint64_t round)
 
 /* --- election --- */
 
-struct control_commit commit_phases_elect_message(const struct commit *c)
+struct control_commit commit_phases_make_elect_message(const struct commit *c)
 {
     return (struct control_commit){.step = CONTROL_ELECT,
             .round = c->lead.term.round,
@@ -72,7 +72,7 @@ struct control_commit commit_phases_elect_message(const struct commit *c)
 
 static void send_elect(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit elect = commit_phases_elect_message(c);
+    const struct control_commit elect = commit_phases_make_elect_message(c);
 
     send_to_unanswered(c, now_ms, &elect);
 }

@@ -171,7 +171,7 @@ void commit_proposal_on_want(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
     if (want->forgets_voters) {
-        commit_forget_request(c, now_ms, from, want);
+        commit_forget_on_request(c, now_ms, from, want);
         return;
     }
     commit_name_requests_add(c, from, want);

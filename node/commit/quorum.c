@@ -46,7 +46,7 @@ bool commit_quorum_holds_without_force(const struct commit *c)
     }
     /* A history exists elsewhere, so this node must not start a second one. It may only
      * complete a value, which can be the first epoch of that very history. */
-    if (c->lead.state == COMMIT_ELECTING && commit_history_holder(c) != 0 &&
+    if (c->lead.state == COMMIT_ELECTING && commit_history_find_holder(c) != 0 &&
             c->lead.value.epoch != commit_log_head(&c->log) + 1) {
         return false;
     }
@@ -107,5 +107,5 @@ bool commit_quorum_is_possible(const struct commit *c)
         return commit_roster_is_majority(&c->roster, commit_quorum_count_present(c));
     }
     return commit_participants_count(c, false) > c->options.expect / 2 &&
-           commit_history_holder(c) == 0 && !commit_keeper_is_absent(c);
+           commit_history_find_holder(c) == 0 && !commit_keeper_is_absent(c);
 }

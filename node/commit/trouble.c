@@ -43,7 +43,7 @@ static void explain_voters(const struct commit *c, struct error *why)
 /* Before this node has a history, it may be waiting for a particular node. */
 static uint64_t find_needed_node(const struct commit *c)
 {
-    uint64_t holder = commit_history_holder(c);
+    uint64_t holder = commit_history_find_holder(c);
 
     if (holder != 0) {
         return holder;
@@ -115,7 +115,7 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
 {
     const struct shuffle_member *foreign = find_foreign(c);
     bool is_needed =
-            commit_log_head(&c->log) > 0 || c->waiting.count > 0 || commit_history_holder(c) != 0;
+            commit_log_head(&c->log) > 0 || c->waiting.count > 0 || commit_history_find_holder(c) != 0;
 
     if (c->disk.is_failing) {
         (void)error_set(why, 0,

@@ -68,7 +68,7 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
     uint64_t unanswered = find_unanswered(c);
 
     if (c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS) {
-        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_participants_leader(c)};
+        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_participants_find_leader(c)};
     }
     if (is_stuck && c->disk.is_failing) {
         return (struct commit_wait){COMMIT_WAIT_DISK_FAILING, c->options.id};

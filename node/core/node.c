@@ -76,7 +76,7 @@ void node_publish_shuffle(struct node *n)
         node_publish(n, NODE_PLACING_KEY, "1");
         node_publish(n, NODE_PORT_KEY, "open");
         node_publish_epoch_floor(n);
-        node_publish_commits(n);
+        node_publish_committing_sinks(n);
         node_publish_epochs(n);
         node_publish_session(n);
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text("weft:protocol"), NULL);

@@ -102,7 +102,7 @@ void node_client_written(struct node *n, uint32_t client, size_t bytes);
  * name. `why` is NULL on success, and otherwise the system's error message. */
 void node_decision_stored(struct node *n, uint64_t now_ms, const char *why);
 void node_reservation_stored(struct node *n, uint64_t now_ms, const char *why);
-void node_commits_stored(struct node *n, uint64_t now_ms, const char *why);
+void node_on_commits_stored(struct node *n, uint64_t now_ms, const char *why);
 void node_values_stored(struct node *n, uint64_t now_ms, const char *why);
 void node_keys_stored(struct node *n, uint64_t now_ms, const char *why);
 

@@ -144,7 +144,7 @@ void node_receive_control(struct node *n, const struct shuffle_pool_action *acti
     } else if (control.kind == SHUFFLE_CONTROL_COMMIT) {
         node_receive_commit(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_PLACING) {
-        node_receive_placing(n, action->peer, control.text);
+        node_receive_placement(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_ASK_INFO) {
         node_answer_query(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_INFO) {
@@ -163,7 +163,7 @@ void node_receive_barrier(struct node *n, const struct shuffle_pool_action *acti
     struct shuffle_wire_barrier barrier;
 
     if (shuffle_wire_decode(SHUFFLE_TAG_BARRIER, action->payload, &barrier)) {
-        shuffle_streams_barrier(&n->streams, n->now_ms, action->link, action->peer,
+        shuffle_streams_on_barrier(&n->streams, n->now_ms, action->link, action->peer,
                 action->dialect == SHUFFLE_WEFT_DIALECT, &barrier);
     } else {
         shuffle_pool_count_unused(&n->pool, action->link);
@@ -186,7 +186,7 @@ void node_update_rotation(struct node *n)
             suspended[excluded.count++] = c->peers[i].facts.id;
         }
     }
-    count = shuffle_rotate_stale_stages(&n->streams, &excluded, stages, STAGES_MAX, &due);
+    count = shuffle_rotate_find_stale_stages(&n->streams, &excluded, stages, STAGES_MAX, &due);
     checkpoint_set_stages_to_rotate(&n->checkpoint, node_now_us(n), stages, count);
     checkpoint_rotate_soon(&n->checkpoint, node_now_us(n), due);
 }
@@ -229,7 +229,7 @@ void node_report_blockers(struct node *n)
 {
     struct shuffle_cut_blockers blockers;
 
-    shuffle_streams_cut_blockers(&n->streams, &blockers);
+    shuffle_streams_list_cut_blockers(&n->streams, &blockers);
     add_unconnected(n, &blockers);
     checkpoint_report_blockers(&n->checkpoint, node_now_us(n), &blockers);
 }
@@ -259,7 +259,7 @@ static void log_suspension(struct node *n, const struct checkpoint_action *actio
     }
 }
 
-bool node_checkpoint_action(
+bool node_perform_checkpoint_action(
         struct node *n, const struct checkpoint_action *action, struct node_action *for_process)
 {
     switch (action->type) {
@@ -278,10 +278,10 @@ bool node_checkpoint_action(
         send_control(n, action);
         break;
     case CHECKPOINT_CUT:
-        shuffle_streams_cut(&n->streams, n->now_ms, &action->order);
+        shuffle_streams_begin_checkpoint_cut(&n->streams, n->now_ms, &action->order);
         break;
     case CHECKPOINT_OUTCOME:
-        shuffle_streams_outcome(&n->streams, n->now_ms, &action->outcome);
+        shuffle_streams_apply_checkpoint_outcome(&n->streams, n->now_ms, &action->outcome);
         node_event_checkpoint(n, &action->outcome);
         break;
     case CHECKPOINT_STORE_DECISION:
@@ -304,7 +304,7 @@ bool node_checkpoint_action(
         node_begin_draining(n);
         break;
     case CHECKPOINT_UNFENCED:
-        shuffle_streams_fence(&n->streams, n->now_ms, false);
+        shuffle_streams_set_fenced(&n->streams, n->now_ms, false);
         if (n->state == NODE_ACTIVE) {
             node_attach_waiting(n);
         }

@@ -49,7 +49,7 @@ void node_commit_close(struct node *n)
 
 /* --- committing sinks --- */
 
-void node_publish_commits(struct node *n)
+void node_publish_committing_sinks(struct node *n)
 {
     struct shuffle_member_sink sinks[SHUFFLE_COMMIT_SINKS_MAX];
     size_t count;
@@ -57,7 +57,7 @@ void node_publish_commits(struct node *n)
     if (!n->options.checkpoint.has_disk) {
         return;
     }
-    count = shuffle_streams_sinks(&n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
+    count = shuffle_streams_list_sinks(&n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
     commit_set_sinks(&n->commit, n->now_ms, sinks, count);
     if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, NODE_COMMITS_KEY, n->scratch->value);
@@ -74,7 +74,7 @@ static uint64_t settled_ms(const struct node *n)
            (n->options.has_seeds ? SETTLE_INTERVALS * n->options.gossip.interval_ms : 0);
 }
 
-void node_update_commit(struct node *n)
+void node_update_commit_eligibility(struct node *n)
 {
     bool is_active =
             n->state == NODE_ACTIVE && !n->checkpoint.is_fenced && n->now_ms >= settled_ms(n);
@@ -97,7 +97,7 @@ void node_publish_epochs(struct node *n)
     }
 }
 
-static void update_epochs(struct node *n)
+static void publish_epochs_if_changed(struct node *n)
 {
     const struct shuffle_member_epochs *own = &commit_self(&n->commit)->epochs;
     const struct shuffle_member_epochs *last = &n->published_epochs;
@@ -127,14 +127,14 @@ void node_commit_tick(struct node *n)
 {
     node_repeat_forgetting(n);
     commit_tick(&n->commit, n->now_ms);
-    shuffle_streams_commit_waiting(&n->streams, n->now_ms, &n->commit.waiting);
-    update_epochs(n);
+    shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
+    publish_epochs_if_changed(n);
     node_log_commit_changes(n);
 }
 
 /* --- actions --- */
 
-static void send_commit_step(struct node *n, const struct commit_action *action)
+static void send_commit_message(struct node *n, const struct commit_action *action)
 {
     struct bytes text = bytes_text(action->text);
 
@@ -167,7 +167,7 @@ static void begin_cut(struct node *n, const struct control_commit *msg)
                     .sink_timeout_ms = msg->sink_timeout_ms});
 }
 
-static void pass_outcome(struct node *n, const struct commit_action *action)
+static void apply_outcome(struct node *n, const struct commit_action *action)
 {
     const struct control_commit *msg = action->message;
     struct shuffle_cut_outcome outcome = {
@@ -177,7 +177,7 @@ static void pass_outcome(struct node *n, const struct commit_action *action)
         outcome.places = msg->places;
         outcome.places_count = msg->places_count;
     }
-    shuffle_streams_commit_outcome(&n->streams, n->now_ms, &outcome);
+    shuffle_streams_apply_commit_outcome(&n->streams, n->now_ms, &outcome);
     node_update_ended_sources(n);
 }
 
@@ -187,12 +187,12 @@ static void install_placements(struct node *n, const struct control_commit *msg)
     node_update_ended_sources(n);
 }
 
-bool node_commit_action(
+bool node_perform_commit_action(
         struct node *n, const struct commit_action *action, struct node_action *for_process)
 {
     switch (action->type) {
     case COMMIT_SEND:
-        send_commit_step(n, action);
+        send_commit_message(n, action);
         break;
     case COMMIT_STORE:
         for_process->type = NODE_STORE_COMMITS;
@@ -202,30 +202,30 @@ bool node_commit_action(
         begin_cut(n, action->message);
         break;
     case COMMIT_OUTCOME:
-        pass_outcome(n, action);
+        apply_outcome(n, action);
         break;
     case COMMIT_INSTALL_PLACEMENTS:
         install_placements(n, action->message);
         break;
     case COMMIT_MISSED:
-        shuffle_streams_commit_missed(&n->streams, n->now_ms, action->spared, action->spared_count);
+        shuffle_streams_on_missed_epochs(&n->streams, n->now_ms, action->spared, action->spared_count);
         break;
     case COMMIT_DISCARDED:
         node_log(n, NODE_NOTICE,
                 "this node had begun a commit history of its own, without any records in it, and "
                 "now joins the history of another node");
-        shuffle_streams_commit_retain(&n->streams, n->now_ms, NULL, 0,
+        shuffle_streams_evict_stages_except(&n->streams, n->now_ms, NULL, 0,
                 "this node has joined the commit history of other nodes");
         break;
     case COMMIT_MEMBERS:
-        shuffle_streams_commit_members(
+        shuffle_streams_set_cut_members(
                 &n->streams, n->now_ms, action->message->members, action->message->members_count);
         break;
     case COMMIT_NAMED:
-        shuffle_streams_named(&n->streams, n->now_ms, action->name, action->previous_name);
+        shuffle_streams_on_name_granted(&n->streams, n->now_ms, action->name, action->previous_name);
         break;
     case COMMIT_NAME_REMOVED:
-        node_name_removed(n, action->name, action->removal);
+        node_on_source_name_removed(n, action->name, action->removal);
         break;
     case COMMIT_STORE_FAILED:
         node_log(n, NODE_WARNING, "cannot store commit decisions: %s", action->text);
@@ -242,8 +242,8 @@ void node_receive_commit(struct node *n, uint64_t peer, struct bytes text)
     }
 }
 
-void node_commits_stored(struct node *n, uint64_t now_ms, const char *why)
+void node_on_commits_stored(struct node *n, uint64_t now_ms, const char *why)
 {
     node_set_time(n, now_ms);
-    commit_stored(&n->commit, now_ms, why);
+    commit_on_stored(&n->commit, now_ms, why);
 }

@@ -85,9 +85,9 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
     (void)control_read_epochs(
             &n->parse.commit, node_member_value(session_member, NODE_EPOCHS_KEY), &facts.epochs);
     facts.sinks_count = node_read_sinks(n, session_member, sinks);
-    shuffle_streams_member(&n->streams, n->now_ms, &facts);
+    shuffle_streams_update_member(&n->streams, n->now_ms, &facts);
     placement_member_changed(&n->placement, n->now_ms);
-    commit_member_changed(&n->commit, n->now_ms, id);
+    commit_on_member_changed(&n->commit, n->now_ms, id);
 }
 
 static void update_checkpoint(struct node *n, uint64_t id, const struct gossip_member *newest,
@@ -121,8 +121,8 @@ void node_update_member(struct node *n, uint64_t id)
     node_note_placement_changed(n);
     if (newest == NULL) {
         shuffle_pool_peer_gone(&n->pool, n->now_ms, id);
-        shuffle_streams_member_gone(&n->streams, n->now_ms, id);
-        commit_member_changed(&n->commit, n->now_ms, id);
+        shuffle_streams_remove_member(&n->streams, n->now_ms, id);
+        commit_on_member_changed(&n->commit, n->now_ms, id);
         checkpoint_member_gone(&n->checkpoint, node_now_us(n), id);
         return;
     }
@@ -166,7 +166,7 @@ void node_report_silence(struct node *n)
         }
         heard_ms = shuffle_info_received_ms(&n->pool, id);
         if (heard_ms != 0) {
-            shuffle_streams_received_at(&n->streams, id, heard_ms);
+            shuffle_streams_set_last_received(&n->streams, id, heard_ms);
         }
     }
 }
@@ -374,7 +374,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
     case GOSSIP_SEND:
         return;
     case GOSSIP_PAUSED:
-        shuffle_streams_fence(&n->streams, n->now_ms, true);
+        shuffle_streams_set_fenced(&n->streams, n->now_ms, true);
         checkpoint_paused(&n->checkpoint, node_now_us(n), event->pause_ms);
         return;
     case GOSSIP_UNANSWERED:

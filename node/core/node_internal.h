@@ -74,8 +74,8 @@ void node_report_silence(struct node *n);
 void node_check_port(struct node *n, uint64_t id);
 
 /* Performs an action of the connection pool. Returns false if the TCP adaptor must perform it. */
-bool node_pool_action(struct node *n, const struct shuffle_pool_action *action);
-void node_streams_action(struct node *n, const struct shuffle_streams_action *action);
+bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *action);
+void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action);
 
 /* Publishes the node's sinks if they have changed, and returns true if it did. It waits for the
  * end of the turn, so that programs that attach in one turn are published together. */
@@ -111,7 +111,7 @@ void node_report_blockers(struct node *n);
 
 /* Performs an action of the checkpoint core. Returns true if the process must perform
  * `for_process`. */
-bool node_checkpoint_action(
+bool node_perform_checkpoint_action(
         struct node *n, const struct checkpoint_action *action, struct node_action *for_process);
 
 /* --- node_commit.c: between the commits and the other cores --- */
@@ -123,17 +123,17 @@ void node_commit_tick(struct node *n);
 uint64_t node_commit_deadline_ms(const struct node *n);
 
 /* Publishes the node's committing sinks, and that it takes part in commits. */
-void node_publish_commits(struct node *n);
+void node_publish_committing_sinks(struct node *n);
 
 /* Passes the text of a CONTROL frame to the commit core. */
 void node_receive_commit(struct node *n, uint64_t peer, struct bytes text);
 
 /* Tells the commit core whether this node may take part. A fenced node may not, because it may
  * have been declared dead and another node may be leading. */
-void node_update_commit(struct node *n);
+void node_update_commit_eligibility(struct node *n);
 
 /* Performs an action of the commit core. Returns true if the process must perform `for_process`. */
-bool node_commit_action(
+bool node_perform_commit_action(
         struct node *n, const struct commit_action *action, struct node_action *for_process);
 
 /* --- node_placement.c: between the placement core and the other cores --- */
@@ -141,7 +141,7 @@ bool node_commit_action(
 void node_placement_init(struct node *n);
 
 /* Passes the text of a CONTROL frame to the placement core. */
-void node_receive_placing(struct node *n, uint64_t peer, struct bytes text);
+void node_receive_placement(struct node *n, uint64_t peer, struct bytes text);
 
 /* Performs all pending actions of the placement core. Returns true if there were any. */
 bool node_drain_placement(struct node *n);

@@ -145,7 +145,7 @@ void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, stru
 void node_remove_client(struct node *n, uint32_t client)
 {
     checkpoint_cancel_request(&n->checkpoint, client);
-    shuffle_streams_client_gone(&n->streams, n->now_ms, node_program_of(client));
+    shuffle_streams_on_client_closed(&n->streams, n->now_ms, node_program_of(client));
 }
 
 void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)

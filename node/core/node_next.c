@@ -49,7 +49,7 @@ static enum step next_of_pool(struct node *n, struct node_action *action)
     enum step step = QUIET;
 
     while (has_room_to_log(n) && shuffle_pool_next(&n->pool, &action->pool)) {
-        if (!node_pool_action(n, &action->pool)) {
+        if (!node_perform_pool_action(n, &action->pool)) {
             action->type = NODE_POOL;
             return RETURNED;
         }
@@ -90,7 +90,7 @@ static enum step next_of_streams(struct node *n, struct node_action *action)
         node_update_rotation(n);
     }
     while (shuffle_streams_next(&n->streams, &next)) {
-        node_streams_action(n, &next);
+        node_perform_streams_action(n, &next);
         step = PASSED_ON;
     }
     return node_publish_changed_sinks(n) ? PASSED_ON : step;
@@ -118,18 +118,18 @@ static void pass_on_evictions(struct node *n)
             "its stage had no sink and was dropped to make room for another, because a cluster has "
             "at most %d exactly-once stages",
             COMMIT_STAGES_MAX);
-    shuffle_streams_commit_retain(&n->streams, n->now_ms, stages, COMMIT_STAGES_MAX, why);
+    shuffle_streams_evict_stages_except(&n->streams, n->now_ms, stages, COMMIT_STAGES_MAX, why);
 }
 
 static enum step next_of_commit(struct node *n, struct node_action *action)
 {
     struct commit_action next;
 
-    node_update_commit(n);
+    node_update_commit_eligibility(n);
     if (!commit_next(&n->commit, &next)) {
         return QUIET;
     }
-    if (node_commit_action(n, &next, action)) {
+    if (node_perform_commit_action(n, &next, action)) {
         return RETURNED;
     }
     if ((next.type == COMMIT_OUTCOME || next.type == COMMIT_INSTALL_PLACEMENTS) && next.message != NULL && next.message->places_count > 0) {
@@ -148,7 +148,7 @@ static enum step next_of_checkpoint(struct node *n, struct node_action *action)
     if (!checkpoint_next(&n->checkpoint, &next)) {
         return QUIET;
     }
-    return node_checkpoint_action(n, &next, action) ? RETURNED : PASSED_ON;
+    return node_perform_checkpoint_action(n, &next, action) ? RETURNED : PASSED_ON;
 }
 
 static enum step next_of_life_cycle(struct node *n, struct node_action *action)

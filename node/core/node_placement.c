@@ -10,7 +10,7 @@ void node_placement_init(struct node *n)
     placement_init(&n->placement, &options, &n->streams.members);
 }
 
-void node_receive_placing(struct node *n, uint64_t peer, struct bytes text)
+void node_receive_placement(struct node *n, uint64_t peer, struct bytes text)
 {
     struct control_placing message;
 
@@ -50,7 +50,7 @@ static void report_sink(struct node *n, const struct placement_action *action)
 {
     struct shuffle_wire_sinks in_force;
     struct shuffle_sink_id sink =
-            shuffle_streams_sink(&n->streams, action->message.stage, &in_force);
+            shuffle_streams_find_sink(&n->streams, action->message.stage, &in_force);
 
     placement_report(&n->placement, action->peer, &action->message, &sink, &in_force);
 }
@@ -67,10 +67,10 @@ static void perform_placement(struct node *n, const struct placement_action *act
         report_sink(n, action);
         break;
     case PLACEMENT_PLACED:
-        shuffle_streams_placed(&n->streams, n->now_ms, stage, &action->place.sinks);
+        shuffle_streams_on_placement_chosen(&n->streams, n->now_ms, stage, &action->place.sinks);
         break;
     case PLACEMENT_NO_AGREEMENT:
-        shuffle_streams_placed(&n->streams, n->now_ms, stage, NULL);
+        shuffle_streams_on_placement_chosen(&n->streams, n->now_ms, stage, NULL);
         break;
     }
 }

@@ -54,7 +54,7 @@ static void begin_session(struct node *n, uint64_t floor_generation)
 {
     raise_generation(n, floor_generation);
     n->session = n->options.generation;
-    shuffle_streams_generation(&n->streams, n->session);
+    shuffle_streams_set_generation(&n->streams, n->session);
     checkpoint_set_generation(&n->checkpoint, node_now_us(n), n->session);
     commit_set_generation(&n->commit, n->session);
     announce_generation(n);
@@ -63,7 +63,7 @@ static void begin_session(struct node *n, uint64_t floor_generation)
 /* Fails all streams with the given reason, and rejoins the cluster in a new session. */
 static void rejoin(struct node *n, uint64_t floor_generation, const char *reason)
 {
-    shuffle_streams_declared_dead(&n->streams, n->now_ms, reason);
+    shuffle_streams_on_declared_dead(&n->streams, n->now_ms, reason);
     if (n->state == NODE_ACTIVE) {
         node_return_to_joining(n);
     }

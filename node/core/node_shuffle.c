@@ -19,13 +19,13 @@
 /* --- from the pool --- */
 
 /* A control frame may have reported that a sink of this node is lost. */
-static void detach_lost_sinks(struct node *n)
+static void evict_lost_sinks(struct node *n)
 {
     for (size_t i = 0; i < n->commit.lost_count; i++) {
         const struct commit_lost *lost = &n->commit.lost[i];
 
         if (lost->sink.node == n->options.id) {
-            shuffle_streams_commit_lost(
+            shuffle_streams_evict_lost_sink(
                     &n->streams, n->now_ms, bytes_text(lost->stage), &lost->sink);
         }
     }
@@ -35,7 +35,7 @@ static void on_peer_frame(struct node *n, const struct shuffle_pool_action *acti
 {
     if (action->tag == SHUFFLE_TAG_CONTROL) {
         node_receive_control(n, action);
-        detach_lost_sinks(n);
+        evict_lost_sinks(n);
         return;
     }
     if (!shuffle_streams_receive(
@@ -57,7 +57,7 @@ static void on_laminar_frame(struct node *n, const struct shuffle_pool_action *a
         shuffle_pool_count_unused(&n->pool, action->link);
         return;
     }
-    if (!shuffle_streams_laminar(&n->streams, n->now_ms, action->link, action->peer, &data,
+    if (!shuffle_streams_on_laminar_data(&n->streams, n->now_ms, action->link, action->peer, &data,
                 shuffle_pool_take(&n->pool))) {
         shuffle_pool_no_memory(&n->pool, n->now_ms, action->link);
     }
@@ -65,7 +65,7 @@ static void on_laminar_frame(struct node *n, const struct shuffle_pool_action *a
 
 /* Returns the member if it is live and promises to keep its port open while its process runs,
  * and otherwise NULL. Earlier releases make no such promise. */
-static const struct gossip_member *member_with_port(const struct node *n, uint64_t id)
+static const struct gossip_member *find_member_with_port(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);
 
@@ -74,14 +74,14 @@ static const struct gossip_member *member_with_port(const struct node *n, uint64
 
 void node_check_port(struct node *n, uint64_t id)
 {
-    if (n->state != NODE_LEFT && member_with_port(n, id) != NULL) {
+    if (n->state != NODE_LEFT && find_member_with_port(n, id) != NULL) {
         shuffle_pool_want(&n->pool, n->now_ms, id);
     }
 }
 
 static void on_port_closed(struct node *n, uint64_t id)
 {
-    const struct gossip_member *m = member_with_port(n, id);
+    const struct gossip_member *m = find_member_with_port(n, id);
 
     if (m != NULL) {
         gossip_port_closed(&n->gossip, n->now_ms, &m->id);
@@ -95,11 +95,11 @@ static void on_link_down(struct node *n, const struct shuffle_pool_action *actio
     if (action->reason == SHUFFLE_REASON_NONE || action->reason == SHUFFLE_REASON_LOST) {
         node_check_port(n, action->peer);
     }
-    shuffle_streams_link_down(&n->streams, n->now_ms, action->link);
+    shuffle_streams_on_link_down(&n->streams, n->now_ms, action->link);
     if (action->outgoing) {
         const struct shuffle_laminar_loss loss = {action->unsent_frames, action->unacked_frames};
 
-        shuffle_streams_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
+        shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
         checkpoint_disconnected(&n->checkpoint, action->peer);
     }
 }
@@ -126,13 +126,13 @@ static void on_peer_unreachable(struct node *n, const struct shuffle_pool_action
     if (action->is_port_closed) {
         on_port_closed(n, action->peer);
     }
-    shuffle_streams_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
-    shuffle_streams_unreachable(&n->streams, n->now_ms, action->peer, action->text);
+    shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
+    shuffle_streams_on_unreachable(&n->streams, n->now_ms, action->peer, action->text);
     placement_unreachable(&n->placement, n->now_ms, action->peer);
     checkpoint_unreachable(&n->checkpoint, node_now_us(n), action->peer, action->text);
 }
 
-bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
+bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *action)
 {
     switch (action->type) {
     case SHUFFLE_POOL_CONNECT:
@@ -149,7 +149,7 @@ bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
             node_note_connected(n);
         }
         if (action->dialect == SHUFFLE_WEFT_DIALECT) {
-            shuffle_streams_link_up(
+            shuffle_streams_on_link_up(
                     &n->streams, n->now_ms, action->link, action->peer, action->outgoing);
             if (action->outgoing) {
                 checkpoint_connected(&n->checkpoint, node_now_us(n), action->peer);
@@ -169,7 +169,7 @@ bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
         on_laminar_frame(n, action);
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
-        shuffle_streams_barrier_sent(
+        shuffle_streams_on_barrier_sent(
                 &n->streams, n->now_ms, action->peer, action->cut_id, action->code, action->text);
         break;
     case SHUFFLE_POOL_REFUSED:
@@ -199,7 +199,7 @@ static void request_connection(struct node *n, uint64_t peer)
         if (row.id == peer && row.outgoing && row.address.family != ADDR_NONE) {
             (void)snprintf(text, sizeof(text), "%s at %s", node_peer_text(n, peer, name),
                     addr_format(&row.address, address));
-            shuffle_streams_connecting(&n->streams, n->now_ms, peer, text);
+            shuffle_streams_on_connecting(&n->streams, n->now_ms, peer, text);
             return;
         }
         i++;
@@ -219,7 +219,7 @@ static void send_laminar(struct node *n, const struct shuffle_streams_action *ac
     int code = shuffle_pool_vnode_data(&n->pool, n->now_ms, action->peer, action->vnode,
             block_bytes(action->block), action->block, &err);
 
-    shuffle_streams_laminar_sent(&n->streams, n->now_ms, action->client, code, err.text);
+    shuffle_streams_on_laminar_sent(&n->streams, n->now_ms, action->client, code, err.text);
 }
 
 /* Reports whether all frames queued for the peer have been written. */
@@ -228,7 +228,7 @@ static void answer_flush(struct node *n, const struct shuffle_streams_action *ac
     uint32_t link = shuffle_pool_link_to(&n->pool, action->peer);
     bool is_written = link != 0 && !shuffle_pool_has_output(&n->pool, link);
 
-    shuffle_streams_laminar_sent(
+    shuffle_streams_on_laminar_sent(
             &n->streams, n->now_ms, action->client, is_written ? 0 : ERR_FULL, "");
 }
 
@@ -272,11 +272,11 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
             .number = action->count};
     char why[SHUFFLE_WAIT_BYTES];
 
-    commit_want_name(&n->commit, n->now_ms, &wanted, why);
-    shuffle_streams_name_waits(&n->streams, n->now_ms, action->count, why);
+    commit_request_source_name(&n->commit, n->now_ms, &wanted, why);
+    shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->count, why);
 }
 
-void node_streams_action(struct node *n, const struct shuffle_streams_action *action)
+void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)
 {
     struct bytes none = bytes_of(NULL, 0);
 
@@ -335,10 +335,10 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
-        commit_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum, &n->streams.commit->names);
+        commit_on_cut_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum, &n->streams.commit->names);
         break;
     case SHUFFLE_STREAMS_COMMIT_FAILED:
-        commit_not_written(&n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);
+        commit_on_cut_failed(&n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);
         break;
     case SHUFFLE_STREAMS_COMMIT_BLOCKED:
         commit_report_blocked(&n->commit, n->now_ms, &n->streams.commit->blocked);
@@ -355,7 +355,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
     case SHUFFLE_STREAMS_CUT:
         checkpoint_report_cut(&n->checkpoint, node_now_us(n), action->barrier.cut_id, action->event,
                 action->peer, (const char *)action->text.data,
-                shuffle_streams_parked_bytes(&n->streams));
+                shuffle_streams_count_parked_bytes(&n->streams));
         break;
     }
 }
@@ -367,6 +367,6 @@ bool node_publish_changed_sinks(struct node *n)
     }
     n->sinks_changed = false;
     node_publish_sinks(n);
-    node_publish_commits(n);
+    node_publish_committing_sinks(n);
     return true;
 }

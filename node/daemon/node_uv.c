@@ -324,7 +324,7 @@ void process_on_stored(void *owner, enum store_writer_kind kind, const char *why
         node_reservation_stored(&p->node, uv_now(&p->loop), why);
         break;
     case STORE_WRITER_COMMITS:
-        node_commits_stored(&p->node, uv_now(&p->loop), why);
+        node_on_commits_stored(&p->node, uv_now(&p->loop), why);
         break;
     case STORE_WRITER_VALUES:
         node_values_stored(&p->node, uv_now(&p->loop), why);

@@ -94,7 +94,7 @@ void world_check_node(struct world *w, struct world_node *n)
     check_bound(w, n, "bytes of keys of other nodes", g->remote_budget.used_bytes,
             g->options.remote_max_bytes);
     check_bound(w, n, "members", g->members.count, g->options.members_max + 1);
-    check_bound(w, n, "bytes of buffered records", shuffle_streams_parked_bytes(st),
+    check_bound(w, n, "bytes of buffered records", shuffle_streams_count_parked_bytes(st),
             (uint64_t)st->instreams_count * st->options.window_bytes);
     if (w->has_forger) {
         return;

@@ -326,7 +326,7 @@ static void on_written(struct world *w, const struct world_event *event)
     static void (*const report_stored[])(struct node *, uint64_t, const char *) = {
             [NODE_STORE_DECISION] = node_decision_stored,
             [NODE_STORE_RESERVATION] = node_reservation_stored,
-            [NODE_STORE_COMMITS] = node_commits_stored,
+            [NODE_STORE_COMMITS] = node_on_commits_stored,
             [NODE_STORE_VALUES] = node_values_stored};
     struct world_node *n = w->nodes[event->node];
     struct world_write write = event->write;

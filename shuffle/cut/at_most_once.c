@@ -33,7 +33,7 @@ static bool needs_mark(const struct shuffle_outstream *out)
 static struct shuffle_wire_mark stream_mark(
         const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
-    return shuffle_cut_mark(cut(st), out->records_before_cut);
+    return shuffle_cut_make_mark(cut(st), out->records_before_cut);
 }
 
 /* Checkpoints detect missing marks with barriers, so there is nothing to count. */
@@ -104,7 +104,7 @@ static bool defers_open(
 /* Once our part is written, the source's node may already know that the stage has moved. */
 static bool defers_new_stream(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    return cut(st)->phase == SHUFFLE_PHASE_WRITTEN && shuffle_cut_moves(cut(st), stage);
+    return cut(st)->phase == SHUFFLE_PHASE_WRITTEN && shuffle_cut_moves_stage(cut(st), stage);
 }
 
 static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -122,7 +122,7 @@ static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *
 static void source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->state != SHUFFLE_IN_LOST) {
-        shuffle_barriers_stream_lost(st, in);
+        shuffle_barriers_on_stream_lost(st, in);
     }
 }
 
@@ -156,20 +156,20 @@ const struct shuffle_mode shuffle_at_most_once = {
         .mark_sink = shuffle_cut_mark_sink,
         .before_sink_mark = before_sink_mark,
         .sink_echoed = sink_echoed,
-        .stream_opened = shuffle_cut_stream_opened,
+        .stream_opened = shuffle_cut_on_stream_opened,
         .source_established = source_established,
         .done_received = done_received,
         .sink_lost = sink_lost,
-        .source_failed = shuffle_barriers_source_failed,
+        .source_failed = shuffle_barriers_on_source_failed,
         .laminar_source_lost = laminar_source_lost,
         .defers_open = defers_open,
         .defers_new_stream = defers_new_stream,
         .admit = admit,
-        .stream_added = shuffle_barriers_stream_begins,
-        .first_records = shuffle_barriers_first_records,
+        .stream_added = shuffle_barriers_on_new_stream,
+        .first_records = shuffle_barriers_on_first_records,
         .stream_drained = stream_drained,
         .source_lost = source_lost,
         .is_loss_settled = is_loss_settled,
         .worker_lost = worker_lost,
-        .sink_left = shuffle_barriers_sink_left,
+        .sink_left = shuffle_barriers_on_sink_left,
 };

@@ -43,7 +43,7 @@ void shuffle_barriers_close(struct shuffle_barriers *b)
     *b = (struct shuffle_barriers){0};
 }
 
-struct shuffle_barriers_peer *shuffle_barriers_peer(const struct shuffle_streams *st, uint64_t node)
+struct shuffle_barriers_find_peer *shuffle_barriers_find_peer(const struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_barriers *b = st->barriers;
     size_t at = sort_position(&node, b->peers, b->peers_count, sizeof(*b->peers), sort_compare_id);
@@ -53,7 +53,7 @@ struct shuffle_barriers_peer *shuffle_barriers_peer(const struct shuffle_streams
 
 bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)
 {
-    return node == st->options.id || shuffle_barriers_peer(st, node) != NULL;
+    return node == st->options.id || shuffle_barriers_find_peer(st, node) != NULL;
 }
 
 /* ---- events and failures ---- */
@@ -86,7 +86,7 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char
     emit(st, SHUFFLE_CUT_FAILED, peer, text);
 }
 
-void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
+void shuffle_barriers_on_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
         const struct shuffle_outstream *culprit, const char *why)
 {
     if (!shuffle_source_is_established(source)) {
@@ -223,8 +223,8 @@ static void find_blocked(struct shuffle_streams *st)
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
-            struct shuffle_barriers_peer *peer =
-                    shuffle_barriers_peer(st, s->streams[i]->sink.node);
+            struct shuffle_barriers_find_peer *peer =
+                    shuffle_barriers_find_peer(st, s->streams[i]->sink.node);
 
             if (peer != NULL && shuffle_outstream_owes_mark(s->streams[i])) {
                 peer->is_blocked = true;
@@ -234,7 +234,7 @@ static void find_blocked(struct shuffle_streams *st)
 }
 
 /* Sends our Barrier to the peer. LaminarDB peers know the cut by a different number. */
-static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
+static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_find_peer *peer)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
@@ -260,7 +260,7 @@ static void send_barriers(struct shuffle_streams *st)
     find_blocked(st);
     b->has_due = false;
     for (size_t i = 0; i < b->peers_count; i++) {
-        struct shuffle_barriers_peer *peer = &b->peers[i];
+        struct shuffle_barriers_find_peer *peer = &b->peers[i];
 
         if (peer->is_due && !peer->is_blocked) {
             peer->is_due = false;
@@ -282,7 +282,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->cut.cut_id = order->cut_id;
     b->cut.announced = order->announced;
     b->cut.epoch = order->epoch;
-    shuffle_waits_set_names(&b->cut.moved_stages, order->rotate, order->rotate_count);
+    shuffle_waits_set_stages(&b->cut.moved_stages, order->rotate, order->rotate_count);
     b->is_marked = false;
     b->has_due = true;
     b->has_failed_source = false;
@@ -291,7 +291,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->peers = xrealloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers));
     for (size_t i = 0; i < order->members_count; i++) {
         assert(i == 0 || order->members[i - 1].id < order->members[i].id);
-        b->peers[i] = (struct shuffle_barriers_peer){.id = order->members[i].id,
+        b->peers[i] = (struct shuffle_barriers_find_peer){.id = order->members[i].id,
                 .speaks_weft = order->members[i].speaks_weft,
                 .is_due = true};
     }
@@ -303,8 +303,8 @@ static void apply_early(struct shuffle_streams *st)
     struct shuffle_barriers *b = st->barriers;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        const struct shuffle_barriers_early *early = &b->early[i];
-        struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, early->node);
+        const struct shuffle_barriers_find_or_add_early *early = &b->early[i];
+        struct shuffle_barriers_find_peer *peer = shuffle_barriers_find_peer(st, early->node);
 
         if (early->cut_id != b->cut.cut_id) {
             continue;
@@ -319,7 +319,7 @@ static void apply_early(struct shuffle_streams *st)
     shuffle_barriers_remove_early(b, b->cut.cut_id);
 }
 
-void shuffle_streams_cut(
+void shuffle_streams_begin_checkpoint_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order)
 {
     struct shuffle_cut *cut = &st->barriers->cut;
@@ -356,7 +356,7 @@ void shuffle_streams_cut(
     }
     if (shuffle_cut_is_running(cut)) {
         shuffle_cut_mark_sources(st, cut);
-        shuffle_laminar_cut_mark(st);
+        shuffle_laminar_mark_sources(st);
         send_barriers(st);
     }
     shuffle_open_accept_resume(st);
@@ -365,32 +365,32 @@ void shuffle_streams_cut(
 
 /* ---- the Barriers of others ---- */
 
-void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    struct shuffle_barriers_peer *listed;
+    struct shuffle_barriers_find_peer *listed;
 
     shuffle_streams_begin(st, now_ms);
     if (!speaks_weft) {
-        shuffle_laminar_barrier(st, link, peer, barrier);
+        shuffle_laminar_on_barrier(st, link, peer, barrier);
         return;
     }
     if (shuffle_cut_is_current(cut, barrier->cut_id)) {
-        listed = shuffle_barriers_peer(st, peer);
+        listed = shuffle_barriers_find_peer(st, peer);
         if (listed != NULL) {
             listed->has_barrier = true;
         }
     } else if (shuffle_cut_find_finished(cut, barrier->cut_id) == NULL) {
-        shuffle_barriers_early(st, barrier->cut_id, peer)->has_barrier = true;
+        shuffle_barriers_find_or_add_early(st, barrier->cut_id, peer)->has_barrier = true;
     }
 }
 
-void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         uint64_t cut_id, int code, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
+    const struct shuffle_barriers_find_peer *listed = shuffle_barriers_find_peer(st, peer);
 
     shuffle_streams_begin(st, now_ms);
     if (code == 0 || listed == NULL ||
@@ -401,17 +401,17 @@ void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, u
     if (shuffle_cut_is_undecided(&st->barriers->cut)) {
         /* The cut is WRITTEN, so it can no longer fail. */
         st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
-        shuffle_barriers_link_down(st, peer);
+        shuffle_barriers_on_link_down(st, peer);
     }
 }
 
 /* The streams repeat their MARKs on the next link, and the Barrier follows them. A source that has
  * failed since the cut was WRITTEN does not repeat its MARKs, so in that case the Barrier must not
  * be repeated either. */
-void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
+void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t peer)
 {
     struct shuffle_barriers *b = st->barriers;
-    struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
+    struct shuffle_barriers_find_peer *listed = shuffle_barriers_find_peer(st, peer);
 
     if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
         listed->is_due = true;
@@ -508,7 +508,7 @@ static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_ou
     shuffle_cut_add_finished(&b->cut, &finished);
 }
 
-void shuffle_streams_outcome(
+void shuffle_streams_apply_checkpoint_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
@@ -528,7 +528,7 @@ void shuffle_streams_outcome(
     for (size_t i = 0; is_committed && i < outcome->places_count; i++) {
         shuffle_rotate_stage(st, &outcome->places[i], is_current);
     }
-    shuffle_rotate_decided(st, outcome, is_current);
+    shuffle_rotate_on_outcome(st, outcome, is_current);
     if (cut->phase == SHUFFLE_PHASE_NONE) {
         release_cut(st);
     }

@@ -189,13 +189,13 @@ static void add_sink(struct description *desc, const struct shuffle_sink *sink)
             count_stream(desc->st, in, &backlog);
         }
         if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-            backlog.bytes += desc->st->laminar->waiting_bytes - shuffle_laminar_parked(desc->st);
+            backlog.bytes += desc->st->laminar->waiting_bytes - shuffle_laminar_count_parked_bytes(desc->st);
         }
     }
     add_backlog(desc, sink->stage->name, &backlog);
 }
 
-void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
+void shuffle_streams_list_cut_blockers(struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     struct description desc = {.st = st, .blockers = blockers};
@@ -218,10 +218,10 @@ void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut
     }
 }
 
-uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st)
+uint64_t shuffle_streams_count_parked_bytes(const struct shuffle_streams *st)
 {
     const struct shuffle_instream *in = NULL;
-    uint64_t bytes = shuffle_laminar_parked(st);
+    uint64_t bytes = shuffle_laminar_count_parked_bytes(st);
 
     while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
         if (in->park_at != UINT64_MAX) {

@@ -57,7 +57,7 @@ void shuffle_barriers_expire(struct shuffle_streams *st)
     shuffle_streams_arm(st, expires_ms(st));
 }
 
-struct shuffle_barriers_early *shuffle_barriers_early(
+struct shuffle_barriers_find_or_add_early *shuffle_barriers_find_or_add_early(
         struct shuffle_streams *st, uint64_t cut_id, uint64_t node)
 {
     struct shuffle_barriers *b = st->barriers;
@@ -74,7 +74,7 @@ struct shuffle_barriers_early *shuffle_barriers_early(
     }
     b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
     b->early[b->early_count++] =
-            (struct shuffle_barriers_early){.cut_id = cut_id, .node = node, .since_ms = st->now_ms};
+            (struct shuffle_barriers_find_or_add_early){.cut_id = cut_id, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, expires_ms(st));
     return &b->early[b->early_count - 1];
 }
@@ -83,12 +83,12 @@ struct shuffle_barriers_early *shuffle_barriers_early(
 static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t peer, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    struct shuffle_barriers_early *early;
+    struct shuffle_barriers_find_or_add_early *early;
 
     if (shuffle_cut_is_current(cut, cut_id)) {
         shuffle_barriers_fail(st, peer, "%s", text);
     } else if (shuffle_cut_find_finished(cut, cut_id) == NULL) {
-        early = shuffle_barriers_early(st, cut_id, peer);
+        early = shuffle_barriers_find_or_add_early(st, cut_id, peer);
         if (early->failure[0] == '\0') { /* the first failure is the cause of later ones */
             (void)snprintf(early->failure, sizeof(early->failure), "%s", text);
         }
@@ -137,7 +137,7 @@ static bool check_mark(struct shuffle_streams *st, struct shuffle_instream *in,
 
 /* A new mark replaces the stream's previous one. If the previous mark still parks records, its cut
  * can no longer complete, and is failed or discarded. */
-void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+void shuffle_barriers_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
@@ -149,7 +149,7 @@ void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream
         return; /* The mark is late or repeated. */
     }
     if (!is_current) {
-        (void)shuffle_barriers_early(st, mark->cut_id, in->source.node);
+        (void)shuffle_barriers_find_or_add_early(st, mark->cut_id, in->source.node);
     }
     if (in->park_at != UINT64_MAX && shuffle_cut_is_current(cut, in->mark.cut_id)) {
         shuffle_barriers_fail(st, in->source.node,
@@ -157,7 +157,7 @@ void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream
     } else if (in->park_at != UINT64_MAX) {
         discard_early_cut(st, in->mark.cut_id);
     }
-    shuffle_cut_park(in, mark);
+    shuffle_cut_park_after_mark(in, mark);
 }
 
 /* True if the stream ended normally, so that its DONE is on the way to the source. */
@@ -172,7 +172,7 @@ static bool is_done(
     return in != NULL && in->state == SHUFFLE_IN_DONE && mark->next <= in->acked_records;
 }
 
-void shuffle_barriers_stray_mark(
+void shuffle_barriers_on_stray_mark(
         struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
@@ -197,32 +197,32 @@ bool shuffle_barriers_on_stream_end(
            reject_mark(st, in, in->mark.cut_id, in->mark.next, next, "were sent in total");
 }
 
-void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     /* The node has aligned without this stream, so all its records are after the cut. */
     if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
-        const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers->cut, 0);
+        const struct shuffle_wire_mark mark = shuffle_cut_make_mark(&st->barriers->cut, 0);
 
-        shuffle_cut_park(in, &mark);
+        shuffle_cut_park_after_mark(in, &mark);
     }
 }
 
 /* A Barrier follows all marks of its node, so a stream that begins after the Barrier is entirely
  * after the cut. It has no mark if that node acknowledged the checkpoint and then stopped waiting
  * for the outcome. */
-void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_barriers_on_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, in->source.node);
-    const struct shuffle_wire_mark mark = shuffle_cut_mark(cut, 0);
+    const struct shuffle_barriers_find_peer *peer = shuffle_barriers_find_peer(st, in->source.node);
+    const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut, 0);
 
     if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.cut_id == 0 && peer != NULL &&
             peer->has_barrier) {
-        shuffle_cut_park(in, &mark);
+        shuffle_cut_park_after_mark(in, &mark);
     }
 }
 
-void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
+void shuffle_barriers_on_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
@@ -235,13 +235,13 @@ void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuff
     }
 }
 
-void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
+void shuffle_barriers_on_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         shuffle_laminar_unpark(st->laminar);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        shuffle_barriers_stream_lost(st, in);
+        shuffle_barriers_on_stream_lost(st, in);
     }
 }

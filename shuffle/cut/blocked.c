@@ -83,7 +83,7 @@ static void block_slow_sink(struct shuffle_streams *st, const struct shuffle_sin
 /* Blocks the sink's stage if the sink is slow, or if one of its streams cannot carry a mark. */
 static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (shuffle_pace_blocks(st, sink)) {
+    if (shuffle_pace_is_blocking(st, sink)) {
         block_slow_sink(st, sink);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
@@ -118,7 +118,7 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
             shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SOURCE_UNMARKED, in->source.node);
             continue;
         }
-        shuffle_pace_late(st, sink);
+        shuffle_pace_on_sink_late(st, sink);
         block_slow_sink(st, sink);
     }
 }
@@ -140,7 +140,7 @@ void shuffle_blocked_rebuild(struct shuffle_streams *st)
     }
 }
 
-bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
+bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st)
 {
     const struct shuffle_waits *blocked = &st->commit->blocked;
 
@@ -162,7 +162,7 @@ static void report_blocked(struct shuffle_streams *st)
 
 /* The list is also rebuilt while a cut is running, because a stream may lose its connection during
  * the cut. */
-void shuffle_blocked_flush(struct shuffle_streams *st)
+void shuffle_blocked_report_if_due(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = st->commit;
     struct shuffle_waits before;

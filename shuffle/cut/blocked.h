@@ -25,7 +25,7 @@ void shuffle_blocked_rebuild(struct shuffle_streams *st);
 void shuffle_blocked_add_late(struct shuffle_streams *st);
 
 /* True if the running cut includes a blocked stage. */
-bool shuffle_blocked_fails_cut(const struct shuffle_streams *st);
+bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st);
 
 /* Rebuilds and reports the list when that is due. Called at the end of each turn. */
-void shuffle_blocked_flush(struct shuffle_streams *st);
+void shuffle_blocked_report_if_due(struct shuffle_streams *st);

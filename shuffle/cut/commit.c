@@ -47,7 +47,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
 
 /* Returns what a mark contributes to the checksum. A stream without records contributes nothing,
  * because one of its ends may not know it yet. */
-static uint64_t mark_hash(
+static uint64_t hash_mark(
         const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
 {
     const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
@@ -90,7 +90,7 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
 }
 
 /* Returns the time after which a sink is late for the running cut. */
-static uint64_t late_ms(const struct shuffle_streams *st)
+static uint64_t sink_deadline_ms(const struct shuffle_streams *st)
 {
     return st->commit->begun_ms + st->commit->sink_timeout_ms;
 }
@@ -113,14 +113,14 @@ static void add_source_marks(struct shuffle_streams *st)
             const struct shuffle_outstream *out = s->streams[i];
 
             if (out->has_cut_mark) {
-                st->commit->stream_checksum += mark_hash(&id, &out->sink, out->records_before_cut);
+                st->commit->stream_checksum += hash_mark(&id, &out->sink, out->records_before_cut);
             }
         }
     }
 }
 
 /* Lists the local sources that hold a name, each with its record count at the cut. */
-static void list_names(struct shuffle_streams *st)
+static void list_named_sources(struct shuffle_streams *st)
 {
     const struct shuffle_cut *cut = &st->commit->cut;
 
@@ -146,7 +146,7 @@ static void set_members(struct shuffle_commit *commit, const uint64_t *members, 
     }
 }
 
-void shuffle_streams_commit_members(
+void shuffle_streams_set_cut_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count)
 {
     shuffle_streams_begin(st, now_ms);
@@ -157,7 +157,7 @@ void shuffle_streams_commit_members(
 
 /* A stage without a placement has no records. Its sinks take no part in the cut, so that they
  * cannot block it: the leader can leave out only as many stages as can have a placement. */
-static void skip_unplaced(struct shuffle_streams *st)
+static void skip_unplaced_stages(struct shuffle_streams *st)
 {
     for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
             sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
@@ -186,7 +186,7 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
             &commit->cut.skipped_stages, order->skipped_stages, order->skipped_stages_count);
     shuffle_waits_set(
             &commit->skipped_by_leader, order->skipped_stages, order->skipped_stages_count);
-    shuffle_waits_set_names(
+    shuffle_waits_set_stages(
             &commit->cut.moved_stages, order->moved_stages, order->moved_stages_count);
     set_members(commit, order->members, order->members_count);
 }
@@ -202,23 +202,23 @@ void shuffle_streams_begin_commit_cut(
         shuffle_named_fail(st);
     }
     copy_order(st, order);
-    skip_unplaced(st);
+    skip_unplaced_stages(st);
     shuffle_blocked_rebuild(st);
-    if (shuffle_blocked_fails_cut(st)) {
+    if (shuffle_blocked_has_stage_in_cut(st)) {
         fail_cut(st);
         return;
     }
     shuffle_cut_mark_sources(st, &st->commit->cut);
     add_source_marks(st);
-    list_names(st);
+    list_named_sources(st);
     shuffle_cut_begin_writing(st, &st->commit->cut);
-    shuffle_streams_arm(st, late_ms(st));
+    shuffle_streams_arm(st, sink_deadline_ms(st));
     shuffle_streams_request_turn(st);
 }
 
 /* ---- at the sinks ---- */
 
-void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+void shuffle_commit_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
     if (shuffle_cut_find_finished(&st->commit->cut, mark->cut_id) != NULL ||
@@ -228,7 +228,7 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
          * cut will fail. */
         return;
     }
-    shuffle_cut_park(in, mark);
+    shuffle_cut_park_after_mark(in, mark);
 }
 
 bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -242,14 +242,14 @@ bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuff
     sink->commit.cut_records = sink->output.delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.cut_id == st->commit->cut.cut_id) {
-            st->commit->stream_checksum -= mark_hash(&in->source, &id, in->mark.next);
+            st->commit->stream_checksum -= hash_mark(&in->source, &id, in->mark.next);
         }
     }
-    shuffle_pace_marked(st, sink);
+    shuffle_pace_on_mark_sent(st, sink);
     return true;
 }
 
-void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
+void shuffle_commit_on_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit->cut)) {
         shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_LOST, st->options.id);
@@ -261,7 +261,7 @@ void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_s
 
 /* Withdraws a stream that was opened after its source's final cut, and will never carry a
  * record. */
-static void withdraw(struct shuffle_streams *st, struct shuffle_outstream *out)
+static void withdraw_unused_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NOT_STARTED, "the source has ended");
     shuffle_outstream_finish(st, out);
@@ -282,7 +282,7 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
         if (out->has_cut_mark && is_committed) {
             shuffle_outstream_committed(st, out, out->records_before_cut);
         } else if (has_source_ended && !out->is_leaving) {
-            withdraw(st, out);
+            withdraw_unused_stream(st, out);
         }
         if (out->is_done && !shuffle_commit_needs_mark(out)) {
             shuffle_outstream_finish(st, out);
@@ -359,7 +359,7 @@ static void start_next_epoch(struct shuffle_streams *st, const struct shuffle_cu
     shuffle_cut_release_sources(st, &st->commit->cut);
 }
 
-void shuffle_streams_commit_outcome(
+void shuffle_streams_apply_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
     shuffle_streams_begin(st, now_ms);
@@ -377,7 +377,7 @@ void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now
     start_next_epoch(st, places, count);
 }
 
-void shuffle_streams_commit_waiting(
+void shuffle_streams_set_waiting_stages(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting)
 {
     st->now_ms = now_ms;
@@ -393,26 +393,26 @@ void shuffle_streams_commit_waiting(
 /* Fails the cut if a stage is blocked or late, so that the next cut can skip that stage. */
 static void wait_for_sinks(struct shuffle_streams *st)
 {
-    bool is_late = st->now_ms >= late_ms(st);
+    bool is_late = st->now_ms >= sink_deadline_ms(st);
 
     if (is_late) {
         shuffle_blocked_add_late(st);
     }
     /* Failing before the timeout helps only if the leader can retry without the blocked stages. */
-    if ((is_late || st->commit->can_skip_stages) && shuffle_blocked_fails_cut(st)) {
+    if ((is_late || st->commit->can_skip_stages) && shuffle_blocked_has_stage_in_cut(st)) {
         fail_cut(st);
     } else {
-        shuffle_streams_arm(st, late_ms(st));
+        shuffle_streams_arm(st, sink_deadline_ms(st));
     }
 }
 
-void shuffle_commit_flush(struct shuffle_streams *st)
+void shuffle_commit_end_turn(struct shuffle_streams *st)
 {
     shuffle_recovery_roll_back_sinks(st);
-    shuffle_pace_flush(st);
-    shuffle_blocked_flush(st);
+    shuffle_pace_end_turn(st);
+    shuffle_blocked_report_if_due(st);
     if (!shuffle_cut_is_running(&st->commit->cut)) {
-        shuffle_demand_request_epoch(st);
+        shuffle_demand_send_due_requests(st);
     } else if (shuffle_cut_is_written(st, &st->commit->cut)) {
         report_cut_written(st);
     } else {

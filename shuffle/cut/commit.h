@@ -103,31 +103,31 @@ void shuffle_streams_begin_commit_cut(
 void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *places, size_t count);
 
 /* Applies the outcome of the current cut, and then installs the new placements. */
-void shuffle_streams_commit_outcome(
+void shuffle_streams_apply_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 
 /* Reports that epochs were decided without this node. Its exactly-once sources fail and its sinks
  * are evicted, except in the `spared` stages, which those epochs did not cut. */
-void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
+void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *spared, size_t spared_count);
 
 /* Reports that another node considers this sink lost. Evicts the sink if it is still attached
  * here. */
-void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink);
 
 /* Drops the placements of all stages that are not listed in `stages`. The sources of a dropped
  * stage fail, and its sinks are evicted and attach again. `why` is the reason that they are
  * given. */
-void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
+void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *stages, size_t count, const char *why);
 
 /* Sets the nodes that take part in the next cut. Ignored while a cut is in progress. */
-void shuffle_streams_commit_members(
+void shuffle_streams_set_cut_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count);
 
 /* Replaces the list of stages that get no epochs at present. Their programs are told the reason. */
-void shuffle_streams_commit_waiting(
+void shuffle_streams_set_waiting_stages(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting);
 
 /* --- for the other files of this folder --- */
@@ -145,14 +145,14 @@ bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outs
 
 /* Drops the undelivered records of a lost source, and schedules the check for sinks that must roll
  * back. */
-void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_commit_on_source_lost(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* True if all delivered records of a lost source are committed. Otherwise the sink must either wait
  * for the next outcome or roll back. */
 bool shuffle_commit_is_source_settled(const struct shuffle_instream *in);
 
 /* Handles the MARK of an epoch from a source. */
-void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+void shuffle_commit_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark);
 
 /* Subtracts the marks of the sink's streams from the checksum, just before the sink is sent its own
@@ -160,8 +160,8 @@ void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *
 bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Fails the running cut if the sink leaves before it has echoed the MARK. */
-void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
+void shuffle_commit_on_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Rolls back sinks, answers a cut that is written or blocked, and requests epochs. Called at the
  * end of each turn. */
-void shuffle_commit_flush(struct shuffle_streams *st);
+void shuffle_commit_end_turn(struct shuffle_streams *st);

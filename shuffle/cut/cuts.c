@@ -48,13 +48,13 @@ bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_st
            shuffle_waits_find(&cut->skipped_stages, bytes_text(stage->name)) == NULL;
 }
 
-bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
+bool shuffle_cut_moves_stage(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
     return cut->phase != SHUFFLE_PHASE_NONE &&
            shuffle_waits_find(&cut->moved_stages, bytes_text(stage->name)) != NULL;
 }
 
-struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next)
+struct shuffle_wire_mark shuffle_cut_make_mark(const struct shuffle_cut *cut, uint64_t next)
 {
     return (struct shuffle_wire_mark){.next = next, .cut_id = cut->cut_id, .epoch = cut->epoch};
 }
@@ -125,7 +125,7 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
 {
     const struct shuffle_cut *cut = source->mode->cut(st);
 
-    if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves(cut, source->stage)) {
+    if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves_stage(cut, source->stage)) {
         shuffle_route_hold(source, offset);
         if (!source->mode->is_placed_by_epochs) {
             shuffle_pending_outcomes_add(&source->cut.held_by, cut->cut_id);
@@ -151,7 +151,7 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
                 source->mode->cut_includes_spill ? shuffle_route_end(source)
                                                  : source->spill.routed_bytes);
         shuffle_notify_mark(st, source->program.client,
-                shuffle_cut_mark(source->mode->cut(st), source->cut.records),
+                shuffle_cut_make_mark(source->mode->cut(st), source->cut.records),
                 &source->cut.outcomes);
     }
 }
@@ -176,7 +176,7 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
     shuffle_streams_request_turn(st);
 }
 
-void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_cut_on_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_cut *cut = out->source->mode->cut(st);
 
@@ -192,7 +192,7 @@ void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_sour
 
     if (shuffle_cut_is_undecided(cut)) {
         shuffle_notify_mark(
-                st, source->program.client, shuffle_cut_mark(cut, 0), &source->cut.outcomes);
+                st, source->program.client, shuffle_cut_make_mark(cut, 0), &source->cut.outcomes);
     }
 }
 
@@ -214,7 +214,7 @@ struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *s
     return in;
 }
 
-void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
+void shuffle_cut_park_after_mark(struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
 {
     in->mark = (struct shuffle_mark){.cut_id = mark->cut_id,
             .epoch = mark->epoch,
@@ -306,7 +306,7 @@ static bool are_delivered(const struct shuffle_streams *st, const struct shuffle
 bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_wire_mark mark =
-            shuffle_cut_mark(sink->mode->cut(st), sink->output.delivered_records);
+            shuffle_cut_make_mark(sink->mode->cut(st), sink->output.delivered_records);
 
     if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
             shuffle_pending_echoes_is_full(&sink->cut.echoes) || !are_delivered(st, sink) ||

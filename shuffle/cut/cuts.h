@@ -68,10 +68,10 @@ bool shuffle_cut_is_undecided(const struct shuffle_cut *cut);
 bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage);
 
 /* True if the cut has begun and gives the stage another placement. */
-bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage *stage);
+bool shuffle_cut_moves_stage(const struct shuffle_cut *cut, const struct shuffle_stage *stage);
 
 /* Returns the cut's mark for a position after `next` records. */
-struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next);
+struct shuffle_wire_mark shuffle_cut_make_mark(const struct shuffle_cut *cut, uint64_t next);
 
 /* Returns the record of a recently finished cut, or NULL. */
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
@@ -90,7 +90,7 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
 
 /* Marks a stream that has just been opened, if a cut is undecided. All its records are after the
  * cut. */
-void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_cut_on_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the client of a source that was just established the MARK of the undecided cut, if any. */
 void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_source *source);
@@ -106,7 +106,7 @@ struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *s
         const struct shuffle_cut *cut, const struct shuffle_instream *after);
 
 /* Sets the stream's mark, replacing any earlier one, and parks the records after it. */
-void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
+void shuffle_cut_park_after_mark(struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
 
 /* Removes the stream's mark, which releases its parked records. */
 void shuffle_cut_remove_mark(struct shuffle_instream *in);

@@ -14,7 +14,7 @@
 #include "shuffle/state/waits.h"
 
 enum {
-    WANT_MIN_MS = 50, /* the delay before an urgent request is first repeated */
+    REPEAT_INTERVAL_MIN_MS = 50, /* the delay before an urgent request is first repeated */
 };
 
 /* How urgently an epoch is needed, in ascending order. */
@@ -42,7 +42,7 @@ static const struct shuffle_outstream *find_lost_stream(const struct shuffle_sou
 }
 
 /* Returns how urgently the source needs an epoch. It needs none while its stage cannot be cut. */
-static enum need need_of_source(
+static enum need find_source_need(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     enum need need = NONE;
@@ -73,7 +73,7 @@ static enum need need_of_source(
 }
 
 /* A sink with an open stream requests nothing, because the source's node does so. */
-static enum need need_of_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static enum need find_sink_need(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_fully_committed(sink) ||
             is_blocked(st, sink->stage)) {
@@ -107,10 +107,10 @@ static enum need find_need(struct shuffle_streams *st)
     for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         if (p->source != NULL) {
             need = more_urgent(
-                    need, demote_if_skipped(st, p->source->stage, need_of_source(st, p->source)));
+                    need, demote_if_skipped(st, p->source->stage, find_source_need(st, p->source)));
         } else if (p->sink->mode->is_exactly_once) {
             need = more_urgent(
-                    need, demote_if_skipped(st, p->sink->stage, need_of_sink(st, p->sink)));
+                    need, demote_if_skipped(st, p->sink->stage, find_sink_need(st, p->sink)));
         }
     }
     return need;
@@ -142,7 +142,7 @@ static bool has_lost_sink(struct shuffle_streams *st)
 
 /* Reports a loss at once, and then every second. This has a timer of its own, because a stage may
  * lack its sinks for hours, and must not affect when the others get their epochs. */
-static void report_lost(struct shuffle_streams *st)
+static void report_lost_sinks(struct shuffle_streams *st)
 {
     if (!has_lost_sink(st)) {
         return;
@@ -163,7 +163,7 @@ static void report_lost(struct shuffle_streams *st)
 }
 
 /* Requests an epoch if one is needed and the interval since the previous request has passed. */
-static void ask_for_epoch(struct shuffle_streams *st)
+static void request_epoch_if_due(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = st->commit;
     enum need need = find_need(st);
@@ -177,15 +177,15 @@ static void ask_for_epoch(struct shuffle_streams *st)
         return;
     }
     commit->wanted_ms = st->now_ms;
-    commit->repeat_ms = commit->repeat_ms == 0                  ? WANT_MIN_MS
+    commit->repeat_ms = commit->repeat_ms == 0                  ? REPEAT_INTERVAL_MIN_MS
                         : commit->repeat_ms < SHUFFLE_COMMIT_MS ? 2 * commit->repeat_ms
                                                                 : SHUFFLE_COMMIT_MS;
     shuffle_actions_push(&st->actions, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_WANTED}, bytes_of(NULL, 0));
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
 
-void shuffle_demand_request_epoch(struct shuffle_streams *st)
+void shuffle_demand_send_due_requests(struct shuffle_streams *st)
 {
-    report_lost(st);
-    ask_for_epoch(st);
+    report_lost_sinks(st);
+    request_epoch_if_due(st);
 }

@@ -11,4 +11,4 @@
 #include "shuffle/flow/context.h"
 
 /* Sends the requests that are due. Called at the end of each turn in which no cut is running. */
-void shuffle_demand_request_epoch(struct shuffle_streams *st);
+void shuffle_demand_send_due_requests(struct shuffle_streams *st);

@@ -38,7 +38,7 @@ static struct shuffle_wire_mark stream_mark(
 {
     const struct shuffle_source *source = out->source;
     bool is_end = source->cut.is_final && source->input.state != SHUFFLE_INPUT_ABANDONED;
-    struct shuffle_wire_mark mark = shuffle_cut_mark(cut(st), out->records_before_cut);
+    struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut(st), out->records_before_cut);
 
     mark.flags = SHUFFLE_FLAG_COMMIT | (is_end ? SHUFFLE_FLAG_DRAIN : 0);
     return mark;
@@ -51,10 +51,10 @@ static bool sink_echoed(
         return false;
     }
     if (shuffle_cut_on_echo(st, sink, mark)) {
-        shuffle_pace_echoed(st, sink);
+        shuffle_pace_on_cut_echo(st, sink);
     }
     if (shuffle_own_mark_on_echo(st, sink, mark)) {
-        shuffle_pace_written(st, sink);
+        shuffle_pace_on_own_mark_echo(st, sink);
     }
     return true;
 }
@@ -121,7 +121,7 @@ static bool defers_new_stream(const struct shuffle_streams *st, const struct shu
 static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_open *open)
 {
-    bool is_moving = shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves(cut(st), sink->stage);
+    bool is_moving = shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves_stage(cut(st), sink->stage);
 
     return sink->placement.id != open->placement_id || is_moving ? SHUFFLE_OPENED_FULL
                                                                  : SHUFFLE_OPENED_OK;
@@ -174,7 +174,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .mark_sink = shuffle_cut_mark_sink,
         .before_sink_mark = shuffle_commit_subtract_sink_marks,
         .sink_echoed = sink_echoed,
-        .stream_opened = shuffle_cut_stream_opened,
+        .stream_opened = shuffle_cut_on_stream_opened,
         .source_established = shuffle_cut_hold_new_source,
         .done_received = done_received,
         .sink_lost = shuffle_commit_on_sink_lost,
@@ -187,8 +187,8 @@ const struct shuffle_mode shuffle_exactly_once = {
         .stream_added = ignore_stream,
         .first_records = ignore_stream,
         .stream_drained = stream_drained,
-        .source_lost = shuffle_commit_source_lost,
+        .source_lost = shuffle_commit_on_source_lost,
         .is_loss_settled = shuffle_commit_is_source_settled,
         .worker_lost = worker_lost,
-        .sink_left = shuffle_commit_sink_left,
+        .sink_left = shuffle_commit_on_sink_left,
 };

@@ -56,7 +56,7 @@ static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct
 
 /* If the link holds records after the announced cut's barrier, its entry stays until the node is
  * aligned. */
-void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
+void shuffle_laminar_on_link_down(struct shuffle_streams *st, uint32_t link)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_laminar *laminar = st->laminar;
@@ -95,7 +95,7 @@ static bool is_finished(
     return false;
 }
 
-void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
@@ -158,7 +158,7 @@ void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool ot
     laminar->links_count = kept;
 }
 
-void shuffle_laminar_cut_mark(struct shuffle_streams *st)
+void shuffle_laminar_mark_sources(struct shuffle_streams *st)
 {
     struct shuffle_laminar *laminar = st->laminar;
 
@@ -166,7 +166,7 @@ void shuffle_laminar_cut_mark(struct shuffle_streams *st)
         struct shuffle_laminar_source *source = &laminar->sources[i];
 
         shuffle_notify_mark(st, source->client,
-                shuffle_cut_mark(&st->barriers->cut, source->sent_records), &source->outcomes);
+                shuffle_cut_make_mark(&st->barriers->cut, source->sent_records), &source->outcomes);
     }
 }
 
@@ -178,7 +178,7 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
 
     for (; i < laminar->links_count; i++) {
         const struct shuffle_laminar_link *link = &laminar->links[i];
-        const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, link->peer);
+        const struct shuffle_barriers_find_peer *peer = shuffle_barriers_find_peer(st, link->peer);
 
         if (peer != NULL && !peer->speaks_weft && link->has_data &&
                 !has_barrier_of(link, &st->barriers->cut)) {
@@ -193,7 +193,7 @@ void shuffle_laminar_unpark(struct shuffle_laminar *laminar)
     block_list_move(&laminar->waiting, &laminar->after_cut);
 }
 
-uint64_t shuffle_laminar_parked(const struct shuffle_streams *st)
+uint64_t shuffle_laminar_count_parked_bytes(const struct shuffle_streams *st)
 {
     return st->laminar->held_bytes + bytes_in(&st->laminar->after_cut);
 }

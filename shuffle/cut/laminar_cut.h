@@ -16,14 +16,14 @@
 #include "shuffle/endpoint/laminar.h"
 
 /* Handles a Barrier from a LaminarDB peer, and holds its link unless the Barrier is late. */
-void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_barrier *barrier);
 
 /* Handles the end of an incoming link. */
-void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link);
+void shuffle_laminar_on_link_down(struct shuffle_streams *st, uint32_t link);
 
 /* Sends the sources the announced cut's MARK. */
-void shuffle_laminar_cut_mark(struct shuffle_streams *st);
+void shuffle_laminar_mark_sources(struct shuffle_streams *st);
 
 /* Resumes reading held links, and queues their records. `announced` selects the links that are held
  * for the announced cut, and `others` selects the rest. */
@@ -42,4 +42,4 @@ void shuffle_laminar_unpark(struct shuffle_laminar *laminar);
 void shuffle_laminar_expire(struct shuffle_streams *st);
 
 /* Returns the bytes of the records that wait after a cut. */
-uint64_t shuffle_laminar_parked(const struct shuffle_streams *st);
+uint64_t shuffle_laminar_count_parked_bytes(const struct shuffle_streams *st);

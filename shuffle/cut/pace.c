@@ -48,9 +48,9 @@ static bool is_empty(const struct shuffle_sink *sink)
            sink->cut.echoes.count == 0;
 }
 
-void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    shuffle_pace_echoed(st, sink);
+    shuffle_pace_on_cut_echo(st, sink);
     if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
         sink->pace.since_ms = st->commit->begun_ms;
@@ -58,7 +58,7 @@ void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     switch (sink->pace.state) {
     case SHUFFLE_SINK_PROMPT:
@@ -74,7 +74,7 @@ bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_
     return true;
 }
 
-void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->pace.state == SHUFFLE_SINK_READY) {
         sink->pace.pause_cut = st->commit->cut.cut_id;
@@ -84,7 +84,7 @@ void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* A sink that was slow although it had nothing to write will be slow every time, so its next cut is
  * postponed. */
-void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t took_ms = st->now_ms - st->commit->begun_ms;
 
@@ -94,7 +94,7 @@ void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
         return;
@@ -121,7 +121,7 @@ static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 
     if (st->now_ms < sink->pace.since_ms + for_ms) {
         shuffle_streams_arm(st, sink->pace.since_ms + for_ms);
-    } else if (!shuffle_pace_blocks(st, sink)) {
+    } else if (!shuffle_pace_is_blocking(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
@@ -152,7 +152,7 @@ static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink
     }
 }
 
-void shuffle_pace_flush(struct shuffle_streams *st)
+void shuffle_pace_end_turn(struct shuffle_streams *st)
 {
     struct shuffle_program *next;
 

@@ -19,20 +19,20 @@
 #include "shuffle/flow/context.h"
 
 /* Called when the sink has not written its part of the running cut in time. */
-void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True if a cut would have to wait for the sink. */
-bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink);
+bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Called when the client is sent the MARK of a cut. */
-void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when the client has echoed the MARK of the running cut. */
-void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when the client has echoed the node's own mark. */
-void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Advances the states that end after a time, and evicts sinks that are stuck. Called at the end of
  * each turn. */
-void shuffle_pace_flush(struct shuffle_streams *st);
+void shuffle_pace_end_turn(struct shuffle_streams *st);

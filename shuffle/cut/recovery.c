@@ -36,7 +36,7 @@ static bool is_in_checksum(const struct shuffle_streams *st, const struct shuffl
            in->delivered_records >= in->mark.next;
 }
 
-void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_commit_on_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (!is_in_checksum(st, in)) {
         shuffle_cut_remove_mark(in);
@@ -102,7 +102,7 @@ bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outs
     return true;
 }
 
-void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink)
 {
     if (sink->node == st->options.id && shuffle_places_has_sink(st, stage, sink)) {
@@ -179,7 +179,7 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     bool is_placed = shuffle_sink_is_in(st, sink, sinks);
 
     if (is_placed) {
-        shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+        shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
                shuffle_sink_is_fully_committed(sink)) {
@@ -222,7 +222,7 @@ static bool is_listed(struct bytes stage, const struct shuffle_wait *stages, siz
     return false;
 }
 
-void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
+void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *spared, size_t spared_count)
 {
     struct shuffle_source *next_source;
@@ -273,7 +273,7 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
     }
 }
 
-void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
+void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *stages, size_t count, const char *why)
 {
     struct shuffle_place **at = &st->places;

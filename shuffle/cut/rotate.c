@@ -80,7 +80,7 @@ void shuffle_rotate_stage(
     }
 }
 
-void shuffle_rotate_decided(
+void shuffle_rotate_on_outcome(
         struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time)
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
@@ -112,7 +112,7 @@ struct search {
     struct bytes *stages;
     size_t count;
     size_t max;
-    uint64_t due; /* see shuffle_rotate_stale_stages */
+    uint64_t due; /* see shuffle_rotate_find_stale_stages */
     /* A cache of placements that were found to be current. Nodes with sources of one stage usually
      * publish the same placement, and checking one requires a pass over all members. */
     struct shuffle_member_placement current[CURRENT_MAX];
@@ -180,7 +180,7 @@ static void check_placement(
     }
 }
 
-size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
+size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
         const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due)
 {
     struct search s = {.st = st, .excluded = excluded, .stages = stages, .max = max};

@@ -24,7 +24,7 @@ struct shuffle_streams;
  * the stages that have sinks without a share of the keys, or to 0 if there are none. A stage with a
  * sink on a dead node is left out of that hash, because its sources may reach the node again, and a
  * checkpoint without the node would fail them. */
-size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
+size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
         const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due);
 
 /* Applies the stage's new placement. `is_in_time` is true if the local sources are being held for
@@ -35,5 +35,5 @@ void shuffle_rotate_stage(
 /* Called for every outcome, after its placements were applied. If a commit becomes known late and
  * without its placements, the sources that it had held fail, because their stages may have
  * moved. */
-void shuffle_rotate_decided(
+void shuffle_rotate_on_outcome(
         struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time);

@@ -151,7 +151,7 @@ static struct block *body_block(struct shuffle_streams *st, struct bytes body, s
     return copy;
 }
 
-bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
 {
     struct shuffle_laminar *laminar = st->laminar;
@@ -375,7 +375,7 @@ void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
     }
 }
 
-void shuffle_streams_laminar_sent(
+void shuffle_streams_on_laminar_sent(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text)
 {
     struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);

@@ -136,15 +136,15 @@ struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *laminar);
 /* Queues VnodeData from a LaminarDB peer. If `own` is not NULL, it is the block that contains the
  * data, and is taken over; otherwise the data is copied. Returns false if there is no memory for
  * the copy, in which case the connection must be closed. */
-bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own);
 
 /* Reports the result of the client's LAMINAR or LAMINAR_FLUSH: 0, or an error code with a text.
  * After ERR_FULL, the action is repeated in a later turn. */
-void shuffle_streams_laminar_sent(
+void shuffle_streams_on_laminar_sent(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text);
 
 /* Reports that a client has begun a DATA frame that is too long. Returns true if it is a source of
  * `laminar`, which is then failed with that reason. Otherwise the caller must close its socket and
- * call `shuffle_streams_client_gone`. */
+ * call `shuffle_streams_on_client_closed`. */
 bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);

@@ -174,7 +174,7 @@ static void end_streams(struct shuffle_streams *st, const struct shuffle_name *f
     }
 }
 
-void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
+void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_name *name, const struct shuffle_name *former)
 {
     struct shuffle_source *next;
@@ -210,11 +210,11 @@ void shuffle_streams_name_removed(
         shuffle_sink_forget_named(sink, name->ended);
     }
     if (name->node != 0) {
-        shuffle_streams_named(st, now_ms, &released, name);
+        shuffle_streams_on_name_granted(st, now_ms, &released, name);
     }
 }
 
-void shuffle_streams_name_waits(
+void shuffle_streams_set_name_wait_reason(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text)
 {
     st->now_ms = now_ms;

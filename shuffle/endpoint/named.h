@@ -1,6 +1,6 @@
 /* Named sources resume after the records that have been committed under their name.
  *
- *   WAITING ──NAME_WANTED──► all nodes agree ──shuffle_streams_named──► OPENING
+ *   WAITING ──NAME_WANTED──► all nodes agree ──shuffle_streams_on_name_granted──► OPENING
  *
  * A name belongs to one source at a time. The nodes agree on its holder, and on its record count
  * and position at each cut (node/commit/names.c). A program that starts again, on any node,
@@ -36,7 +36,7 @@ void shuffle_named_fail(struct shuffle_streams *st);
 /* --- for the node --- */
 
 /* Reports that the name now belongs to the source in `name`. `former` is its previous entry. */
-void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
+void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_name *name, const struct shuffle_name *former);
 
 /* Reports that a name has been removed from the table. `name` is its last entry. */
@@ -44,5 +44,5 @@ void shuffle_streams_name_removed(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
 
 /* Reports why the source with that number has not been granted its name yet. */
-void shuffle_streams_name_waits(
+void shuffle_streams_set_name_wait_reason(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text);

@@ -71,7 +71,7 @@ void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
     if (!shuffle_sink_is_run_over(sink)) {
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_GATHERING;
-        shuffle_sink_unplace(sink);
+        shuffle_sink_clear_placement(sink);
     }
 }
 
@@ -242,7 +242,7 @@ bool shuffle_sink_done(
     if (sink->state != SHUFFLE_SINK_END_SENT || done->taken != sink->output.delivered_records) {
         return false;
     }
-    (void)shuffle_sink_acked(st, sink, done->taken);
+    (void)shuffle_sink_on_ack(st, sink, done->taken);
     end_streams(st, sink, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     shuffle_notify_close(st, sink->program.client);
     detach_sink(st, sink);

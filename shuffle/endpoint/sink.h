@@ -24,7 +24,7 @@ void shuffle_sink_attach(
  * false if the frame violates the protocol. */
 bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_grant *grant);
-bool shuffle_sink_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
+bool shuffle_sink_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
 bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_done *done);
@@ -38,7 +38,7 @@ void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
 void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Puts a copy of the placement into force. */
-void shuffle_sink_place(
+void shuffle_sink_set_placement(
         struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id);
 
 /* Evicts and frees an exactly-once sink. Its sources resend its uncommitted records, and its
@@ -64,7 +64,7 @@ void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* Notes that the client has written `records` records in total. Returns false if that is more than
  * it was sent. */
-bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records);
+bool shuffle_sink_on_ack(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records);
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
 
@@ -131,7 +131,7 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
 
 /* Forgets which sinks the placement had, so that a later placement without this sink does not end
  * its run. */
-void shuffle_sink_unplace(struct shuffle_sink *sink);
+void shuffle_sink_clear_placement(struct shuffle_sink *sink);
 
 /* Notes that the placement no longer includes the sink. Its run ends with its last stream. */
 void shuffle_sink_retire(struct shuffle_sink *sink);

@@ -171,7 +171,7 @@ void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* ---- acks ---- */
 
-bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records)
+bool shuffle_sink_on_ack(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records)
 {
     uint64_t more = records - sink->output.acked_records;
 
@@ -194,13 +194,13 @@ bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
         sink->output.credit_limit = grant->limit;
     }
     sink->output.record_max = grant->record_max;
-    return shuffle_sink_acked(st, sink, grant->taken);
+    return shuffle_sink_on_ack(st, sink, grant->taken);
 }
 
-bool shuffle_sink_echoed(
+bool shuffle_sink_on_echo(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    return sink->mode->sink_echoed(st, sink, mark) && shuffle_sink_acked(st, sink, mark->next);
+    return sink->mode->sink_echoed(st, sink, mark) && shuffle_sink_on_ack(st, sink, mark->next);
 }
 
 void shuffle_sink_set_limits(struct shuffle_sink *sink, uint64_t credit_limit, uint32_t record_max)

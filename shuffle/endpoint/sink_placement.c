@@ -24,7 +24,7 @@ static const struct shuffle_instream *find_live_stream(const struct shuffle_sink
     return in;
 }
 
-void shuffle_sink_place(
+void shuffle_sink_set_placement(
         struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
 {
     uint8_t *packed = xmalloc(sinks->packed.size);
@@ -79,7 +79,7 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
     if (open->sinks.epoch < sink->placement.adopted_epoch) {
         return false; /* OPENs with the adopted placement will follow */
     }
-    shuffle_sink_place(sink, &open->sinks, open->placement_id);
+    shuffle_sink_set_placement(sink, &open->sinks, open->placement_id);
     return true;
 }
 
@@ -112,7 +112,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (contains_former_sink(st, sink, sinks)) {
         return;
     }
-    shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+    shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
     sink->placement.is_removed = was_in && !is_in;
     sink->placement.adopted_epoch = is_in ? sinks->epoch : 0;
     st->must_recheck = true;
@@ -139,7 +139,7 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
     return latest.epoch >= sink->placement.adopted_epoch && !shuffle_sink_is_in(st, sink, &latest);
 }
 
-void shuffle_sink_unplace(struct shuffle_sink *sink)
+void shuffle_sink_clear_placement(struct shuffle_sink *sink)
 {
     sink->placement.adopted_epoch = 0;
     sink->placement.packed_bytes = 0;

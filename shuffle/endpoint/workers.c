@@ -383,7 +383,7 @@ static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink
     while (is_mark_echoed_by_all(sink)) {
         const struct shuffle_wire_mark first = sink->cut.echoes.marks[0];
 
-        (void)shuffle_sink_echoed(st, sink, &first);
+        (void)shuffle_sink_on_echo(st, sink, &first);
     }
 }
 

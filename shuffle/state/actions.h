@@ -10,8 +10,8 @@
 
 /* The comment on each type says what the node must do, and names the fields that are set. */
 enum shuffle_streams_action_type {
-    /* Connect to `peer`, and report the result with shuffle_streams_link_up or
-     * shuffle_streams_unreachable. */
+    /* Connect to `peer`, and report the result with shuffle_streams_on_link_up or
+     * shuffle_streams_on_unreachable. */
     SHUFFLE_STREAMS_WANT,
     SHUFFLE_STREAMS_FRAME, /* Send a frame with `tag` and `payload` on `link`. */
     SHUFFLE_STREAMS_BLOCK, /* Send `block`, which holds one whole frame, on `link`. */
@@ -30,7 +30,7 @@ enum shuffle_streams_action_type {
      * `has_placement` is false. */
     SHUFFLE_STREAMS_PUBLISH_PLACE,
     /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
-     * shuffle_streams_placed. */
+     * shuffle_streams_on_placement_chosen. */
     SHUFFLE_STREAMS_PLACE,
     /* Offer `block`, a record of `client`, to the connection pool as VnodeData for `peer` and
      * `vnode`. The block is left unchanged unless the pool accepts it. */
@@ -48,7 +48,7 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_COMMIT_WANTED, /* Ask the leader for an epoch. */
     SHUFFLE_STREAMS_SINK_LOST, /* Tell the leader that `stage` has lost the sink in `sinks`. */
     /* Request `name` in `stage` for the source whose number is `count`, and answer with
-     * shuffle_streams_named or shuffle_streams_name_waits. */
+     * shuffle_streams_on_name_granted or shuffle_streams_set_name_wait_reason. */
     SHUFFLE_STREAMS_NAME_WANTED,
     /* Report the list of blocked stages, which has changed or is due to be repeated. */
     SHUFFLE_STREAMS_COMMIT_BLOCKED,

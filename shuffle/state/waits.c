@@ -100,7 +100,7 @@ void shuffle_waits_set(struct shuffle_waits *waits, const struct shuffle_wait *i
     }
 }
 
-void shuffle_waits_set_names(struct shuffle_waits *waits, const struct bytes *names, size_t count)
+void shuffle_waits_set_stages(struct shuffle_waits *waits, const struct bytes *names, size_t count)
 {
     shuffle_waits_clear(waits);
     for (size_t i = 0; i < count; i++) {

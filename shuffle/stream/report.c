@@ -22,7 +22,7 @@ static int compare_names(const void *a, const void *b)
     return bytes_compare(left->stage, right->stage);
 }
 
-size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
+size_t shuffle_streams_list_sinks(const struct shuffle_streams *st, bool commits,
         struct shuffle_member_sink sinks[], size_t sinks_max)
 {
     size_t count = 0;
@@ -38,7 +38,7 @@ size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
     return count;
 }
 
-struct shuffle_sink_id shuffle_streams_sink(
+struct shuffle_sink_id shuffle_streams_find_sink(
         const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force)
 {
     const struct shuffle_stage *known = shuffle_stage_find(st, stage);
@@ -131,7 +131,7 @@ bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle
     return stage != &st->laminar->stage || add_laminar(st->laminar, info);
 }
 
-struct shuffle_flow shuffle_streams_flow(const struct shuffle_streams *st, uint64_t peer)
+struct shuffle_flow shuffle_streams_count_flow(const struct shuffle_streams *st, uint64_t peer)
 {
     struct shuffle_flow flow = {0};
 

@@ -6,7 +6,7 @@
 /* Lists the running local sinks of one delivery mode, sorted by stage, for `weft:sinks` or
  * `weft:commits`. Returns their number. The names are borrowed until the next call into the
  * streams. */
-size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
+size_t shuffle_streams_list_sinks(const struct shuffle_streams *st, bool commits,
         struct shuffle_member_sink sinks[], size_t sinks_max);
 
 struct shuffle_stage_info {
@@ -38,10 +38,10 @@ struct shuffle_flow {
     uint64_t unacked_records;
 };
 
-struct shuffle_flow shuffle_streams_flow(const struct shuffle_streams *st, uint64_t peer);
+struct shuffle_flow shuffle_streams_count_flow(const struct shuffle_streams *st, uint64_t peer);
 
 /* Returns the id of the stage's local at-most-once sink. Its number is 0 if there is no such sink
  * or it accepts no new streams. Sets `in_force` to the placement in force at the sink, which may be
  * empty. */
-struct shuffle_sink_id shuffle_streams_sink(
+struct shuffle_sink_id shuffle_streams_find_sink(
         const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force);

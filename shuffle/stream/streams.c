@@ -146,12 +146,12 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
     }
     if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0) {
         if (in->sink->mode->is_exactly_once) {
-            shuffle_commit_marked(st, in, mark);
+            shuffle_commit_on_mark(st, in, mark);
         }
         return in->sink->mode->is_exactly_once;
     }
     if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
-        shuffle_barriers_marked(st, in, mark);
+        shuffle_barriers_on_mark(st, in, mark);
         return true;
     }
     if (mark->next < in->received_records || (in->has_end && mark->next != in->total_records)) {
@@ -190,7 +190,7 @@ static bool receive_for_sink(
         return in == NULL || shuffle_instream_need(st, in, &frame.need);
     case SHUFFLE_TAG_MARK:
         if (in == NULL) {
-            shuffle_barriers_stray_mark(st, peer, &frame.mark);
+            shuffle_barriers_on_stray_mark(st, peer, &frame.mark);
         }
         return in == NULL || receive_mark(st, in, &frame.mark);
     case SHUFFLE_TAG_FAIL:
@@ -307,14 +307,14 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
 
 /* ---- after a pause of the process ---- */
 
-void shuffle_streams_fence(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced)
+void shuffle_streams_set_fenced(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced)
 {
     shuffle_streams_begin(st, now_ms);
     st->is_fenced = is_fenced;
     shuffle_streams_request_turn(st);
 }
 
-void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate)
+void shuffle_streams_on_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
@@ -337,7 +337,7 @@ bool shuffle_streams_is_idle(const struct shuffle_streams *st)
     return st->sources == NULL && st->sinks == NULL && st->laminar->sources_count == 0;
 }
 
-void shuffle_streams_generation(struct shuffle_streams *st, uint64_t generation)
+void shuffle_streams_set_generation(struct shuffle_streams *st, uint64_t generation)
 {
     assert(shuffle_streams_is_idle(st));
     st->options.generation = generation;

@@ -83,33 +83,33 @@ void shuffle_streams_close(struct shuffle_streams *st);
 
 /* Continues under a higher generation, and lifts the fence. No client may be attached, because the
  * generation is part of the identity of sources and sinks. */
-void shuffle_streams_generation(struct shuffle_streams *st, uint64_t generation);
+void shuffle_streams_set_generation(struct shuffle_streams *st, uint64_t generation);
 
 /* --- members and links --- */
 
 /* Replaces all facts about another member with a copy. Call it whenever one of them changes. */
-void shuffle_streams_member(
+void shuffle_streams_update_member(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_member *member);
-void shuffle_streams_member_gone(struct shuffle_streams *st, uint64_t now_ms, uint64_t id);
+void shuffle_streams_remove_member(struct shuffle_streams *st, uint64_t now_ms, uint64_t id);
 
 /* Reports when any link last received data from a member. The node calls this at least once a
  * second for members that are not live. Frames that are passed to the streams need not be
  * reported. */
-void shuffle_streams_received_at(struct shuffle_streams *st, uint64_t id, uint64_t received_ms);
+void shuffle_streams_set_last_received(struct shuffle_streams *st, uint64_t id, uint64_t received_ms);
 
 /* Reports a new link to a Weft peer. `outgoing` is true if this node made the connection. */
-void shuffle_streams_link_up(
+void shuffle_streams_on_link_up(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t peer, bool outgoing);
 
 /* Reports that a link of any kind has ended. */
-void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link);
+void shuffle_streams_on_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link);
 
 /* Reports that the node has started to connect to the peer. `to` is its name and address. */
-void shuffle_streams_connecting(
+void shuffle_streams_on_connecting(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to);
 
 /* Reports that an attempt to connect to the peer has failed. `text` is the reason. */
-void shuffle_streams_unreachable(
+void shuffle_streams_on_unreachable(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text);
 
 /* Handles a frame with a tag from 30 to 37 from a Weft peer. Returns false if the frame is
@@ -118,24 +118,24 @@ bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32
         uint64_t peer, uint8_t tag, struct bytes payload);
 
 /* Reports that our link to a LaminarDB peer has ended, or could not be established. */
-void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text);
 
 /* Answers PLACE with one placement for all sources of the stage. If it has no sinks, the sources
  * ask again later. If `sinks` is NULL, they choose a placement themselves. */
-void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_wire_sinks *sinks);
 
 /* --- after a pause of the process --- */
 
 /* Sets or lifts the fence. After a long pause of the process, other nodes may have declared this
  * node dead, so nothing is delivered to its sinks while it is fenced. */
-void shuffle_streams_fence(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced);
+void shuffle_streams_set_fenced(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced);
 
 /* Reports that this node was declared dead, and fails every source and sink with exact record
  * counts. No client may attach afterwards. `fate` completes the sentence "node 7 …", as in "was
  * taken for dead". */
-void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate);
+void shuffle_streams_on_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate);
 
 /* --- local clients; the node numbers them, never 0 --- */
 
@@ -158,13 +158,13 @@ void shuffle_streams_set_ended_sources(
  * which this function takes over. After CLIENT_READ has turned reading off, the rest of the same
  * read (up to SHUFFLE_CLIENT_READ_MAX) is still accepted. Returns false if the frame is malformed
  * or violates the protocol; the caller must then close the socket and call
- * `shuffle_streams_client_gone`. */
+ * `shuffle_streams_on_client_closed`. */
 bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own);
 
 /* Reports that the client's socket has closed. Call it for every client that attached, even after
  * CLIENT_CLOSE. Unknown clients are ignored. */
-void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
+void shuffle_streams_on_client_closed(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
 
 /* --- turns, time, actions --- */
 

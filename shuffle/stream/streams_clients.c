@@ -190,7 +190,7 @@ static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
     case SHUFFLE_TAG_DONE:
         return shuffle_sink_done(st, sink, &frame->done);
     case SHUFFLE_TAG_MARK:
-        return shuffle_sink_echoed(st, sink, &frame->mark);
+        return shuffle_sink_on_echo(st, sink, &frame->mark);
     case SHUFFLE_TAG_FAIL:
         shuffle_sink_abandon(st, sink);
         shuffle_notify_close(st, client);
@@ -235,7 +235,7 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
     return is_ok;
 }
 
-void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
+void shuffle_streams_on_client_closed(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
 {
     struct shuffle_source *source = shuffle_source_find(st, client);
     struct shuffle_sink *sink = shuffle_sink_find(st, client);

@@ -41,7 +41,7 @@ void shuffle_streams_recheck(struct shuffle_streams *st)
     }
 }
 
-void shuffle_streams_member(
+void shuffle_streams_update_member(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_member *member)
 {
     assert(member->id != st->options.id);
@@ -50,14 +50,14 @@ void shuffle_streams_member(
     st->must_recheck = true;
 }
 
-void shuffle_streams_member_gone(struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
+void shuffle_streams_remove_member(struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
 {
     shuffle_streams_begin(st, now_ms);
     shuffle_members_remove(&st->members, id);
     st->must_recheck = true;
 }
 
-void shuffle_streams_received_at(struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
+void shuffle_streams_set_last_received(struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
 {
     struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id);
 
@@ -66,7 +66,7 @@ void shuffle_streams_received_at(struct shuffle_streams *st, uint64_t id, uint64
     }
 }
 
-void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_wire_sinks *sinks)
 {
     const struct shuffle_stage *known = shuffle_stage_find(st, stage);
@@ -110,10 +110,10 @@ static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *e
 
     entry->link = 0;
     streams_down(st, link);
-    shuffle_barriers_link_down(st, peer);
+    shuffle_barriers_on_link_down(st, peer);
 }
 
-void shuffle_streams_link_up(
+void shuffle_streams_on_link_up(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t peer, bool outgoing)
 {
     struct shuffle_member_entry *entry;
@@ -134,7 +134,7 @@ void shuffle_streams_link_up(
     }
 }
 
-void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link)
+void shuffle_streams_on_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link)
 {
     struct shuffle_member_entry *entry = shuffle_members_link_down(&st->members, link);
     struct shuffle_instream *in = NULL;
@@ -142,7 +142,7 @@ void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint
     shuffle_streams_begin(st, now_ms);
     if (entry == NULL) {
         shuffle_open_accept_cancel(st, link, 0);
-        shuffle_laminar_link_down(st, link);
+        shuffle_laminar_on_link_down(st, link);
         while ((in = shuffle_instream_next(st, in)) != NULL) {
             if (in->link == link) {
                 shuffle_instream_link_down(st, in);
@@ -166,7 +166,7 @@ static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint6
     return at < s->placement.sinks_count ? s->streams[at] : NULL;
 }
 
-void shuffle_streams_connecting(
+void shuffle_streams_on_connecting(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to)
 {
     shuffle_streams_begin(st, now_ms);
@@ -179,7 +179,7 @@ void shuffle_streams_connecting(
     }
 }
 
-void shuffle_streams_unreachable(
+void shuffle_streams_on_unreachable(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text)
 {
     shuffle_streams_begin(st, now_ms);
@@ -192,14 +192,14 @@ void shuffle_streams_unreachable(
     }
 }
 
-void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
-    const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
+    const struct shuffle_barriers_find_peer *listed = shuffle_barriers_find_peer(st, peer);
 
     st->now_ms = now_ms;
     shuffle_laminar_peer_lost(st, peer, loss, text);
     if (listed != NULL && !listed->speaks_weft) {
-        shuffle_barriers_link_down(st, peer);
+        shuffle_barriers_on_link_down(st, peer);
     }
 }

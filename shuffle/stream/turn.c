@@ -165,7 +165,7 @@ static void move_records(struct shuffle_streams *st)
 static void report_cuts(struct shuffle_streams *st)
 {
     shuffle_barriers_finish(st);
-    shuffle_commit_flush(st);
+    shuffle_commit_end_turn(st);
 }
 
 void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms)

@@ -63,11 +63,11 @@ static void act_pool(struct node *node, const struct shuffle_pool_action *action
         take_frame(node, action);
         break;
     case SHUFFLE_POOL_UP:
-        shuffle_streams_link_up(
+        shuffle_streams_on_link_up(
                 &node->streams, uv_now(&loop), action->link, action->peer, action->outgoing);
         break;
     case SHUFFLE_POOL_DOWN:
-        shuffle_streams_link_down(&node->streams, uv_now(&loop), action->link);
+        shuffle_streams_on_link_down(&node->streams, uv_now(&loop), action->link);
         node->is_down = true;
         break;
     case SHUFFLE_POOL_CONNECT:
@@ -351,7 +351,7 @@ static void tell_of_sink(struct node *node, uint64_t id, const struct addr *at)
             .sinks_count = 1};
 
     (void)shuffle_pool_peer(&node->pool, now_ms, &peer);
-    shuffle_streams_member(&node->streams, now_ms, &member);
+    shuffle_streams_update_member(&node->streams, now_ms, &member);
 }
 
 /* A DATA frame's payload as a program packs it, and how many records it has. */

@@ -179,9 +179,9 @@ static void attach(struct bench *b)
         shuffle_streams_attach(&b->nodes[i].st, 1, SINK_CLIENT, &sink);
         confirm(b, i);
         drain(b, i);
-        shuffle_streams_member(&b->nodes[SINKS].st, 1, &member);
-        shuffle_streams_link_up(&b->nodes[i].st, 1, (uint32_t)i + 1, SINKS + 1, false);
-        shuffle_streams_link_up(&b->nodes[SINKS].st, 1, (uint32_t)i + 1, i + 1, true);
+        shuffle_streams_update_member(&b->nodes[SINKS].st, 1, &member);
+        shuffle_streams_on_link_up(&b->nodes[i].st, 1, (uint32_t)i + 1, SINKS + 1, false);
+        shuffle_streams_on_link_up(&b->nodes[SINKS].st, 1, (uint32_t)i + 1, i + 1, true);
     }
     shuffle_streams_attach(&b->nodes[SINKS].st, 1, SOURCE_CLIENT, &source);
     turn(b);

@@ -33,7 +33,7 @@ static void drain(struct fixture *f)
     while (shuffle_streams_next(&f->st, &action)) {
         block_free(action.block);
         if (action.type == SHUFFLE_STREAMS_LAMINAR) {
-            shuffle_streams_laminar_sent(&f->st, f->now_ms, action.client, 0, "");
+            shuffle_streams_on_laminar_sent(&f->st, f->now_ms, action.client, 0, "");
         }
     }
     shuffle_streams_check(&f->st);
@@ -50,7 +50,7 @@ static void say_member(struct fixture *f, bool live)
             .sinks = &sink,
             .sinks_count = 1};
 
-    shuffle_streams_member(&f->st, f->now_ms, &member);
+    shuffle_streams_update_member(&f->st, f->now_ms, &member);
 }
 
 static void attach(struct fixture *f, uint32_t client, uint8_t role)
@@ -77,8 +77,8 @@ static void start(struct fixture *f)
     shuffle_streams_init(&f->st, &options, f->now_ms);
     say_member(f, true);
     attach(f, SINK, SHUFFLE_ROLE_SINK);
-    shuffle_streams_link_up(&f->st, f->now_ms, LINK_IN, PEER, false);
-    shuffle_streams_link_up(&f->st, f->now_ms, LINK_OUT, PEER, true);
+    shuffle_streams_on_link_up(&f->st, f->now_ms, LINK_IN, PEER, false);
+    shuffle_streams_on_link_up(&f->st, f->now_ms, LINK_OUT, PEER, true);
     drain(f);
 }
 
@@ -115,8 +115,8 @@ static void from_peer(struct fixture *f, uint32_t link, struct bytes frame)
 
     if (!goes_on) {
         drain(f);
-        shuffle_streams_link_down(&f->st, f->now_ms, link);
-        shuffle_streams_link_up(&f->st, f->now_ms, link, PEER, link == LINK_OUT);
+        shuffle_streams_on_link_down(&f->st, f->now_ms, link);
+        shuffle_streams_on_link_up(&f->st, f->now_ms, link, PEER, link == LINK_OUT);
     }
 }
 
@@ -126,7 +126,7 @@ static void from_program(struct fixture *f, uint32_t client, struct bytes frame)
                                               frame.data[0], bytes_skip(frame, 1), NULL);
 
     if (!goes_on) {
-        shuffle_streams_client_gone(&f->st, f->now_ms, client);
+        shuffle_streams_on_client_closed(&f->st, f->now_ms, client);
     }
 }
 
@@ -145,7 +145,7 @@ static void begin_cut(struct fixture *f, struct bytes bytes)
     order.members_count = how % 3;
     order.rotate_count = how / 3 % 2;
     if (order.cut_id != 0) {
-        shuffle_streams_cut(&f->st, f->now_ms, &order);
+        shuffle_streams_begin_checkpoint_cut(&f->st, f->now_ms, &order);
     }
 }
 
@@ -169,7 +169,7 @@ static void end_cut(struct fixture *f, struct bytes bytes)
     }
     place.sinks = (struct shuffle_wire_sinks){outcome.epoch, writer_bytes(&w)};
     outcome.places_count = w.size > 0;
-    shuffle_streams_outcome(&f->st, f->now_ms, &outcome);
+    shuffle_streams_apply_checkpoint_outcome(&f->st, f->now_ms, &outcome);
 }
 
 static void barrier(struct fixture *f, struct bytes bytes)
@@ -181,12 +181,12 @@ static void barrier(struct fixture *f, struct bytes bytes)
     b.cut_id = reader_u8(&r);
     b.epoch = b.cut_id;
     if (how % 4 == 0) {
-        shuffle_streams_barrier_sent(
+        shuffle_streams_on_barrier_sent(
                 &f->st, f->now_ms, how % 8 == 0 ? PEER : LAMINAR, b.cut_id, -1, "no");
     } else if (how % 4 == 1) {
-        shuffle_streams_barrier(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, false, &b);
+        shuffle_streams_on_barrier(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, false, &b);
     } else {
-        shuffle_streams_barrier(&f->st, f->now_ms, LINK_IN, PEER, true, &b);
+        shuffle_streams_on_barrier(&f->st, f->now_ms, LINK_IN, PEER, true, &b);
     }
 }
 
@@ -194,9 +194,9 @@ static void ask(struct fixture *f)
 {
     struct shuffle_cut_blockers lack;
 
-    shuffle_streams_cut_blockers(&f->st, &lack);
+    shuffle_streams_list_cut_blockers(&f->st, &lack);
     assert(lack.nodes_count == 0 || lack.text[0] != '\0');
-    assert(shuffle_streams_parked_bytes(&f->st) <= f->budget.max_bytes);
+    assert(shuffle_streams_count_parked_bytes(&f->st) <= f->budget.max_bytes);
 }
 
 static void from_laminar(struct fixture *f, struct bytes bytes)
@@ -204,17 +204,17 @@ static void from_laminar(struct fixture *f, struct bytes bytes)
     const struct shuffle_wire_vnode_data data = {1, bytes};
 
     if (bytes.size == 0 ||
-            !shuffle_streams_laminar(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, &data, NULL)) {
-        shuffle_streams_link_down(&f->st, f->now_ms, LINK_LAMINAR);
+            !shuffle_streams_on_laminar_data(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, &data, NULL)) {
+        shuffle_streams_on_link_down(&f->st, f->now_ms, LINK_LAMINAR);
     }
 }
 
 static void sleep_or_die(struct fixture *f, size_t size)
 {
     if (size % 8 == 0) {
-        shuffle_streams_declared_dead(&f->st, f->now_ms, "was taken for dead");
+        shuffle_streams_on_declared_dead(&f->st, f->now_ms, "was taken for dead");
     } else {
-        shuffle_streams_fence(&f->st, f->now_ms, size % 2 == 0);
+        shuffle_streams_set_fenced(&f->st, f->now_ms, size % 2 == 0);
     }
 }
 

@@ -53,7 +53,7 @@ void node_publish_sinks(struct node *n)
 {
     struct shuffle_member_sink sinks[SHUFFLE_STAGES_MAX];
     uint64_t numbers[SHUFFLE_STAGES_MAX];
-    size_t count = shuffle_streams_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
+    size_t count = shuffle_streams_list_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
     checkpoint_set_sinks(&n->checkpoint, sinks, count);
     node_note_placement_changed(n);

@@ -306,7 +306,7 @@ static uint64_t queued_bytes(const struct node *n, const struct shuffle_info *pe
 
 static uint64_t unacked_records(const struct node *n, const struct shuffle_info *peer)
 {
-    return shuffle_streams_flow(&n->streams, peer->id).unacked_records;
+    return shuffle_streams_count_flow(&n->streams, peer->id).unacked_records;
 }
 
 static uint64_t reconnects(const struct node *n, const struct shuffle_info *peer)

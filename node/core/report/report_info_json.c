@@ -92,7 +92,7 @@ static void add_peer(
     json_add_text(object, "state", peer->state);
     json_add_number(object, "queued_bytes", peer->queued_bytes);
     if (peer->outgoing) {
-        flow = shuffle_streams_flow(&n->streams, peer->id);
+        flow = shuffle_streams_count_flow(&n->streams, peer->id);
     }
     json_add_number(object, "records", flow.acked_records);
     json_add_number(object, "unconfirmed_records", flow.unacked_records);

@@ -43,7 +43,7 @@ bool node_continue_forgetting_name(struct node *n, uint32_t client)
     struct shuffle_name name = wanted_by(c);
     struct error err;
 
-    if (commit_forget_name(&n->commit, n->now_ms, &name, c->wait_number, &err) != 0) {
+    if (commit_forget_source_name(&n->commit, n->now_ms, &name, c->wait_number, &err) != 0) {
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
     }
@@ -68,7 +68,7 @@ static void log_removal(
             is_loss ? "; sending its input again would duplicate them" : "");
 }
 
-void node_name_removed(struct node *n, const struct shuffle_name *name, enum commit_removal removal)
+void node_on_source_name_removed(struct node *n, const struct shuffle_name *name, enum commit_removal removal)
 {
     log_removal(n, name, removal);
     shuffle_streams_name_removed(&n->streams, n->now_ms, name);
@@ -92,7 +92,7 @@ void node_update_ended_sources(struct node *n)
     for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
         if (sink->ended.counts_names) {
             shuffle_streams_set_ended_sources(&n->streams, sink->program.client,
-                    commit_names_ended(
+                    commit_count_ended_sources(
                             &n->commit, bytes_text(sink->stage->name), sink->ended.names_since));
         }
     }

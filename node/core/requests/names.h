@@ -11,7 +11,7 @@ void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struc
 bool node_continue_forgetting_name(struct node *n, uint32_t client);
 
 /* Logs the removal, and tells the streams and the waiting clients. */
-void node_name_removed(
+void node_on_source_name_removed(
         struct node *n, const struct shuffle_name *name, enum commit_removal removal);
 
 /* Tells each sink that counts named sources how many of them have ended. */

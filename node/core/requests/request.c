@@ -447,7 +447,7 @@ static void request_outcome(struct node *n, uint32_t client, uint32_t call, cons
     enum shuffle_outcome_code outcome = commit_log_find(&n->commit.log, r->epoch, r->checkpoint);
 
     if (r->epoch > commit_log_head(&n->commit.log)) {
-        commit_want_outcome(&n->commit, n->now_ms, r->epoch);
+        commit_request_outcome(&n->commit, n->now_ms, r->epoch);
     }
     node_answer_report(n, client, call, 0, report_epoch_outcome(n, outcome));
 }

@@ -78,7 +78,7 @@ enum node_action_type {
     NODE_STORE_GENERATION, /* Store `generation` before sending the next datagram. */
     NODE_STORE_DECISION, /* Store `decision`, then call node_decision_stored. */
     NODE_STORE_RESERVATION, /* Store `epoch`, then call node_reservation_stored. */
-    NODE_STORE_COMMITS, /* Store `text`, then call node_commits_stored. */
+    NODE_STORE_COMMITS, /* Store `text`, then call node_on_commits_stored. */
     NODE_STORE_VALUES, /* Store `text`, then call node_values_stored. */
     NODE_STORE_KEYS, /* Store the node's cluster keys, then call node_keys_stored. */
     NODE_READY, /* The node has become active. */

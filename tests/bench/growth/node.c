@@ -170,9 +170,9 @@ void growth_node_meet(struct growth_node *n, uint64_t id, const char *stage)
             .sinks = &sink,
             .sinks_count = stage[0] != '\0'};
 
-    shuffle_streams_member(&n->st, 1, &member);
+    shuffle_streams_update_member(&n->st, 1, &member);
     if (stage[0] != '\0') {
-        shuffle_streams_link_up(&n->st, 1, (uint32_t)id, id, true);
+        shuffle_streams_on_link_up(&n->st, 1, (uint32_t)id, id, true);
     }
 }
 

@@ -61,7 +61,7 @@ static double laminar_ns(size_t bytes)
     growth_node_settle(n);
     start_us = growth_cpu_us();
     for (size_t i = 0; i < times; i++) {
-        bool is_fine = shuffle_streams_laminar(&n->st, 1, PEER, PEER, &data, NULL);
+        bool is_fine = shuffle_streams_on_laminar_data(&n->st, 1, PEER, PEER, &data, NULL);
 
         assert(is_fine);
         (void)is_fine;
@@ -147,9 +147,9 @@ static double resent_us(size_t waiting)
     send(n, waiting);
     assert(n->sent_records == waiting);
     start_us = growth_cpu_us();
-    shuffle_streams_link_down(&n->st, 1, PEER);
+    shuffle_streams_on_link_down(&n->st, 1, PEER);
     growth_node_settle(n);
-    shuffle_streams_link_up(&n->st, 1, PEER, PEER, true);
+    shuffle_streams_on_link_up(&n->st, 1, PEER, PEER, true);
     growth_node_settle(n);
     us = growth_cpu_us() - start_us;
     assert(n->sent_records == 2 * waiting);

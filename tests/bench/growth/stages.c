@@ -55,10 +55,10 @@ static double checkpoint_us(size_t stages)
     double start_us = growth_cpu_us();
     double us;
 
-    shuffle_streams_cut(&n->st, 1, &order);
+    shuffle_streams_begin_checkpoint_cut(&n->st, 1, &order);
     growth_node_settle(n);
     assert(n->is_written);
-    shuffle_streams_outcome(&n->st, 1, &outcome);
+    shuffle_streams_apply_checkpoint_outcome(&n->st, 1, &outcome);
     growth_node_settle(n);
     us = growth_cpu_us() - start_us;
     growth_node_free(n);
@@ -87,7 +87,7 @@ static double sinks_us(size_t stages)
     struct growth_node *n = new_node(stages);
     static struct shuffle_member_sink sinks[STAGES_MAX];
     double start_us = growth_cpu_us();
-    size_t count = shuffle_streams_sinks(&n->st, false, sinks, STAGES_MAX);
+    size_t count = shuffle_streams_list_sinks(&n->st, false, sinks, STAGES_MAX);
     double us = growth_cpu_us() - start_us;
 
     assert(count == stages);

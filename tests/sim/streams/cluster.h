@@ -125,7 +125,7 @@ static inline struct shuffle_cut_blockers blockers_at(uint64_t node)
 {
     struct shuffle_cut_blockers blockers;
 
-    shuffle_streams_cut_blockers(cluster_streams(node), &blockers);
+    shuffle_streams_list_cut_blockers(cluster_streams(node), &blockers);
     return blockers;
 }
 

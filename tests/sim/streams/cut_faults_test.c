@@ -127,7 +127,7 @@ CLUSTER_TEST(an_unsent_barrier_is_retried_after_200_ms, 2)
 
     cluster_run(100);
     assert_true(a->at[1].is_written);
-    shuffle_streams_barrier_sent(
+    shuffle_streams_on_barrier_sent(
             cluster_streams(1), cluster_now_ms(1), 2, a->checkpoint, ERR_IO, "no way there");
     cluster_settle();
     assert_in_range(shuffle_streams_deadline_ms(cluster_streams(1)), cluster_now_ms(1),
@@ -396,14 +396,14 @@ CLUSTER_TEST(a_fenced_node_delivers_nothing, 2)
     struct spread s = cluster_spread(50);
     struct tap_attempt *a;
 
-    shuffle_streams_fence(cluster_streams(2), cluster_now_ms(2), true);
+    shuffle_streams_set_fenced(cluster_streams(2), cluster_now_ms(2), true);
     cluster_settle();
     received = s.sinks[2]->received;
     a = cluster_cut(NULL);
     cluster_run(300);
     assert_int_equal(s.sinks[2]->received, received);
     assert_null(cluster_mark(s.sinks[2], a));
-    shuffle_streams_fence(cluster_streams(2), cluster_now_ms(2), false);
+    shuffle_streams_set_fenced(cluster_streams(2), cluster_now_ms(2), false);
     expect_exact_cut(a, 100);
 }
 
@@ -412,10 +412,10 @@ CLUSTER_TEST(an_unfenced_node_delivers_what_has_waited, 2)
     uint64_t received;
     struct spread s = cluster_spread(50);
 
-    shuffle_streams_fence(cluster_streams(2), cluster_now_ms(2), true);
+    shuffle_streams_set_fenced(cluster_streams(2), cluster_now_ms(2), true);
     cluster_run(300);
     received = s.sinks[2]->received;
-    shuffle_streams_fence(cluster_streams(2), cluster_now_ms(2), false);
+    shuffle_streams_set_fenced(cluster_streams(2), cluster_now_ms(2), false);
     cluster_settle();
     assert_true(s.sinks[2]->received > received);
 }
@@ -429,7 +429,7 @@ CLUSTER_TEST(a_node_declared_dead_fails_its_clients_with_exact_counts, 2)
     cluster_run(200);
     a = cluster_propose(NULL);
     cluster_prepare(a, 1);
-    shuffle_streams_declared_dead(cluster_streams(1), cluster_now_ms(1), "was taken for dead");
+    shuffle_streams_on_declared_dead(cluster_streams(1), cluster_now_ms(1), "was taken for dead");
     cluster_settle();
     assert_true(a->at[1].has_failed);
     assert_true(shuffle_streams_is_idle(cluster_streams(1)));
@@ -440,7 +440,7 @@ CLUSTER_TEST(a_node_declared_dead_fails_its_clients_with_exact_counts, 2)
     s.sinks[2]->pace = SIZE_MAX;
     cluster_run(100);
     assert_int_equal(s.sinks[2]->lost, 1);
-    shuffle_streams_generation(cluster_streams(1), world_generation(world, 1) + 1);
+    shuffle_streams_set_generation(cluster_streams(1), world_generation(world, 1) + 1);
 }
 
 /* Its source ends while the node of the sink still waits for the Barrier of node 3. */

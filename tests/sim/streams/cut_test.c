@@ -114,13 +114,13 @@ CLUSTER_TEST(records_behind_a_mark_are_parked, 2)
     cluster_run(500);
     assert_true(s.source->sent > before + 1000);
     assert_int_equal(s.sinks[1]->received + s.sinks[2]->received, before);
-    assert_true(shuffle_streams_parked_bytes(cluster_streams(2)) > 1000);
+    assert_true(shuffle_streams_count_parked_bytes(cluster_streams(2)) > 1000);
     cluster_prepare(a, 2);
     expect_exact_cut(a, 100);
     /* Nothing waits for the outcome. */
     cluster_run(100);
     assert_true(s.sinks[2]->received > before);
-    assert_int_equal(shuffle_streams_parked_bytes(cluster_streams(2)), 0);
+    assert_int_equal(shuffle_streams_count_parked_bytes(cluster_streams(2)), 0);
 }
 
 CLUSTER_TEST(a_stream_that_has_drained_is_aligned, 2)
@@ -323,7 +323,7 @@ CLUSTER_TEST(records_behind_the_cut_are_no_blockers, 2)
     cluster_run(50);
     cluster_cut(NULL);
     cluster_run(50);
-    parked = shuffle_streams_parked_bytes(cluster_streams(2));
+    parked = shuffle_streams_count_parked_bytes(cluster_streams(2));
     assert_true(parked > 4096);
     assert_true(stream_at(2)->delivered_records > 0);
     unread = (32 << 10) + stream_at(2)->waiting_bytes - parked;
@@ -414,7 +414,7 @@ CLUSTER_TEST(a_peer_that_invents_cuts_displaces_only_its_own, 3)
     for (uint64_t i = 0; i < 8; i++) {
         const struct shuffle_wire_barrier barrier = {.cut_id = 1000 + i};
 
-        shuffle_streams_barrier(cluster_streams(2), cluster_now_ms(2), 1000, 3, true, &barrier);
+        shuffle_streams_on_barrier(cluster_streams(2), cluster_now_ms(2), 1000, 3, true, &barrier);
     }
     assert_int_equal(cluster_streams(2)->barriers->early_count, 2);
     cluster_prepare(a, 2);
@@ -430,9 +430,9 @@ CLUSTER_TEST(early_cuts_are_discarded_after_align_timeout, 2)
     a = cluster_propose(NULL);
     cluster_prepare(a, 1);
     cluster_run(ALIGN_MS - 500);
-    assert_true(shuffle_streams_parked_bytes(cluster_streams(2)) > 0);
+    assert_true(shuffle_streams_count_parked_bytes(cluster_streams(2)) > 0);
     cluster_run(1000);
-    assert_int_equal(shuffle_streams_parked_bytes(cluster_streams(2)), 0);
+    assert_int_equal(shuffle_streams_count_parked_bytes(cluster_streams(2)), 0);
     assert_int_equal(cluster_streams(2)->barriers->discarded, 1);
 }
 
@@ -445,7 +445,7 @@ CLUSTER_TEST(marks_of_a_finished_cut_are_ignored, 2)
     cluster_decide(a, 2, aborted);
     cluster_prepare(a, 1);
     cluster_run(100);
-    assert_int_equal(shuffle_streams_parked_bytes(cluster_streams(2)), 0);
+    assert_int_equal(shuffle_streams_count_parked_bytes(cluster_streams(2)), 0);
     assert_int_equal(cluster_streams(2)->barriers->early_count, 0);
 }
 
@@ -457,10 +457,10 @@ CLUSTER_TEST(an_outcome_releases_parked_records, 2)
     a = cluster_propose(NULL);
     cluster_prepare(a, 1);
     cluster_run(200);
-    assert_true(shuffle_streams_parked_bytes(cluster_streams(2)) > 0);
+    assert_true(shuffle_streams_count_parked_bytes(cluster_streams(2)) > 0);
     cluster_decide(a, ALL_NODES, aborted);
     cluster_run(50);
-    assert_int_equal(shuffle_streams_parked_bytes(cluster_streams(2)), 0);
+    assert_int_equal(shuffle_streams_count_parked_bytes(cluster_streams(2)), 0);
 }
 
 /* ---- impossible counts ---- */

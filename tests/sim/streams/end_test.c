@@ -114,10 +114,10 @@ CLUSTER_TEST(a_claimed_generation_counts_while_its_link_is_up, 2)
     struct script *source;
 
     cluster_run(100);
-    shuffle_streams_link_up(st, cluster_now_ms(2), link, 1, false);
+    shuffle_streams_on_link_up(st, cluster_now_ms(2), link, 1, false);
     shuffle_open_accept_note_generation(st, link, 1, UINT64_MAX);
     assert_true(shuffle_members_has_restarted(&st->members, 1, UINT64_MAX - 1));
-    shuffle_streams_link_down(st, cluster_now_ms(2), link);
+    shuffle_streams_on_link_down(st, cluster_now_ms(2), link);
     cluster_settle();
     script_sink(2, "words", 1);
     source = script_source(1, "words", 1, 10);
@@ -129,7 +129,7 @@ CLUSTER_TEST(a_source_goes_on_when_gossip_removes_its_node, 2)
     struct flow f = cluster_flow(100, 1, 200);
 
     cluster_hold_gossip(true);
-    shuffle_streams_member_gone(cluster_streams(2), cluster_now_ms(2), 1);
+    shuffle_streams_remove_member(cluster_streams(2), cluster_now_ms(2), 1);
     expect_success(f.source, 3000);
     assert_int_equal(f.sink->received, 100);
 }
@@ -163,9 +163,9 @@ CLUSTER_TEST(a_removed_member_stays_known_while_its_link_is_up, 2)
     script_source(1, "words", 1, 100000);
     cluster_run(200);
     cluster_hold_gossip(true);
-    shuffle_streams_member_gone(cluster_streams(1), cluster_now_ms(1), 2);
+    shuffle_streams_remove_member(cluster_streams(1), cluster_now_ms(1), 2);
     assert_non_null(shuffle_members_find(members, 2));
-    shuffle_streams_link_down(
+    shuffle_streams_on_link_down(
             cluster_streams(1), cluster_now_ms(1), shuffle_pool_link_to(&cluster_core(1)->pool, 2));
     assert_null(shuffle_members_find(members, 2));
 }
@@ -415,7 +415,7 @@ CLUSTER_TEST(frames_that_only_the_pool_received_count_as_activity, 2)
     set_dead(2, true);
     for (size_t i = 0; i < 20; i++) {
         cluster_run(1000);
-        shuffle_streams_received_at(cluster_streams(1), 2, cluster_now_ms(1));
+        shuffle_streams_set_last_received(cluster_streams(1), 2, cluster_now_ms(1));
     }
     assert_int_equal(f.source->fails, 0);
 }

@@ -46,7 +46,7 @@ CLUSTER_TEST(a_single_record_waits_in_a_small_block, 2)
     f.sink->pace = 0;
     f.source->pace = 0;
     cluster_run(200);
-    shuffle_streams_fence(cluster_streams(2), cluster_now_ms(2), true);
+    shuffle_streams_set_fenced(cluster_streams(2), cluster_now_ms(2), true);
     f.source->pace = 1;
     cluster_run(10);
     f.source->pace = 0;
@@ -353,7 +353,7 @@ CLUSTER_TEST(a_stage_counts_its_records, 2)
     assert_int_equal(info.sinks, 0);
     assert_int_equal(shuffle_wire_sinks_count(&info.placement), 1);
     assert_in_range(info.longest_without_credit_ms, 500, 1000);
-    assert_true(shuffle_streams_flow(cluster_streams(1), 2).unacked_records > 0);
+    assert_true(shuffle_streams_count_flow(cluster_streams(1), 2).unacked_records > 0);
     f.sink->pace = SIZE_MAX;
     cluster_run_until_closed(f.source, 5000);
     info.stage = NULL;
@@ -365,7 +365,7 @@ CLUSTER_TEST(a_stage_counts_its_records, 2)
     info.stage = NULL;
     assert_true(shuffle_streams_next_stage(cluster_streams(2), &info));
     assert_int_equal(info.records_out, 20000);
-    assert_int_equal(shuffle_streams_flow(cluster_streams(1), 2).unacked_records, 0);
+    assert_int_equal(shuffle_streams_count_flow(cluster_streams(1), 2).unacked_records, 0);
     assert_false(shuffle_streams_next_stage(cluster_streams(2), &info));
 }
 
@@ -384,7 +384,7 @@ CLUSTER_TEST(unused_stages_are_freed, 1)
         (void)snprintf(name, sizeof(name), "s%d", i);
         attach.stage = bytes_text(name);
         shuffle_streams_attach(cluster_streams(1), cluster_now_ms(1), 1000, &attach);
-        shuffle_streams_client_gone(cluster_streams(1), cluster_now_ms(1), 1000);
+        shuffle_streams_on_client_closed(cluster_streams(1), cluster_now_ms(1), 1000);
         shuffle_streams_flush(cluster_streams(1), cluster_now_ms(1));
         while (shuffle_streams_next(cluster_streams(1), &(struct shuffle_streams_action){0})) {
         }
@@ -406,7 +406,7 @@ CLUSTER_TEST(published_sinks_are_sorted_and_numbered, 1)
 
     script_sink(1, "words", 1);
     script_sink(1, "lines", 1);
-    assert_int_equal(shuffle_streams_sinks(cluster_streams(1), false, sinks, 3), 2);
+    assert_int_equal(shuffle_streams_list_sinks(cluster_streams(1), false, sinks, 3), 2);
     assert_true(bytes_equal_text(sinks[0].stage, "lines"));
     assert_int_equal(sinks[0].number, 2);
     assert_true(bytes_equal_text(sinks[1].stage, "words"));

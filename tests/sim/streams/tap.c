@@ -34,7 +34,7 @@ void tap_reset(void)
 
 /* --- gossip --- */
 
-WRAP(void, shuffle_streams_member, struct shuffle_streams *st, uint64_t now_ms,
+WRAP(void, shuffle_streams_update_member, struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_member *member)
 {
     const struct tap_node *n = &streams_tap.nodes[world != NULL ? member->id : 0];
@@ -49,7 +49,7 @@ WRAP(void, shuffle_streams_member, struct shuffle_streams *st, uint64_t now_ms,
 
 /* --- checkpoints --- */
 
-WRAP(size_t, shuffle_rotate_stale_stages, const struct shuffle_streams *st,
+WRAP(size_t, shuffle_rotate_find_stale_stages, const struct shuffle_streams *st,
         const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due)
 {
     if (!streams_tap.holds_checkpoints && streams_tap.rotate == NULL) {
@@ -79,7 +79,7 @@ static void note_prepare(uint64_t node, const struct shuffle_cut_order *order)
     }
 }
 
-WRAP(void, shuffle_streams_cut, struct shuffle_streams *st, uint64_t now_ms,
+WRAP(void, shuffle_streams_begin_checkpoint_cut, struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_cut_order *order)
 {
     if (world != NULL) {
@@ -95,7 +95,7 @@ void tap_order(uint64_t node, const struct shuffle_cut_order *order)
     __real_shuffle_streams_cut(cluster_streams(node), cluster_now_ms(node), order);
 }
 
-WRAP(void, shuffle_streams_outcome, struct shuffle_streams *st, uint64_t now_ms,
+WRAP(void, shuffle_streams_apply_checkpoint_outcome, struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_cut_outcome *outcome)
 {
     struct tap_attempt *a = tap_attempt(outcome->cut_id);

@@ -143,7 +143,7 @@ static void hand_on(struct fixture *f, const struct shuffle_streams_action *a)
         f->given++;
         block_free(a->block);
     }
-    shuffle_streams_laminar_sent(&f->st, f->now_ms, a->client, answer, "no such peer");
+    shuffle_streams_on_laminar_sent(&f->st, f->now_ms, a->client, answer, "no such peer");
 }
 
 static void drain(struct fixture *f)
@@ -169,7 +169,7 @@ static void drain(struct fixture *f)
             hand_on(f, &a);
             break;
         case SHUFFLE_STREAMS_LAMINAR_FLUSH:
-            shuffle_streams_laminar_sent(&f->st, f->now_ms, a.client, f->written, "");
+            shuffle_streams_on_laminar_sent(&f->st, f->now_ms, a.client, f->written, "");
             break;
         case SHUFFLE_STREAMS_LAMINAR_PAUSE:
             f->pauses += a.is_paused ? 1 : -1;
@@ -219,7 +219,7 @@ static void arrive_on(struct fixture *f, uint32_t link, uint64_t peer, const cha
 {
     const struct shuffle_wire_vnode_data data = {7, bytes_text(body)};
 
-    assert_true(shuffle_streams_laminar(&f->st, f->now_ms, link, peer, &data, NULL));
+    assert_true(shuffle_streams_on_laminar_data(&f->st, f->now_ms, link, peer, &data, NULL));
     turn(f);
 }
 
@@ -227,7 +227,7 @@ static void arrive(struct fixture *f, uint64_t peer, uint32_t vnode, const void 
 {
     const struct shuffle_wire_vnode_data data = {vnode, bytes_of(body, size)};
 
-    assert_true(shuffle_streams_laminar(&f->st, f->now_ms, 1, peer, &data, NULL));
+    assert_true(shuffle_streams_on_laminar_data(&f->st, f->now_ms, 1, peer, &data, NULL));
     drain(f);
 }
 
@@ -338,7 +338,7 @@ FIXTURE_TEST(a_long_frame_waits_in_the_memory_it_was_read_into)
     memset(block_end(own), 'x', 9 + size);
     block_grow(own, 9 + size);
     data.body = bytes_skip(block_bytes(own), 9);
-    assert_true(shuffle_streams_laminar(&f->st, f->now_ms, 1, 42, &data, own));
+    assert_true(shuffle_streams_on_laminar_data(&f->st, f->now_ms, 1, 42, &data, own));
     assert_int_equal(f->budget.used_bytes, used_bytes);
     attach(f, SINK, SHUFFLE_ROLE_SINK);
     grant(f, 0, 1);
@@ -355,7 +355,7 @@ FIXTURE_TEST(without_memory_the_connection_ends_and_no_other_is_read)
     const struct shuffle_wire_vnode_data data = {7, bytes_text("arrow")};
 
     f->budget.max_bytes = 0;
-    assert_false(shuffle_streams_laminar(&f->st, f->now_ms, 1, 42, &data, NULL));
+    assert_false(shuffle_streams_on_laminar_data(&f->st, f->now_ms, 1, 42, &data, NULL));
     turn(f);
     turn(f);
     assert_int_equal(f->pauses, 1);
@@ -514,7 +514,7 @@ FIXTURE_TEST(a_weft_node_is_no_peer_of_laminar)
             .id = 42, .generation = 1, .live = true, .speaks_weft = true};
     struct fixture *f = *state;
 
-    shuffle_streams_member(&f->st, f->now_ms, &member);
+    shuffle_streams_update_member(&f->st, f->now_ms, &member);
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     assert_true(give(f, 0, 43, 7, "one"));
     assert_true(give(f, 1, 42, 7, "two"));
@@ -534,7 +534,7 @@ FIXTURE_TEST(a_large_record_is_freed_with_its_source)
     assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
     drain(f);
-    shuffle_streams_client_gone(&f->st, f->now_ms, SOURCE);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, SOURCE);
     drain(f);
     assert_int_equal(f->budget.used_bytes, 0);
 }
@@ -549,7 +549,7 @@ FIXTURE_TEST(a_record_of_a_source_that_has_left_is_not_sent)
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
-    shuffle_streams_client_gone(&f->st, f->now_ms, SOURCE);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, SOURCE);
     drain(f);
     assert_int_equal(f->asked, 0);
 }
@@ -575,7 +575,7 @@ static void lose(struct fixture *f, uint64_t peer, uint64_t unsent, uint64_t una
 {
     const struct shuffle_laminar_loss loss = {unsent, unacked};
 
-    shuffle_streams_laminar_lost(&f->st, f->now_ms, peer, &loss, "reset");
+    shuffle_streams_on_laminar_lost(&f->st, f->now_ms, peer, &loss, "reset");
     drain(f);
 }
 
@@ -695,7 +695,7 @@ FIXTURE_TEST(a_second_sink_is_refused_until_the_first_has_left)
     attach(f, SINK, SHUFFLE_ROLE_SINK);
     attach(f, 3, SHUFFLE_ROLE_SINK);
     assert_int_equal(f->state, SHUFFLE_STATE_REFUSED);
-    shuffle_streams_client_gone(&f->st, f->now_ms, SINK);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, SINK);
     f->closed = false;
     attach(f, 4, SHUFFLE_ROLE_SINK);
     assert_int_equal(f->state, SHUFFLE_STATE_ATTACHED);
@@ -717,7 +717,7 @@ FIXTURE_TEST(a_new_sink_gets_a_large_frame_at_once)
     arrive(f, 42, 7, "small", 5);
     turn(f);
     grant(f, 1, 64 << 10);
-    shuffle_streams_client_gone(&f->st, f->now_ms, SINK);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, SINK);
     drain(f);
     f->frames = 0;
     arrive(f, 42, 8, body, 2 << 20);
@@ -762,7 +762,7 @@ static void begin_cut(struct fixture *f)
             .members_count = 1};
 
     f->events = 0;
-    shuffle_streams_cut(&f->st, f->now_ms, &order);
+    shuffle_streams_begin_checkpoint_cut(&f->st, f->now_ms, &order);
     turn(f);
 }
 
@@ -771,7 +771,7 @@ static void end_cut(struct fixture *f, enum shuffle_outcome_code code)
     const struct shuffle_cut_outcome outcome = {
             .cut_id = CHECKPOINT, .epoch = EPOCH, .code = code, .text = ""};
 
-    shuffle_streams_outcome(&f->st, f->now_ms, &outcome);
+    shuffle_streams_apply_checkpoint_outcome(&f->st, f->now_ms, &outcome);
     while (shuffle_streams_next(&f->st, &(struct shuffle_streams_action){0})) {
     }
 }
@@ -780,7 +780,7 @@ static void barrier_of(struct fixture *f, uint32_t link, uint64_t peer, uint64_t
 {
     const struct shuffle_wire_barrier barrier = {announced, EPOCH, 0};
 
-    shuffle_streams_barrier(&f->st, f->now_ms, link, peer, false, &barrier);
+    shuffle_streams_on_barrier(&f->st, f->now_ms, link, peer, false, &barrier);
     turn(f);
 }
 
@@ -840,11 +840,11 @@ FIXTURE_TEST(behind_its_barrier_a_link_waits_for_the_others)
     assert_true(f->is_held[1]);
     arrive_on(f, 1, 42, "one, had been read with it");
     assert_int_equal(f->frames, 2);
-    assert_true(shuffle_streams_parked_bytes(&f->st) > 0);
+    assert_true(shuffle_streams_count_parked_bytes(&f->st) > 0);
     arrive_on(f, 2, 42, "two, before");
     assert_int_equal(f->frames, 3);
     /* The node does not wait for a link that has ended. */
-    shuffle_streams_link_down(&f->st, f->now_ms, 2);
+    shuffle_streams_on_link_down(&f->st, f->now_ms, 2);
     turn(f);
     assert_true((f->events & ALIGNED) != 0);
     assert_false(f->is_held[1]);
@@ -859,7 +859,7 @@ FIXTURE_TEST(records_behind_a_barrier_outlive_their_link)
     mark_first_of_two(f);
     arrive_on(f, 1, 42, "behind");
     assert_int_equal(f->frames, 2);
-    shuffle_streams_link_down(&f->st, f->now_ms, 1);
+    shuffle_streams_on_link_down(&f->st, f->now_ms, 1);
     barrier_of(f, 2, 42, ANNOUNCED);
     turn(f);
     assert_int_equal(f->mark.next, 2); /* the third stays behind it */
@@ -910,7 +910,7 @@ FIXTURE_TEST(the_end_of_an_attempt_releases_held_links)
 
     mark_first_of_two(f);
     assert_true(f->is_held[1]);
-    shuffle_streams_client_gone(&f->st, f->now_ms, SINK);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, SINK);
     turn(f);
     assert_true((f->events & FAILED) != 0);
     assert_false(f->is_held[1]);
@@ -948,6 +948,6 @@ FIXTURE_TEST(undelivered_bytes_of_the_sink_are_blockers)
     arrive(f, 42, 7, "unread", 6);
     begin_cut(f);
     barrier_of(f, 1, 42, ANNOUNCED);
-    shuffle_streams_cut_blockers(&f->st, &lack);
+    shuffle_streams_list_cut_blockers(&f->st, &lack);
     assert_string_equal(lack.text, "the sink of laminar has 22 bytes unread");
 }

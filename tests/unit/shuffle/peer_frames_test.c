@@ -205,7 +205,7 @@ static void begin_in(struct fixture *f)
 {
     struct peer_open peer_open = open_of(1, 1);
 
-    shuffle_streams_link_up(&f->st, f->now_ms, IN, PEER, false);
+    shuffle_streams_on_link_up(&f->st, f->now_ms, IN, PEER, false);
     attach(f, SINK, SHUFFLE_ROLE_SINK);
     assert_true(send_open(f, &peer_open));
     assert_int_equal(f->opened.code, SHUFFLE_OPENED_OK);
@@ -561,7 +561,7 @@ FIXTURE_TEST(a_bounded_number_of_ended_streams_is_remembered)
             .format = SHUFFLE_FORMAT_WHOLE,
             .stage = bytes_text("words")};
 
-    shuffle_streams_link_up(&f->st, f->now_ms, IN, PEER, false);
+    shuffle_streams_on_link_up(&f->st, f->now_ms, IN, PEER, false);
     shuffle_streams_attach(&f->st, f->now_ms, SINK, &attach);
     turn(f);
     for (uint32_t i = 1; i <= 1000; i++) {
@@ -618,7 +618,7 @@ static void know_peer(struct fixture *f, uint64_t generation, bool live)
             .sinks = &sink,
             .sinks_count = 1};
 
-    shuffle_streams_member(&f->st, f->now_ms, &member);
+    shuffle_streams_update_member(&f->st, f->now_ms, &member);
     turn(f);
 }
 
@@ -626,7 +626,7 @@ static void know_peer(struct fixture *f, uint64_t generation, bool live)
 static void open_source(struct fixture *f)
 {
     know_peer(f, PEER_GENERATION, true);
-    shuffle_streams_link_up(&f->st, f->now_ms, OUT, PEER, true);
+    shuffle_streams_on_link_up(&f->st, f->now_ms, OUT, PEER, true);
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     assert_int_equal(f->sent[SHUFFLE_TAG_OPEN], 1);
 }
@@ -758,7 +758,7 @@ FIXTURE_TEST(the_placement_from_a_refusal_is_opened_next)
     uint8_t sinks[SHUFFLE_SINK_BYTES];
     struct writer s = writer_of(sinks, sizeof(sinks));
 
-    shuffle_streams_member(&f->st, f->now_ms, &member);
+    shuffle_streams_update_member(&f->st, f->now_ms, &member);
     open_source(f);
     assert_int_equal(f->open_sinks, 2);
     shuffle_wire_put_sink(&s, &theirs);
@@ -779,7 +779,7 @@ FIXTURE_TEST(acks_and_credit_never_decrease)
     begin_out(f);
     assert_true(send_grant(f, 2, 2000));
     assert_true(send_grant(f, 1, 0));
-    shuffle_streams_client_gone(&f->st, f->now_ms, SOURCE);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, SOURCE);
     turn(f);
     assert_int_equal(f->fail.taken, 2);
 }
@@ -825,10 +825,10 @@ FIXTURE_TEST(a_stream_reopened_with_missing_records_fails)
 
     begin_out(f);
     assert_true(send_grant(f, 2, 2000));
-    shuffle_streams_link_down(&f->st, f->now_ms, OUT);
+    shuffle_streams_on_link_down(&f->st, f->now_ms, OUT);
     turn(f);
     assert_true(f->wanted);
-    shuffle_streams_link_up(&f->st, f->now_ms, OUT, PEER, true);
+    shuffle_streams_on_link_up(&f->st, f->now_ms, OUT, PEER, true);
     turn(f);
     assert_int_equal(f->sent[SHUFFLE_TAG_OPEN], 1);
     assert_true(send_opened(f, 1, 2000));
@@ -869,7 +869,7 @@ FIXTURE_TEST(a_newer_link_of_ours_reopens_the_streams)
 
     begin_out(f);
     assert_true(send_grant(f, 2, 2000));
-    shuffle_streams_link_up(&f->st, f->now_ms, OUT + 10, PEER, true);
+    shuffle_streams_on_link_up(&f->st, f->now_ms, OUT + 10, PEER, true);
     turn(f);
     assert_int_equal(f->sent[SHUFFLE_TAG_OPEN], 1);
 }

@@ -152,7 +152,7 @@ TEST_WITH(programs_are_found_by_number, set_up, tear_down)
     assert_int_equal(shuffle_source_find(&f->st, SOURCE)->program.client, SOURCE);
     assert_null(shuffle_sink_find(&f->st, SOURCE));
     assert_int_equal(shuffle_sink_find(&f->st, 7)->program.client, 7);
-    shuffle_streams_client_gone(&f->st, 0, 7);
+    shuffle_streams_on_client_closed(&f->st, 0, 7);
     assert_null(shuffle_sink_find(&f->st, 7));
     turn(f, 0);
 }

@@ -35,7 +35,7 @@ static void set_member(struct fixture *f, uint64_t id)
             .places = &place,
             .places_count = 1};
 
-    shuffle_streams_member(&f->st, 1000, &member);
+    shuffle_streams_update_member(&f->st, 1000, &member);
 }
 
 static int start(void **context)
@@ -77,7 +77,7 @@ static size_t look_for(const struct fixture *f, uint64_t left_out, uint64_t *due
 {
     const struct shuffle_excluded without = {&left_out, 1, false};
     struct bytes stages[2];
-    size_t count = shuffle_rotate_stale_stages(&f->st, &without, stages, 2, due);
+    size_t count = shuffle_rotate_find_stale_stages(&f->st, &without, stages, 2, due);
 
     assert_true(count == 0 || bytes_equal_text(stages[0], "words"));
     return count;
@@ -106,14 +106,14 @@ TEST_WITH(only_a_sink_without_a_share_is_due, start, end)
 
     assert_int_equal(look_for(f, 2, &due), 1);
     assert_int_equal(due, 0); /* one less */
-    shuffle_streams_member(&f->st, 1000, &late);
+    shuffle_streams_update_member(&f->st, 1000, &late);
     assert_int_equal(look_for(f, 0, &due), 1);
     assert_int_not_equal(due, 0);
     late.id++;
-    shuffle_streams_member(&f->st, 1000, &late);
+    shuffle_streams_update_member(&f->st, 1000, &late);
     assert_int_equal(look_for(f, 0, &again), 1);
     assert_int_not_equal(again, due);
-    shuffle_streams_member_gone(&f->st, 1000, 2);
+    shuffle_streams_remove_member(&f->st, 1000, 2);
     assert_int_equal(look_for(f, 0, &due), 1);
     assert_int_equal(due, 0); /* sources may reach node 2 again */
 }
@@ -125,7 +125,7 @@ TEST_WITH(a_stale_stage_is_listed_once, start, end)
     assert_int_equal(look(f, 0), 0);
     assert_int_equal(look(f, 2), 1); /* its sink is excluded */
     assert_int_equal(look(f, 1 + MEMBERS), 0);
-    shuffle_streams_member_gone(&f->st, 1000, 2);
+    shuffle_streams_remove_member(&f->st, 1000, 2);
     assert_int_equal(look(f, 0), 1);
 }
 

@@ -251,7 +251,7 @@ static void begin_cut(struct fixture *f)
 
 static void decide(struct fixture *f, enum shuffle_outcome_code code)
 {
-    shuffle_streams_commit_outcome(&f->st, f->now_ms,
+    shuffle_streams_apply_commit_outcome(&f->st, f->now_ms,
             &(struct shuffle_cut_outcome){
                     .cut_id = f->cut, .epoch = f->cut, .code = code, .text = ""});
     turn(f);
@@ -279,7 +279,7 @@ static void place(struct fixture *f)
 
     shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
     placement.sinks = (struct shuffle_wire_sinks){++f->cut, writer_bytes(&w)};
-    shuffle_streams_commit_outcome(&f->st, f->now_ms,
+    shuffle_streams_apply_commit_outcome(&f->st, f->now_ms,
             &(struct shuffle_cut_outcome){.places = &placement, .places_count = 1, .text = ""});
     turn(f);
 }
@@ -458,7 +458,7 @@ FIXTURE_TEST(lost_worker_with_uncommitted_records_ends_all)
     struct fixture *f = *state;
 
     send_records(f, 500);
-    shuffle_streams_client_gone(&f->st, f->now_ms, 2);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, 2);
     turn(f);
     assert_int_equal(f->workers[1].fail_code, SHUFFLE_FAIL_NODE_LOST);
     assert_int_equal(f->workers[3].fail_code, SHUFFLE_FAIL_NODE_LOST);
@@ -481,7 +481,7 @@ FIXTURE_TEST(others_share_the_keys_of_one_that_leaves_in_between)
     send_records(f, 500);
     write_cut(f);
     decide(f, SHUFFLE_OUTCOME_COMMITTED);
-    shuffle_streams_client_gone(&f->st, f->now_ms, 1);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, 1);
     turn(f);
     first = f->sent;
     send_records(f, 500);
@@ -534,7 +534,7 @@ FIXTURE_TEST(worker_without_credit_stops_the_sink)
 {
     struct fixture *f = *state;
 
-    shuffle_streams_client_gone(&f->st, f->now_ms, 3);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, 3);
     attach_as(f, 3,
             &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_WORKER,
                     .format = SHUFFLE_FORMAT_WHOLE,
@@ -617,7 +617,7 @@ static bool has_cut(const struct fixture *f)
 static void leave(struct fixture *f, uint32_t client)
 {
     f->workers[client].is_closed = true;
-    shuffle_streams_client_gone(&f->st, f->now_ms, client);
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, client);
     turn(f);
 }
 

@@ -162,7 +162,7 @@ static void fail_cut(struct cluster *c, struct node *n, uint64_t number)
             shuffle_waits_add(&blocked, bytes_text(stages[i]), "waits");
         }
     }
-    commit_not_written(&n->commit, c->now_ms, number, &blocked);
+    commit_on_cut_failed(&n->commit, c->now_ms, number, &blocked);
     shuffle_waits_clear(&blocked);
 }
 
@@ -180,7 +180,7 @@ static void end_cut(struct cluster *c, size_t at)
         return;
     }
     cut_of(c, number)->written |= 1U << (at + 1);
-    commit_written(&n->commit, c->now_ms, number, 0, &(struct shuffle_names){.items = NULL});
+    commit_on_cut_written(&n->commit, c->now_ms, number, 0, &(struct shuffle_names){.items = NULL});
 }
 
 static void check_outcome(struct cluster *c, uint64_t number, enum shuffle_outcome_code outcome)
@@ -298,7 +298,7 @@ static void set_view(struct cluster *c, size_t at, size_t other, bool is_live)
                                                  .epochs = c->epochs[other],
                                                  .sinks = sinks,
                                                  .sinks_count = STAGES});
-        commit_member_changed(&n->commit, c->now_ms, other + 1);
+        commit_on_member_changed(&n->commit, c->now_ms, other + 1);
         settle(c, at);
     }
 }
@@ -351,7 +351,7 @@ static void remove_old_node(struct cluster *c)
     for (size_t i = 0; i < c->count; i++) {
         if (c->nodes[i].is_up) {
             shuffle_members_remove(&c->nodes[i].members, OLD_NODE);
-            commit_member_changed(&c->nodes[i].commit, c->now_ms, OLD_NODE);
+            commit_on_member_changed(&c->nodes[i].commit, c->now_ms, OLD_NODE);
             settle(c, i);
         }
     }
@@ -397,7 +397,7 @@ static void end_write(struct cluster *c, size_t at)
         free(n->stored);
         n->stored = n->writing;
         n->writing = NULL;
-        commit_stored(&n->commit, c->now_ms, NULL);
+        commit_on_stored(&n->commit, c->now_ms, NULL);
     }
 }
 
@@ -408,7 +408,7 @@ static void fail_write(struct cluster *c, size_t at)
     if (n->is_up && n->writing != NULL) {
         free(n->writing);
         n->writing = NULL;
-        commit_stored(&n->commit, c->now_ms, "the disk is full");
+        commit_on_stored(&n->commit, c->now_ms, "the disk is full");
         settle(c, at);
     }
 }
