@@ -26,7 +26,7 @@ struct mark *marks_next_to_echo(struct marks *marks, uint64_t acked)
 {
     for (size_t i = 0; i < marks->count; i++) {
         if (!marks->items[i].is_echoed) {
-            return marks->items[i].wire.next <= acked ? &marks->items[i] : NULL;
+            return marks->items[i].wire.records_before <= acked ? &marks->items[i] : NULL;
         }
     }
     return NULL;

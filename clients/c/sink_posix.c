@@ -373,7 +373,7 @@ static void on_sink_mark(struct weft_sink *s, struct bytes payload)
     }
     if ((mark.flags & SHUFFLE_FLAG_DRAIN) != 0) {
         s->is_drained = true;
-        s->records = mark.next;
+        s->records = mark.records_before;
         end_if_acked(s);
     } else if (stream_notify_mark(&s->stream, &mark)) {
         marks_add(&s->stream.marks, &mark);

@@ -573,7 +573,7 @@ static void queue_drain(struct weft_source *s)
     close_frame(s);
     shuffle_wire_encode(&w, SHUFFLE_TAG_MARK,
             &(struct shuffle_wire_mark){
-                    .next = s->packer.records,
+                    .records_before = s->packer.records,
                     .flags = SHUFFLE_FLAG_DRAIN,
             });
     client_queue_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);

@@ -142,7 +142,7 @@ bool stream_notify_mark(struct stream *st, const struct shuffle_wire_mark *mark)
             &(struct weft_event){.type = WEFT_MARK,
                     .checkpoint = mark->cut_id,
                     .epoch = mark->epoch,
-                    .records = mark->next},
+                    .records = mark->records_before},
             bytes_of(NULL, 0));
 }
 
@@ -203,7 +203,7 @@ void stream_on_outcome(struct stream *st, struct bytes payload)
                     .type = types[outcome.code],
                     .checkpoint = outcome.cut_id,
                     .epoch = outcome.epoch,
-                    .records = mark == NULL ? WEFT_NO_MARK : mark->wire.next,
+                    .records = mark == NULL ? WEFT_NO_MARK : mark->wire.records_before,
             },
             outcome.text);
 }

@@ -250,14 +250,14 @@ static struct bytes put_sinks(struct writer *w, const struct checkpoint_lead *le
 
 /* Builds the placements of the first `stages_max` stages to rotate, omitting stages without a sink.
  * The caller frees the list. */
-static struct shuffle_cut_placement *build_places(
+static struct shuffle_cut_placement *build_placements(
         const struct checkpoint_lead *lead, size_t stages_max, size_t *count)
 {
     const struct control_announcement *attempt = &lead->attempt;
     size_t list = stages_max * sizeof(struct shuffle_cut_placement);
     size_t packed = stages_max * attempt->members_count * SHUFFLE_SINK_BYTES;
     uint8_t *memory = xcalloc(list + packed, 1);
-    struct shuffle_cut_placement *places = (void *)memory;
+    struct shuffle_cut_placement *placements = (void *)memory;
     struct writer w = writer_of(memory + list, packed);
 
     *count = 0;
@@ -265,12 +265,12 @@ static struct shuffle_cut_placement *build_places(
         struct bytes sinks = put_sinks(&w, lead, stage);
 
         if (sinks.size > 0) {
-            places[(*count)++] = (struct shuffle_cut_placement){.stage = attempt->rotate[stage],
+            placements[(*count)++] = (struct shuffle_cut_placement){.stage = attempt->rotate[stage],
                     .sinks = {.epoch = attempt->epoch, .packed = sinks}};
         }
     }
     assert(!w.failed);
-    return places;
+    return placements;
 }
 
 /* --- outcome --- */
@@ -291,25 +291,25 @@ static void announce_outcome(struct checkpoint *c, const struct control_announce
     checkpoint_announce(c);
 }
 
-/* Builds the Commit of the attempt. The caller frees its placements with free_places. */
+/* Builds the Commit of the attempt. The caller frees its placements with free_placements. */
 static struct control_announcement commit_record(
         const struct checkpoint_lead *lead, size_t stages_max)
 {
     struct control_announcement record = record_of(&lead->attempt, CONTROL_COMMIT);
 
     record.min_watermark = lead->watermark;
-    record.places = build_places(lead, stages_max, &record.places_count);
+    record.placements = build_placements(lead, stages_max, &record.placements_count);
     return record;
 }
 
-static void free_places(const struct control_announcement *record)
+static void free_placements(const struct control_announcement *record)
 {
-    free((void *)(uintptr_t)record->places);
+    free((void *)(uintptr_t)record->placements);
 }
 
 /* Returns how many stages get a new placement; the others keep theirs. This has to be known before
  * the decision, after which nothing may fail. */
-static size_t count_places_that_fit(struct checkpoint *c)
+static size_t count_placements_that_fit(struct checkpoint *c)
 {
     size_t stages = c->lead.attempt.rotate_count + 1;
     int code;
@@ -318,7 +318,7 @@ static size_t count_places_that_fit(struct checkpoint *c)
         struct control_announcement record = commit_record(&c->lead, --stages);
 
         code = control_write_announcement(&record, c->text, CHECKPOINT_TEXT_BYTES);
-        free_places(&record);
+        free_placements(&record);
         assert(code == 0 || stages > 0);
     } while (code != 0);
     return stages;
@@ -327,7 +327,7 @@ static size_t count_places_that_fit(struct checkpoint *c)
 static void commit(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_lead *lead = &c->lead;
-    struct control_announcement record = commit_record(lead, lead->places_max);
+    struct control_announcement record = commit_record(lead, lead->placements_max);
 
     lead->state = LEADER_IDLE;
     announce_outcome(c, &record);
@@ -345,7 +345,7 @@ static void commit(struct checkpoint *c, uint64_t now_us)
     if (lead->is_drain && !checkpoint_drain_next_batch(c, &record)) {
         checkpoint_drain_ended(c, true);
     }
-    free_places(&record);
+    free_placements(&record);
 }
 
 /* The rule of two-phase commit: an attempt commits only if all its members have acked, and the
@@ -355,7 +355,7 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
     const struct control_announcement *attempt = &c->lead.attempt;
 
     assert(c->lead.state == LEADER_WAITING);
-    c->lead.places_max = count_places_that_fit(c);
+    c->lead.placements_max = count_placements_that_fit(c);
     checkpoint_entry_record_step(checkpoint_entry_of(c, attempt), CHECKPOINT_DECIDED, now_us);
     if (!c->options.has_disk) {
         commit(c, now_us);
@@ -615,16 +615,16 @@ void checkpoint_leader_tick(struct checkpoint *c, uint64_t now_us)
  * has begun no other attempt in the meantime. */
 static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
 {
-    struct control_announcement record = commit_record(&c->lead, c->lead.places_max);
+    struct control_announcement record = commit_record(&c->lead, c->lead.placements_max);
 
     if (error != NULL) {
-        free_places(&record);
+        free_placements(&record);
         record = record_of(&c->lead.attempt, CONTROL_ABORT);
         record.reason = bytes_text("the decision could not be stored on disk");
     }
     announce_outcome(c, &record);
     checkpoint_outcome_apply(c, now_us, record.leader, &record);
-    free_places(&record);
+    free_placements(&record);
 }
 
 void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const char *error)

@@ -397,7 +397,7 @@ static void notify_streams(struct checkpoint *c, uint64_t cut_id,
         const struct checkpoint_entry *entry, const struct control_announcement *announcement)
 {
     /* Other nodes may ask for the placements later. */
-    if (announcement->places_count > 0 &&
+    if (announcement->placements_count > 0 &&
             control_write_announcement(announcement, c->text, CHECKPOINT_TEXT_BYTES) == 0) {
         checkpoint_keep_record(&c->placement, c->text, announcement);
     }
@@ -406,8 +406,8 @@ static void notify_streams(struct checkpoint *c, uint64_t cut_id,
                                        .epoch = announcement->epoch,
                                        .code = entry->outcome,
                                        .text = entry->reason,
-                                       .places = announcement->places,
-                                       .places_count = announcement->places_count}});
+                                       .placements = announcement->placements,
+                                       .placements_count = announcement->placements_count}});
 }
 
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,

@@ -73,7 +73,7 @@ static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoin
 static bool is_forwarded_without_placements(
         const struct checkpoint *c, uint64_t from, const struct control_announcement *outcome)
 {
-    return outcome->phase == CONTROL_COMMIT && outcome->places_count == 0 &&
+    return outcome->phase == CONTROL_COMMIT && outcome->placements_count == 0 &&
            from != outcome->leader && c->participant.attempt.rotate_count > 0 &&
            c->participant.state == PARTICIPANT_ACKED;
 }
@@ -86,8 +86,8 @@ static bool is_invalid_outcome(
 {
     enum checkpoint_participant_state state = c->participant.state;
 
-    for (size_t i = 0; i < outcome->places_count; i++) {
-        if (outcome->places[i].sinks.epoch > outcome->epoch) {
+    for (size_t i = 0; i < outcome->placements_count; i++) {
+        if (outcome->placements[i].sinks.epoch > outcome->epoch) {
             return true;
         }
     }

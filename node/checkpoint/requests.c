@@ -349,8 +349,8 @@ static size_t count_handled(const struct checkpoint *c, const struct control_ann
                                             is_rotated(attempt, batch->list[listed]))) {
         listed++;
     }
-    while (placed < listed && commit->places_count > 0 &&
-            bytes_compare(batch->list[placed], commit->places[commit->places_count - 1].stage) <=
+    while (placed < listed && commit->placements_count > 0 &&
+            bytes_compare(batch->list[placed], commit->placements[commit->placements_count - 1].stage) <=
                     0) {
         placed++;
     }

@@ -32,16 +32,16 @@ static void keep_order(struct actions *q, struct shuffle_cut_order *o)
     o->excluded = actions_copy(q, o->excluded, o->excluded_count * sizeof(*o->excluded));
 }
 
-static void keep_places(struct actions *q, struct shuffle_cut_outcome *o)
+static void keep_placements(struct actions *q, struct shuffle_cut_outcome *o)
 {
-    struct shuffle_cut_placement *places =
-            actions_copy(q, o->places, o->places_count * sizeof(*places));
+    struct shuffle_cut_placement *placements =
+            actions_copy(q, o->placements, o->placements_count * sizeof(*placements));
 
-    for (size_t i = 0; i < o->places_count; i++) {
-        keep_bytes(q, &places[i].stage);
-        keep_bytes(q, &places[i].sinks.packed);
+    for (size_t i = 0; i < o->placements_count; i++) {
+        keep_bytes(q, &placements[i].stage);
+        keep_bytes(q, &placements[i].sinks.packed);
     }
-    o->places = places;
+    o->placements = placements;
 }
 
 static void push(struct checkpoint *c, const struct checkpoint_action *action)
@@ -54,7 +54,7 @@ void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action)
     action.text = keep_text(c, action.text);
     action.outcome.text = keep_text(c, action.outcome.text);
     keep_order(&c->actions, &action.order);
-    keep_places(&c->actions, &action.outcome);
+    keep_placements(&c->actions, &action.outcome);
     push(c, &action);
 }
 

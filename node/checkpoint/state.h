@@ -159,7 +159,7 @@ struct checkpoint_lead {
     /* The lowest watermark in the acks. */
     struct control_watermark watermark;
     /* The number of stages whose placements fit into the Commit. */
-    size_t places_max;
+    size_t placements_max;
     /* The reasons in the refusals, and the members that they blame. */
     char reason[CHECKPOINT_REASON_BYTES];
     uint64_t failed_members[CHECKPOINT_NAMED_MAX];

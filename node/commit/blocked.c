@@ -149,16 +149,16 @@ static void check_silent(struct commit *c, uint64_t now_ms)
             i++;
         }
     }
-    for (size_t i = 0; i < c->places_count; i++) {
-        const struct commit_place *place = &c->places[i];
+    for (size_t i = 0; i < c->placements_count; i++) {
+        const struct commit_placement *placement = &c->placements[i];
 
-        for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
-            struct shuffle_sink_id sink = shuffle_wire_sink_at(&place->sinks, k);
+        for (size_t k = 0; k < shuffle_wire_sinks_count(&placement->sinks); k++) {
+            struct shuffle_sink_id sink = shuffle_wire_sink_at(&placement->sinks, k);
 
             for (size_t m = 0; m < c->blocked.silent_count; m++) {
                 if (c->blocked.silent[m].id == sink.node &&
                         now_ms >= c->blocked.silent[m].since_ms + SILENT_LOST_MS) {
-                    commit_placement_add_lost(c, now_ms, bytes_text(place->stage), &sink);
+                    commit_placement_add_lost(c, now_ms, bytes_text(placement->stage), &sink);
                 }
             }
         }
@@ -194,12 +194,12 @@ static void report_lost(struct commit *c, const struct commit_lost *lost)
 {
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
-    struct shuffle_cut_placement place = {.stage = bytes_text(lost->stage)};
+    struct shuffle_cut_placement placement = {.stage = bytes_text(lost->stage)};
 
     shuffle_wire_put_sink(&w, &lost->sink);
-    place.sinks.packed = writer_bytes(&w);
+    placement.sinks.packed = writer_bytes(&w);
     commit_message_send(c, lost->sink.node,
-            &(struct control_commit){.step = CONTROL_WANT, .places = &place, .places_count = 1});
+            &(struct control_commit){.step = CONTROL_WANT, .placements = &placement, .placements_count = 1});
 }
 
 static void report_attached_lost(struct commit *c)
@@ -326,7 +326,7 @@ static bool apply_report_to_cut(
     struct control_commit value;
     bool is_failed = false;
 
-    if (c->lead.state != COMMIT_CUTTING || msg->attempt != c->lead.attempts ||
+    if (c->lead.phase != COMMIT_PHASE_CUTTING || msg->attempt != c->lead.attempts ||
             participant == NULL) {
         return false;
     }
@@ -370,14 +370,14 @@ static void add_reported(const struct commit *c, struct shuffle_waits *found)
 
 static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found)
 {
-    for (size_t i = 0; c->blocked.silent_count > 0 && i < c->places_count; i++) {
-        const struct commit_place *place = &c->places[i];
+    for (size_t i = 0; c->blocked.silent_count > 0 && i < c->placements_count; i++) {
+        const struct commit_placement *placement = &c->placements[i];
 
-        for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
-            uint64_t node = shuffle_wire_sink_at(&place->sinks, k).node;
+        for (size_t k = 0; k < shuffle_wire_sinks_count(&placement->sinks); k++) {
+            uint64_t node = shuffle_wire_sink_at(&placement->sinks, k).node;
 
             if (commit_blocked_is_silent(c, node)) {
-                commit_waiting_add(found, bytes_text(place->stage),
+                commit_waiting_add(found, bytes_text(placement->stage),
                         (struct commit_wait){COMMIT_WAIT_SINK_SILENT, node});
             }
         }
@@ -491,7 +491,7 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
         report_waiting(c);
         c->blocked.next_check_ms = now_ms + WATCH_MS;
     }
-    if (c->lead.state >= COMMIT_LEADING) {
+    if (c->lead.phase >= COMMIT_PHASE_IDLE) {
         probe_silent(c);
     }
 }

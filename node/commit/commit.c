@@ -37,9 +37,9 @@ static bool restore(struct commit *c, const char *stored)
         commit_self(c)->epochs.disk = state.disk;
         c->keeper = state.keeper;
         c->keeper_epoch = state.keeper_epoch != 0 ? state.keeper_epoch : state.epoch;
-        commit_decided_replace_places(c, &state);
+        commit_decided_replace_placements(c, &state);
         commit_names_replace(c, &state, 0);
-        c->startup.may_be_stale = c->places_count > 0;
+        c->startup.may_be_stale = c->placements_count > 0;
     }
     control_memory_close(&memory);
     return ok;
@@ -90,8 +90,8 @@ void commit_close(struct commit *c)
     shuffle_waits_clear(&c->diagnosis.reported);
     commit_placement_clear(c);
     shuffle_members_close(&c->own);
-    shuffle_names_clear(&c->names);
-    shuffle_names_clear(&c->part.names);
+    shuffle_names_clear(&c->named_sources);
+    shuffle_names_clear(&c->part.named_sources);
     shuffle_names_clear(&c->requested_names);
     commit_message_free_value(&c->acceptor.accepted);
     control_memory_close(&c->memory);
@@ -189,7 +189,7 @@ void commit_report_lost_sink(
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_cut_placement lost = {.stage = stage};
-    const struct control_commit message = {.step = CONTROL_WANT, .places = &lost, .places_count = 1};
+    const struct control_commit message = {.step = CONTROL_WANT, .placements = &lost, .placements_count = 1};
 
     shuffle_wire_put_sink(&w, sink);
     lost.sinks.packed = writer_bytes(&w);
@@ -219,7 +219,7 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
         commit_message_request_state(c, leader);
         c->startup.request_ms = now_ms + ASK_MS;
     } else {
-        commit_decided_confirm_places(c);
+        commit_decided_confirm_placements(c);
     }
 }
 
@@ -295,13 +295,13 @@ void commit_check(const struct commit *c)
     assert(c->part.cut_id == 0 || c->part.epoch == head + 1);
     assert(c->cut_epoch <= head);
     assert((c->roster.history != 0) == (c->roster.voters_count > 0));
-    assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.tenure == COMMIT_ELECTED);
-    assert((c->lead.tenure == COMMIT_UNELECTED) ==
-            (c->lead.state == COMMIT_FOLLOWING || c->lead.state == COMMIT_ELECTING));
-    assert(c->lead.tenure != COMMIT_OPENING || c->lead.state == COMMIT_ACCEPTING);
+    assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.term_progress == COMMIT_ELECTED);
+    assert((c->lead.term_progress == COMMIT_UNELECTED) ==
+            (c->lead.phase == COMMIT_PHASE_FOLLOWING || c->lead.phase == COMMIT_PHASE_ELECTING));
+    assert(c->lead.term_progress != COMMIT_OPENING || c->lead.phase == COMMIT_PHASE_ACCEPTING);
     assert(c->disk.running_answer.to == 0 || c->disk.is_storing);
     assert(c->disk.next_answer.to == 0 || c->disk.is_dirty);
-    assert(c->names.count <= CONTROL_NAMES_MAX);
+    assert(c->named_sources.count <= CONTROL_NAMES_MAX);
     for (size_t i = 1; i < c->log.count; i++) {
         assert(c->log.ranges[i - 1].last <= c->log.ranges[i].last);
     }

@@ -142,7 +142,7 @@ static inline bool commit_is_durable(const struct commit *c)
 /* Returns whether this node has won an election, but no value of its own is decided yet. */
 static inline bool commit_term_is_new(const struct commit *c)
 {
-    return c->lead.tenure == COMMIT_ELECTED || c->lead.tenure == COMMIT_OPENING;
+    return c->lead.term_progress == COMMIT_ELECTED || c->lead.term_progress == COMMIT_OPENING;
 }
 
 /* --- events that the node reports --- */

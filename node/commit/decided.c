@@ -41,9 +41,9 @@ static void finish_learning(struct commit *c, uint64_t now_ms, const struct cont
 /* Records the value's epoch as the latest cut of every stage that the cut did not skip. */
 static void note_cut(struct commit *c, const struct control_commit *value)
 {
-    for (size_t i = 0; i < c->places_count; i++) {
-        if (!commit_skips_stage(value, bytes_text(c->places[i].stage))) {
-            c->places[i].cut_epoch = value->epoch;
+    for (size_t i = 0; i < c->placements_count; i++) {
+        if (!commit_skips_stage(value, bytes_text(c->placements[i].stage))) {
+            c->placements[i].cut_epoch = value->epoch;
         }
     }
     c->cut_epoch = value->epoch;
@@ -51,14 +51,14 @@ static void note_cut(struct commit *c, const struct control_commit *value)
 
 /* Placements that were restored from disk reach the streams only once they are known to be current.
  */
-void commit_decided_confirm_places(struct commit *c)
+void commit_decided_confirm_placements(struct commit *c)
 {
-    struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
-    const struct control_commit current = {.places = places, .places_count = c->places_count};
+    struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
+    const struct control_commit current = {.placements = placements, .placements_count = c->placements_count};
 
-    for (size_t i = 0; i < c->places_count; i++) {
-        places[i] =
-                (struct shuffle_cut_placement){bytes_text(c->places[i].stage), c->places[i].sinks};
+    for (size_t i = 0; i < c->placements_count; i++) {
+        placements[i] =
+                (struct shuffle_cut_placement){bytes_text(c->placements[i].stage), c->placements[i].sinks};
     }
     if (c->startup.may_be_stale) {
         commit_message_emit_action(
@@ -74,7 +74,7 @@ void commit_decided_apply(struct commit *c, uint64_t now_ms, const struct contro
             c, c->part.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(value->epoch == commit_log_head(&c->log) + 1);
-    commit_decided_confirm_places(c);
+    commit_decided_confirm_placements(c);
     commit_log_add(&c->log, value->epoch, value->proposer, value->generation, value->attempt);
     if (value->has_cut) {
         note_cut(c, value);
@@ -82,23 +82,23 @@ void commit_decided_apply(struct commit *c, uint64_t now_ms, const struct contro
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
         commit_blocked_note_connected(c);
     }
-    commit_placement_set(c, value->places, value->places_count);
+    commit_placement_set(c, value->placements, value->placements_count);
     action.message = value;
     commit_message_emit_action(c, action);
     commit_names_apply(c, value);
     finish_learning(c, now_ms, value);
 }
 
-void commit_decided_replace_places(struct commit *c, const struct control_commit *state)
+void commit_decided_replace_placements(struct commit *c, const struct control_commit *state)
 {
     c->cut_epoch = state->cut_epoch;
     commit_placement_clear(c);
-    commit_placement_set(c, state->places, state->places_count);
+    commit_placement_set(c, state->placements, state->placements_count);
     for (size_t i = 0; i < state->lagging_count; i++) {
-        struct commit_place *place = commit_placement_find_mutable(c, state->lagging[i].stage);
+        struct commit_placement *placement = commit_placement_find_mutable(c, state->lagging[i].stage);
 
-        if (place != NULL) {
-            place->cut_epoch = state->lagging[i].epoch;
+        if (placement != NULL) {
+            placement->cut_epoch = state->lagging[i].epoch;
         }
     }
 }
@@ -112,11 +112,11 @@ static void end_streams_that_missed_a_cut(
     struct shuffle_wait spared[COMMIT_STAGES_MAX];
     size_t count = 0;
 
-    for (size_t i = 0; i < c->places_count; i++) {
-        const struct commit_place *place = &c->places[i];
+    for (size_t i = 0; i < c->placements_count; i++) {
+        const struct commit_placement *placement = &c->placements[i];
 
-        if (place->cut_epoch <= previous_head || place->cut_epoch == own_cut_epoch) {
-            spared[count++] = (struct shuffle_wait){.stage = bytes_text(place->stage)};
+        if (placement->cut_epoch <= previous_head || placement->cut_epoch == own_cut_epoch) {
+            spared[count++] = (struct shuffle_wait){.stage = bytes_text(placement->stage)};
         }
     }
     commit_message_emit_action(c,
@@ -138,7 +138,7 @@ static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
         const struct control_commit *state, bool is_other_history)
 {
     if (c->startup.has_joined) {
-        commit_decided_confirm_places(c);
+        commit_decided_confirm_placements(c);
     }
     if (is_other_history) {
         /* Only the roster is missing, as when an earlier release has rewritten the state. */
@@ -152,14 +152,14 @@ static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
 static bool is_starting_and_idle(const struct commit *c)
 {
     return !c->startup.has_joined && c->part.cut_id == 0 &&
-           (c->startup.may_be_stale || c->places_count == 0);
+           (c->startup.may_be_stale || c->placements_count == 0);
 }
 
 /* Copies a newer state, but holds its placements back from the streams until they are confirmed. */
 static void adopt_while_starting(struct commit *c, uint64_t now_ms,
         const struct control_commit *state, uint64_t previous_head)
 {
-    commit_decided_replace_places(c, state);
+    commit_decided_replace_placements(c, state);
     commit_names_replace(c, state, previous_head);
     c->startup.may_be_stale = true;
     finish_learning(c, now_ms, state);
@@ -176,7 +176,7 @@ static void adopt_while_running(struct commit *c, uint64_t now_ms,
     uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
     struct commit_action action = commit_part_end(c, outcome);
 
-    commit_decided_replace_places(c, state);
+    commit_decided_replace_placements(c, state);
     if (state->cut_epoch > previous_head && state->cut_epoch != own_cut_epoch &&
             !c->startup.may_be_stale) {
         /* The old sinks must end before the new placements, which may name new sinks, take

@@ -155,10 +155,10 @@ void commit_part_send_blocked(struct commit *c, uint64_t to);
 /* --- decided.c: the Paxos learner --- */
 
 /* Passes the placements to the streams, if they were held back as possibly stale. */
-void commit_decided_confirm_places(struct commit *c);
+void commit_decided_confirm_placements(struct commit *c);
 
 /* Replaces all placements with the placements in a stored or received state. */
-void commit_decided_replace_places(struct commit *c, const struct control_commit *state);
+void commit_decided_replace_placements(struct commit *c, const struct control_commit *state);
 
 /* Applies a decided value, which must be for the epoch after the latest one in the log. */
 void commit_decided_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value);
@@ -453,7 +453,7 @@ const struct shuffle_name *commit_names_find(
 /* Returns whether the node of the name's source is live and has not restarted since. */
 bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name);
 
-/* Lists in `c->part.names` the entries that this node's sources change in the running cut. */
+/* Lists in `c->part.named_sources` the entries that this node's sources change in the running cut. */
 void commit_names_list_changes(struct commit *c, const struct shuffle_names *present);
 
 /* Collects, at the leader, the changed names that a WRITTEN reports. */
@@ -517,12 +517,12 @@ size_t commit_stages_list(const struct commit *c, struct bytes names[static COMM
 
 /* The placements that the next epoch changes, and whether that needs a cut. */
 struct commit_plan {
-    struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
+    struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
     size_t count;
     bool has_cut;
     /* Some node has a committing sink. */
     bool has_sinks;
-    /* Holds the packed sinks of `places`. The caller frees it. */
+    /* Holds the packed sinks of `placements`. The caller frees it. */
     uint8_t *memory;
 };
 
@@ -530,12 +530,12 @@ struct commit_plan {
 void commit_placement_plan(struct commit *c, struct commit_plan *plan);
 
 /* Returns the current placement of the stage, or NULL. */
-const struct commit_place *commit_placement_find(const struct commit *c, struct bytes stage);
-struct commit_place *commit_placement_find_mutable(struct commit *c, struct bytes stage);
+const struct commit_placement *commit_placement_find(const struct commit *c, struct bytes stage);
+struct commit_placement *commit_placement_find_mutable(struct commit *c, struct bytes stage);
 
 /* Puts new placements into force. */
 void commit_placement_set(
-        struct commit *c, const struct shuffle_cut_placement *places, size_t count);
+        struct commit *c, const struct shuffle_cut_placement *placements, size_t count);
 void commit_placement_clear(struct commit *c);
 
 /* Notes that a sink is lost, because a source has reported it or its node is silent. The call is

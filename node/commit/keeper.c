@@ -71,7 +71,7 @@ bool commit_keeper_agrees(const struct commit *c)
     if (c->options.expect > 0) {
         return true;
     }
-    if (c->lead.state == COMMIT_ELECTING) {
+    if (c->lead.phase == COMMIT_PHASE_ELECTING) {
         return have_old_nodes_answered(c) &&
                (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
     }

@@ -25,10 +25,10 @@ static void on_refuse(
     if (lacks_state(c, refusal)) {
         commit_message_send_state(c, from, CONTROL_STATE, 0, "");
     }
-    if (c->lead.state == COMMIT_FOLLOWING) {
+    if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
         return;
     }
-    if (c->lead.state == COMMIT_CUTTING && refusal->attempt == c->lead.attempts) {
+    if (c->lead.phase == COMMIT_PHASE_CUTTING && refusal->attempt == c->lead.attempts) {
         if (!commit_participants_can_skip_stages(c)) {
             /* The cut may have failed because it excluded a silent member, so the next cut includes
              * all members again. */
@@ -42,7 +42,7 @@ static void on_refuse(
                commit_compare_terms(commit_term_of(refusal), c->lead.term) > 0) {
         commit_phases_yield(c, refusal->round);
         commit_decided_catch_up(c, now_ms, refusal);
-    } else if (c->lead.state == COMMIT_ACCEPTING && refusal->epoch < head && entry != NULL &&
+    } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && refusal->epoch < head && entry != NULL &&
                commit_participants_include(c, entry) && commit_quorum_must_ask(c, from)) {
         /* The member lacked epochs. It can accept the value now that the state is on its way. */
         const struct control_commit value = commit_message_read_value(c, &c->lead.value);
@@ -109,12 +109,12 @@ static bool is_gone(const struct commit *c, const struct commit_participant *par
 
 void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms)
 {
-    if (c->lead.state == COMMIT_ACCEPTING && commit_keeper_is_vacant(c) &&
+    if (c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_keeper_is_vacant(c) &&
             commit_quorum_is_reached(c)) {
         /* Gossip shows that all other nodes know the new keeper. */
         commit_phases_decide(c, now_ms);
     }
-    for (size_t i = 0; c->lead.state == COMMIT_CUTTING && i < c->lead.participants_count; i++) {
+    for (size_t i = 0; c->lead.phase == COMMIT_PHASE_CUTTING && i < c->lead.participants_count; i++) {
         if (is_gone(c, &c->lead.participants[i])) {
             commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }
@@ -126,10 +126,10 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
     struct commit_lead *lead = &c->lead;
 
     if (commit_participants_find_leader(c) != c->options.id) {
-        if (lead->state == COMMIT_CUTTING) {
+        if (lead->phase == COMMIT_PHASE_CUTTING) {
             commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }
-        if (lead->state != COMMIT_FOLLOWING) {
+        if (lead->phase != COMMIT_PHASE_FOLLOWING) {
             commit_phases_step_down(c);
         }
         commit_blocked_reset(c);
@@ -139,22 +139,22 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
     if (now_ms >= c->forgetting.until_ms) {
         commit_forget_cancel(c);
     }
-    switch (lead->state) {
-    case COMMIT_ELECTING:
-    case COMMIT_ACCEPTING:
+    switch (lead->phase) {
+    case COMMIT_PHASE_ELECTING:
+    case COMMIT_PHASE_ACCEPTING:
         if (!lead->is_forced && commit_forget_needs_force(c)) {
             commit_phases_begin_election(c, now_ms);
         } else if (now_ms >= lead->retransmit_ms) {
             commit_phases_retransmit(c, now_ms);
         }
         break;
-    case COMMIT_FOLLOWING:
-    case COMMIT_LEADING:
+    case COMMIT_PHASE_FOLLOWING:
+    case COMMIT_PHASE_IDLE:
         if (commit_proposal_is_due(c) && now_ms >= lead->next_proposal_ms) {
             commit_proposal_begin(c, now_ms);
         }
         break;
-    case COMMIT_CUTTING:
+    case COMMIT_PHASE_CUTTING:
         if (now_ms >= lead->deadline_ms) {
             (void)commit_blocked_mark_silent(c, now_ms, true);
             commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
@@ -167,15 +167,15 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
 
 static uint64_t next_step_ms(const struct commit *c)
 {
-    switch (c->lead.state) {
-    case COMMIT_FOLLOWING:
+    switch (c->lead.phase) {
+    case COMMIT_PHASE_FOLLOWING:
         break;
-    case COMMIT_ELECTING:
-    case COMMIT_ACCEPTING:
+    case COMMIT_PHASE_ELECTING:
+    case COMMIT_PHASE_ACCEPTING:
         return c->lead.retransmit_ms;
-    case COMMIT_LEADING:
+    case COMMIT_PHASE_IDLE:
         return commit_proposal_is_due(c) ? c->lead.next_proposal_ms : DEADLINE_NEVER;
-    case COMMIT_CUTTING:
+    case COMMIT_PHASE_CUTTING:
         return deadline_earlier(c->lead.retransmit_ms, c->lead.deadline_ms);
     }
     return DEADLINE_NEVER;

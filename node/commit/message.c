@@ -45,14 +45,14 @@ static const struct shuffle_name *copy_names(
 static const struct control_commit *copy_message(struct commit *c, const struct control_commit *msg)
 {
     struct control_commit copy = *msg;
-    struct shuffle_cut_placement *places =
-            actions_copy(&c->actions, msg->places, msg->places_count * sizeof(*places));
+    struct shuffle_cut_placement *placements =
+            actions_copy(&c->actions, msg->placements, msg->placements_count * sizeof(*placements));
 
-    for (size_t i = 0; i < msg->places_count; i++) {
-        places[i].stage = copy_bytes(c, places[i].stage);
-        places[i].sinks.packed = copy_bytes(c, places[i].sinks.packed);
+    for (size_t i = 0; i < msg->placements_count; i++) {
+        placements[i].stage = copy_bytes(c, placements[i].stage);
+        placements[i].sinks.packed = copy_bytes(c, placements[i].sinks.packed);
     }
-    copy.places = places;
+    copy.placements = placements;
     copy.names = copy_names(c, msg->names, msg->names_count);
     copy.skipped_stages = copy_waits(c, msg->skipped_stages, msg->skipped_stages_count);
     copy.members =
@@ -107,7 +107,7 @@ void commit_message_emit_members(struct commit *c, const struct control_commit *
 static bool encode_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason)
 {
-    struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
+    struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
     struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     struct control_commit state = {.step = step,
@@ -117,25 +117,25 @@ static bool encode_state(
             .attempt = attempt,
             .keeper = c->keeper,
             .keeper_epoch = c->keeper_epoch,
-            .places = places,
-            .places_count = c->places_count,
+            .placements = placements,
+            .placements_count = c->placements_count,
             .cut_epoch = c->cut_epoch,
             .lagging = lagging,
-            .names = c->names.items,
-            .names_count = c->names.count,
+            .names = c->named_sources.items,
+            .names_count = c->named_sources.count,
             .removal_epoch = c->removal_epoch,
             .accepted =
                     bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text),
             .reason = bytes_text(reason),
             .disk = commit_self(c)->epochs.disk};
 
-    for (size_t i = 0; i < c->places_count; i++) {
-        const struct commit_place *place = &c->places[i];
-        struct bytes stage = bytes_text(place->stage);
+    for (size_t i = 0; i < c->placements_count; i++) {
+        const struct commit_placement *placement = &c->placements[i];
+        struct bytes stage = bytes_text(placement->stage);
 
-        places[i] = (struct shuffle_cut_placement){stage, place->sinks};
-        if (place->cut_epoch < c->cut_epoch) {
-            lagging[state.lagging_count++] = (struct control_stage_epoch){stage, place->cut_epoch};
+        placements[i] = (struct shuffle_cut_placement){stage, placement->sinks};
+        if (placement->cut_epoch < c->cut_epoch) {
+            lagging[state.lagging_count++] = (struct control_stage_epoch){stage, placement->cut_epoch};
         }
     }
     commit_roster_write(&c->roster, &state);

@@ -9,7 +9,7 @@
 const struct shuffle_name *commit_names_find(
         const struct commit *c, const struct shuffle_name *name)
 {
-    return shuffle_names_find(&c->names, name->stage, name->name);
+    return shuffle_names_find(&c->named_sources, name->stage, name->name);
 }
 
 bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name)
@@ -24,8 +24,8 @@ uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, 
 {
     uint64_t count = 0;
 
-    for (size_t i = 0; i < c->names.count; i++) {
-        count += c->names.items[i].ended > since && bytes_equal(c->names.items[i].stage, stage) ? 1
+    for (size_t i = 0; i < c->named_sources.count; i++) {
+        count += c->named_sources.items[i].ended > since && bytes_equal(c->named_sources.items[i].stage, stage) ? 1
                                                                                                 : 0;
     }
     return count;
@@ -45,23 +45,23 @@ static void count_source(struct commit *c, struct shuffle_name name)
     if (known == NULL || known->records != name.records || known->position_at != name.position_at ||
             !bytes_equal(known->position, name.position) ||
             !shuffle_name_has_same_source(known, &name)) {
-        shuffle_names_set(&c->part.names, &name);
+        shuffle_names_set(&c->part.named_sources, &name);
     }
 }
 
 void commit_names_list_changes(struct commit *c, const struct shuffle_names *present)
 {
-    shuffle_names_clear(&c->part.names);
+    shuffle_names_clear(&c->part.named_sources);
     for (size_t i = 0; i < present->count; i++) {
         count_source(c, present->items[i]);
     }
-    for (size_t i = 0; i < c->names.count; i++) {
-        struct shuffle_name name = c->names.items[i];
+    for (size_t i = 0; i < c->named_sources.count; i++) {
+        struct shuffle_name name = c->named_sources.items[i];
 
         if (name.node == c->options.id && name.generation == c->options.generation &&
                 shuffle_names_find(present, name.stage, name.name) == NULL) {
             name.node = 0; /* Its source has failed, so the name is released. */
-            shuffle_names_set(&c->part.names, &name);
+            shuffle_names_set(&c->part.named_sources, &name);
         }
     }
 }
@@ -69,7 +69,7 @@ void commit_names_list_changes(struct commit *c, const struct shuffle_names *pre
 void commit_names_collect(struct commit *c, const struct control_commit *written)
 {
     for (size_t i = 0; i < written->names_count; i++) {
-        shuffle_names_set(&c->lead.names, &written->names[i]);
+        shuffle_names_set(&c->lead.named_sources, &written->names[i]);
     }
 }
 
@@ -77,12 +77,12 @@ bool commit_names_add_to_value(struct commit *c)
 {
     struct control_commit msg;
 
-    if (c->lead.names.count == 0) {
+    if (c->lead.named_sources.count == 0) {
         return true;
     }
     msg = commit_message_read_value(c, &c->lead.value);
-    msg.names = c->lead.names.items;
-    msg.names_count = c->lead.names.count;
+    msg.names = c->lead.named_sources.items;
+    msg.names_count = c->lead.named_sources.count;
     return msg.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
            commit_message_copy_value(c, &c->lead.value, &msg);
 }
@@ -113,7 +113,7 @@ static void remove_name(
         commit_message_emit_action(
                 c, (struct commit_action){
                            .type = COMMIT_NAME_REMOVED, .removal = removal, .name = known});
-        shuffle_names_remove(&c->names, (size_t)(known - c->names.items));
+        shuffle_names_remove(&c->named_sources, (size_t)(known - c->named_sources.items));
     }
 }
 
@@ -124,8 +124,8 @@ static bool make_room(struct commit *c)
 {
     const struct shuffle_name *oldest = NULL;
 
-    for (size_t i = 0; c->names.count == CONTROL_NAMES_MAX && i < c->names.count; i++) {
-        const struct shuffle_name *name = &c->names.items[i];
+    for (size_t i = 0; c->named_sources.count == CONTROL_NAMES_MAX && i < c->named_sources.count; i++) {
+        const struct shuffle_name *name = &c->named_sources.items[i];
 
         if (name->ended != 0 && name->node == 0 &&
                 (oldest == NULL || name->ended < oldest->ended)) {
@@ -133,7 +133,7 @@ static bool make_room(struct commit *c)
         }
     }
     remove_name(c, oldest, COMMIT_EVICTED);
-    return c->names.count < CONTROL_NAMES_MAX;
+    return c->named_sources.count < CONTROL_NAMES_MAX;
 }
 
 /* A grant for which there is no room is ignored, and its source requests the name again. */
@@ -152,7 +152,7 @@ static void set_name(struct commit *c, const struct shuffle_name *name)
     if (known != NULL && name->ended == 0 && name->records == known->records) {
         next.ended = known->ended;
     }
-    shuffle_names_set(&c->names, &next);
+    shuffle_names_set(&c->named_sources, &next);
 }
 
 void commit_names_apply(struct commit *c, const struct control_commit *value)
@@ -183,15 +183,15 @@ void commit_names_replace(struct commit *c, const struct control_commit *state, 
         report_holder(c, &state->names[i]);
         shuffle_names_set(&names, &state->names[i]);
     }
-    for (size_t i = c->names.count; i > 0; i--) {
-        const struct shuffle_name *known = &c->names.items[i - 1];
+    for (size_t i = c->named_sources.count; i > 0; i--) {
+        const struct shuffle_name *known = &c->named_sources.items[i - 1];
 
         if (shuffle_names_find(&names, known->stage, known->name) == NULL) {
             remove_name(c, known, COMMIT_REMOVED_IN_MISSED_EPOCH);
         }
     }
-    shuffle_names_clear(&c->names);
-    c->names = names;
+    shuffle_names_clear(&c->named_sources);
+    c->named_sources = names;
     if (c->removal_epoch < state->removal_epoch) {
         c->removal_epoch = state->removal_epoch;
     }
@@ -199,8 +199,8 @@ void commit_names_replace(struct commit *c, const struct control_commit *state, 
 
 void commit_names_discard(struct commit *c)
 {
-    while (c->names.count > 0) {
-        remove_name(c, &c->names.items[c->names.count - 1], COMMIT_REMOVED_IN_MISSED_EPOCH);
+    while (c->named_sources.count > 0) {
+        remove_name(c, &c->named_sources.items[c->named_sources.count - 1], COMMIT_REMOVED_IN_MISSED_EPOCH);
     }
     c->removal_epoch = 0;
 }

@@ -69,8 +69,8 @@ void commit_part_send_written(struct commit *c)
             .epoch = c->part.epoch,
             .attempt = c->part.attempt,
             .stream_checksum = c->part.stream_checksum,
-            .names = c->part.names.items,
-            .names_count = c->part.names.count};
+            .names = c->part.named_sources.items,
+            .names_count = c->part.named_sources.count};
 
     if (c->part.cut_id != 0 && c->part.is_written) {
         c->part.keepalive_ms = DEADLINE_NEVER;

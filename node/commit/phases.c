@@ -11,10 +11,10 @@ enum {
 
 /* Begins a phase with a fresh list of participants. */
 static void begin_phase(
-        struct commit *c, uint64_t now_ms, enum commit_state state, enum commit_audience audience)
+        struct commit *c, uint64_t now_ms, enum commit_leader_phase phase, enum commit_audience audience)
 {
     commit_participants_list(c, now_ms, audience);
-    c->lead.state = state;
+    c->lead.phase = phase;
     c->lead.phase_started_ms = now_ms;
     commit_blocked_schedule_check(c, now_ms);
 }
@@ -23,8 +23,8 @@ void commit_phases_close(struct commit_lead *lead)
 {
     free(lead->participants);
     free(lead->value.text);
-    shuffle_names_clear(&lead->names);
-    *lead = (struct commit_lead){.state = COMMIT_FOLLOWING};
+    shuffle_names_clear(&lead->named_sources);
+    *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};
 }
 
 /* Sends the message to the participants that have not answered. The message, or its answer, may be
@@ -54,7 +54,7 @@ void commit_phases_yield(struct commit *c, uint64_t round)
     if (c->highest_round < round) {
         c->highest_round = round;
     }
-    if (c->lead.state != COMMIT_FOLLOWING) {
+    if (c->lead.phase != COMMIT_PHASE_FOLLOWING) {
         commit_phases_step_down(c);
     }
 }
@@ -96,7 +96,7 @@ void commit_phases_begin_election(struct commit *c, uint64_t now_ms)
     c->highest_round = next_round(c);
     c->lead.term = (struct commit_term){c->highest_round, c->options.id};
     c->lead.is_forced = commit_forget_needs_force(c);
-    begin_phase(c, now_ms, COMMIT_ELECTING, COMMIT_WITH_SILENT);
+    begin_phase(c, now_ms, COMMIT_PHASE_ELECTING, COMMIT_WITH_SILENT);
     send_elect(c, now_ms);
 }
 
@@ -107,12 +107,12 @@ static void end_election(struct commit *c, uint64_t now_ms)
 {
     struct commit_value *value = &c->lead.value;
 
-    assert(c->lead.state == COMMIT_ELECTING);
+    assert(c->lead.phase == COMMIT_PHASE_ELECTING);
     /* Enough voters may have returned since a recovery was requested. */
     c->lead.is_forced = c->lead.is_forced && !commit_quorum_holds_without_force(c);
     c->lead.change = commit_voters_choose(c, &c->lead.roster);
-    c->lead.state = COMMIT_LEADING;
-    c->lead.tenure = COMMIT_ELECTED;
+    c->lead.phase = COMMIT_PHASE_IDLE;
+    c->lead.term_progress = COMMIT_ELECTED;
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
         struct control_commit msg = commit_message_read_value(c, value);
 
@@ -151,12 +151,12 @@ void commit_phases_on_promise(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise)
 {
     /* The sender may have changed to another history while it was storing its promise. */
-    if (c->lead.state != COMMIT_ELECTING || commit_history_is_foreign_state(c, promise) ||
+    if (c->lead.phase != COMMIT_PHASE_ELECTING || commit_history_is_foreign_state(c, promise) ||
             !commit_participants_count_answer(&c->lead, from, promise->disk)) {
         return;
     }
     commit_decided_catch_up(c, now_ms, promise);
-    if (c->lead.state != COMMIT_ELECTING) {
+    if (c->lead.phase != COMMIT_PHASE_ELECTING) {
         /* The promise contained a new roster or keeper, which has ended this term. */
         return;
     }
@@ -173,12 +173,12 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
 {
     struct control_commit msg = commit_message_read_value(c, &c->lead.value);
 
-    assert(c->lead.state == COMMIT_CUTTING);
+    assert(c->lead.phase == COMMIT_PHASE_CUTTING);
     msg.step = CONTROL_CANCEL;
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         commit_message_send(c, c->lead.participants[i].id, &msg);
     }
-    c->lead.state = COMMIT_LEADING;
+    c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms + pause_ms;
     commit_agenda_add(c, COMMIT_DUE_CUT);
 }
@@ -203,11 +203,11 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
 
 void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
 {
-    assert(c->lead.state == COMMIT_LEADING && c->lead.tenure == COMMIT_ESTABLISHED);
-    begin_phase(c, now_ms, COMMIT_CUTTING, COMMIT_WITHOUT_SILENT);
+    assert(c->lead.phase == COMMIT_PHASE_IDLE && c->lead.term_progress == COMMIT_ESTABLISHED);
+    begin_phase(c, now_ms, COMMIT_PHASE_CUTTING, COMMIT_WITHOUT_SILENT);
     c->lead.sink_timeout_ms = commit_blocked_sink_timeout_ms(c);
     c->lead.stream_checksum = 0;
-    shuffle_names_clear(&c->lead.names);
+    shuffle_names_clear(&c->lead.named_sources);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
     commit_agenda_remove(c, COMMIT_DUE_CUT);
     commit_agenda_remove(c, COMMIT_DUE_NAME_COUNTS);
@@ -229,7 +229,7 @@ void commit_phases_on_written(
 {
     struct commit_lead *lead = &c->lead;
 
-    if (lead->state != COMMIT_CUTTING || !is_current(c, written) ||
+    if (lead->phase != COMMIT_PHASE_CUTTING || !is_current(c, written) ||
             written->attempt != lead->attempts ||
             !commit_participants_count_answer(lead, from, 0)) {
         return;
@@ -252,12 +252,12 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
 {
     struct control_commit value = commit_message_read_value(c, &c->lead.value);
 
-    assert(c->lead.state == COMMIT_ACCEPTING && commit_quorum_is_reached(c));
+    assert(c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_quorum_is_reached(c));
     value.step = CONTROL_DECIDED;
-    if (c->lead.tenure == COMMIT_OPENING) {
-        c->lead.tenure = COMMIT_ESTABLISHED;
+    if (c->lead.term_progress == COMMIT_OPENING) {
+        c->lead.term_progress = COMMIT_ESTABLISHED;
     }
-    c->lead.state = COMMIT_LEADING;
+    c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms;
     if (value.has_cut) {
         commit_blocked_on_decided(c, now_ms);
@@ -288,17 +288,17 @@ static void send_accept(struct commit *c, uint64_t now_ms)
 
 void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
 {
-    assert(c->lead.state == COMMIT_LEADING ||
-            (c->lead.state == COMMIT_CUTTING && c->lead.answers == c->lead.participants_count &&
+    assert(c->lead.phase == COMMIT_PHASE_IDLE ||
+            (c->lead.phase == COMMIT_PHASE_CUTTING && c->lead.answers == c->lead.participants_count &&
                     c->lead.stream_checksum == 0));
-    begin_phase(c, now_ms, COMMIT_ACCEPTING, COMMIT_WITH_SILENT);
+    begin_phase(c, now_ms, COMMIT_PHASE_ACCEPTING, COMMIT_WITH_SILENT);
     send_accept(c, now_ms);
 }
 
 void commit_phases_on_accepted(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *accepted)
 {
-    if (c->lead.state == COMMIT_ACCEPTING && is_current(c, accepted) &&
+    if (c->lead.phase == COMMIT_PHASE_ACCEPTING && is_current(c, accepted) &&
             commit_participants_count_answer(&c->lead, from, accepted->disk) &&
             commit_quorum_is_reached(c)) {
         commit_phases_decide(c, now_ms);
@@ -313,7 +313,7 @@ void commit_phases_retransmit(struct commit *c, uint64_t now_ms)
 {
     struct commit_participant *before = c->lead.participants;
     size_t count = c->lead.participants_count;
-    bool is_electing = c->lead.state == COMMIT_ELECTING;
+    bool is_electing = c->lead.phase == COMMIT_PHASE_ELECTING;
 
     if (commit_quorum_needs_all(c)) {
         (void)commit_blocked_mark_silent(c, now_ms, false);

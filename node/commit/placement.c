@@ -16,76 +16,76 @@ enum {
 
 /* --- placements in force --- */
 
-/* Returns the index of the stage's placement, or `places_count` if it has none. */
+/* Returns the index of the stage's placement, or `placements_count` if it has none. */
 static size_t find_index(const struct commit *c, struct bytes stage)
 {
     size_t i = 0;
 
-    while (i < c->places_count && !bytes_equal_text(stage, c->places[i].stage)) {
+    while (i < c->placements_count && !bytes_equal_text(stage, c->placements[i].stage)) {
         i++;
     }
     return i;
 }
 
-const struct commit_place *commit_placement_find(const struct commit *c, struct bytes stage)
+const struct commit_placement *commit_placement_find(const struct commit *c, struct bytes stage)
 {
     size_t i = find_index(c, stage);
 
-    return i < c->places_count ? &c->places[i] : NULL;
+    return i < c->placements_count ? &c->placements[i] : NULL;
 }
 
-struct commit_place *commit_placement_find_mutable(struct commit *c, struct bytes stage)
+struct commit_placement *commit_placement_find_mutable(struct commit *c, struct bytes stage)
 {
     size_t i = find_index(c, stage);
 
-    return i < c->places_count ? &c->places[i] : NULL;
+    return i < c->placements_count ? &c->placements[i] : NULL;
 }
 
-static void free_place(struct commit_place *place)
+static void free_placement(struct commit_placement *placement)
 {
-    free((void *)(uintptr_t)place->sinks.packed.data);
+    free((void *)(uintptr_t)placement->sinks.packed.data);
 }
 
 /* If the table is full, the stage evicts the one that was added first. All releases follow this
  * rule; see protect_from_eviction for how the leader chooses another victim. */
-static struct commit_place *add_place(struct commit *c, struct bytes stage)
+static struct commit_placement *add_placement(struct commit *c, struct bytes stage)
 {
-    struct commit_place *place;
+    struct commit_placement *placement;
 
-    if (c->places_count == COMMIT_STAGES_MAX) {
-        free_place(&c->places[0]);
-        c->places_count--;
-        memmove(&c->places[0], &c->places[1], c->places_count * sizeof(c->places[0]));
+    if (c->placements_count == COMMIT_STAGES_MAX) {
+        free_placement(&c->placements[0]);
+        c->placements_count--;
+        memmove(&c->placements[0], &c->placements[1], c->placements_count * sizeof(c->placements[0]));
     }
-    place = &c->places[c->places_count++];
-    *place = (struct commit_place){.cut_epoch = c->cut_epoch};
-    memcpy(place->stage, stage.data, stage.size);
-    return place;
+    placement = &c->placements[c->placements_count++];
+    *placement = (struct commit_placement){.cut_epoch = c->cut_epoch};
+    memcpy(placement->stage, stage.data, stage.size);
+    return placement;
 }
 
 void commit_placement_set(
-        struct commit *c, const struct shuffle_cut_placement *places, size_t count)
+        struct commit *c, const struct shuffle_cut_placement *placements, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        struct commit_place *place = commit_placement_find_mutable(c, places[i].stage);
-        struct bytes packed = places[i].sinks.packed;
+        struct commit_placement *placement = commit_placement_find_mutable(c, placements[i].stage);
+        struct bytes packed = placements[i].sinks.packed;
         uint8_t *copy = xmalloc(packed.size + 1);
 
         memcpy(copy, packed.data, packed.size);
-        if (place == NULL) {
-            place = add_place(c, places[i].stage);
+        if (placement == NULL) {
+            placement = add_placement(c, placements[i].stage);
         }
-        free_place(place);
-        place->sinks =
-                (struct shuffle_wire_sinks){places[i].sinks.epoch, bytes_of(copy, packed.size)};
+        free_placement(placement);
+        placement->sinks =
+                (struct shuffle_wire_sinks){placements[i].sinks.epoch, bytes_of(copy, packed.size)};
     }
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
 void commit_placement_clear(struct commit *c)
 {
-    while (c->places_count > 0) {
-        free_place(&c->places[--c->places_count]);
+    while (c->placements_count > 0) {
+        free_placement(&c->placements[--c->placements_count]);
     }
 }
 
@@ -124,9 +124,9 @@ static bool is_sink_lost(
 static bool is_placed(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    const struct commit_place *place = commit_placement_find(c, stage);
+    const struct commit_placement *placement = commit_placement_find(c, stage);
 
-    return place != NULL && has_sink(place->sinks.packed, sink);
+    return placement != NULL && has_sink(placement->sinks.packed, sink);
 }
 
 static bool is_published(
@@ -256,8 +256,8 @@ static struct bytes choose_sinks(
         const struct commit *c, bool has_cut, struct writer *w, struct bytes stage)
 {
     const struct bytes none = bytes_of(NULL, 0);
-    const struct commit_place *place = commit_placement_find(c, stage);
-    struct bytes current = place == NULL ? none : place->sinks.packed;
+    const struct commit_placement *placement = commit_placement_find(c, stage);
+    struct bytes current = placement == NULL ? none : placement->sinks.packed;
     struct bytes live = list_sinks(c, w, stage, true);
     struct bytes staying = list_sinks(c, w, stage, false);
     struct bytes left = intersect(w, current, live);
@@ -285,7 +285,7 @@ static void plan_stage(
     w->size = before + sinks.size;
     if (sinks.size > 0) {
         memmove(w->data + before, sinks.data, sinks.size);
-        plan->places[plan->count++] = (struct shuffle_cut_placement){.stage = stage,
+        plan->placements[plan->count++] = (struct shuffle_cut_placement){.stage = stage,
                 .sinks = {.epoch = commit_log_head(&c->log) + 1,
                         .packed = bytes_of(w->data + before, sinks.size)}};
     }
@@ -307,19 +307,19 @@ enum usage {
 static void find_usage(const struct commit *c, const struct bytes *admitted, size_t admitted_count,
         enum usage usage[static COMMIT_STAGES_MAX])
 {
-    for (size_t i = 0; i < c->places_count; i++) {
-        struct bytes stage = bytes_text(c->places[i].stage);
+    for (size_t i = 0; i < c->placements_count; i++) {
+        struct bytes stage = bytes_text(c->placements[i].stage);
 
         usage[i] = shuffle_waits_find(&c->blocked.skipped_stages, stage) != NULL ? USAGE_SOURCES
                                                                                  : USAGE_NONE;
     }
     for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
         bool is_lost = i < c->lost_count;
-        const struct commit_place *place = commit_placement_find(
+        const struct commit_placement *placement = commit_placement_find(
                 c, is_lost ? bytes_text(c->lost[i].stage) : admitted[i - c->lost_count]);
 
-        if (place != NULL) {
-            usage[place - c->places] = is_lost ? USAGE_SOURCES : USAGE_SINKS;
+        if (placement != NULL) {
+            usage[placement - c->placements] = is_lost ? USAGE_SOURCES : USAGE_SINKS;
         }
     }
 }
@@ -332,7 +332,7 @@ static size_t choose_victims(
     size_t end = 0;
 
     for (enum usage level = USAGE_NONE; level < USAGE_SINKS; level++) {
-        for (size_t i = 0; i < c->places_count && victims > 0; i++) {
+        for (size_t i = 0; i < c->placements_count && victims > 0; i++) {
             if (usage[i] == level) {
                 usage[i] = USAGE_EVICTED;
                 victims--;
@@ -359,27 +359,27 @@ static void protect_from_eviction(const struct commit *c, struct commit_plan *pl
     size_t end;
 
     for (size_t i = 0; i < plan->count; i++) {
-        const struct commit_place *place = commit_placement_find(c, plan->places[i].stage);
+        const struct commit_placement *placement = commit_placement_find(c, plan->placements[i].stage);
 
-        if (place == NULL) {
-            added[added_count++] = plan->places[i];
+        if (placement == NULL) {
+            added[added_count++] = plan->placements[i];
         } else {
-            changed[place - c->places] = plan->places[i].sinks;
+            changed[placement - c->placements] = plan->placements[i].sinks;
         }
     }
-    if (c->places_count + added_count <= COMMIT_STAGES_MAX) {
+    if (c->placements_count + added_count <= COMMIT_STAGES_MAX) {
         return;
     }
     find_usage(c, admitted, admitted_count, usage);
-    end = choose_victims(c, c->places_count + added_count - COMMIT_STAGES_MAX, usage);
-    memcpy(plan->places, added, added_count * sizeof(added[0]));
+    end = choose_victims(c, c->placements_count + added_count - COMMIT_STAGES_MAX, usage);
+    memcpy(plan->placements, added, added_count * sizeof(added[0]));
     plan->count = added_count;
-    for (size_t i = 0; i < c->places_count; i++) {
+    for (size_t i = 0; i < c->placements_count; i++) {
         bool is_changed = changed[i].packed.size > 0;
 
         if (is_changed || (i < end && usage[i] != USAGE_EVICTED)) {
-            plan->places[plan->count++] = (struct shuffle_cut_placement){
-                    bytes_text(c->places[i].stage), is_changed ? changed[i] : c->places[i].sinks};
+            plan->placements[plan->count++] = (struct shuffle_cut_placement){
+                    bytes_text(c->placements[i].stage), is_changed ? changed[i] : c->placements[i].sinks};
         }
     }
 }
@@ -410,10 +410,10 @@ static void remove_lost(struct commit *c, struct writer *w)
     for (size_t i = 0; i < count; i++) {
         const struct commit_lost lost = c->lost[i];
         struct bytes stage = bytes_text(lost.stage);
-        const struct commit_place *place = commit_placement_find(c, stage);
+        const struct commit_placement *placement = commit_placement_find(c, stage);
         size_t before = w->size;
 
-        if ((place != NULL && has_sink(place->sinks.packed, &lost.sink)) ||
+        if ((placement != NULL && has_sink(placement->sinks.packed, &lost.sink)) ||
                 has_sink(list_sinks(c, w, stage, true), &lost.sink)) {
             *kept++ = lost;
         }

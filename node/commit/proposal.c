@@ -50,9 +50,9 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
 {
     struct commit_roster *next = &c->roster;
 
-    assert(c->lead.state == COMMIT_LEADING);
+    assert(c->lead.phase == COMMIT_PHASE_IDLE);
     if (c->lead.change != COMMIT_KEEPS_ROSTER) {
-        assert(c->lead.tenure == COMMIT_ELECTED && !value.has_cut);
+        assert(c->lead.term_progress == COMMIT_ELECTED && !value.has_cut);
         next = &c->lead.roster;
         next->epoch = value.epoch;
     }
@@ -80,10 +80,10 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             .generation = c->options.generation,
             .attempt = c->lead.attempts + 1,
             .has_cut = has_cut,
-            .places = plan->places,
+            .placements = plan->placements,
             /* The plan is valid only for the kind of epoch that it was made for, with or without a
              * cut. If this epoch is of the other kind, the placements wait for a later one. */
-            .places_count = has_cut == plan->has_cut ? plan->count : 0,
+            .placements_count = has_cut == plan->has_cut ? plan->count : 0,
             .skipped_stages = c->blocked.skipped_stages.items,
             .skipped_stages_count = has_cut ? c->blocked.skipped_stages.count : 0,
             .names = names.items,
@@ -102,8 +102,8 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
         return;
     }
     c->lead.attempts++;
-    if (c->lead.tenure == COMMIT_ELECTED) {
-        c->lead.tenure = COMMIT_OPENING;
+    if (c->lead.term_progress == COMMIT_ELECTED) {
+        c->lead.term_progress = COMMIT_OPENING;
     }
     c->lead.change = COMMIT_KEEPS_ROSTER;
     if (has_cut) {
@@ -141,7 +141,7 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
         return;
     }
     if (plan_next_epoch(c, &plan)) {
-        if (c->lead.state == COMMIT_FOLLOWING) {
+        if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
             commit_phases_begin_election(c, now_ms);
         } else {
             propose(c, now_ms, &plan);
@@ -157,14 +157,14 @@ static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 {
     const struct commit_participant *participant = commit_participants_find(&c->lead, from);
 
-    return c->lead.state == COMMIT_CUTTING && participant != NULL && !participant->has_answered;
+    return c->lead.phase == COMMIT_PHASE_CUTTING && participant != NULL && !participant->has_answered;
 }
 
 /* A WANT has no field that asks for a cut. It does so unless it reports lost sinks, which it lists
- * in `places`, or asks for source names. */
+ * in `placements`, or asks for source names. */
 static bool wants_cut(const struct control_commit *want)
 {
-    return want->places_count == 0 && want->names_count == 0;
+    return want->placements_count == 0 && want->names_count == 0;
 }
 
 void commit_proposal_on_want(
@@ -185,8 +185,8 @@ void commit_proposal_on_want(
         /* The requested epoch is decided already, and the sender has missed it. */
         commit_message_send_state(c, from, CONTROL_STATE, 0, "");
     }
-    for (size_t i = 0; i < want->places_count; i++) {
-        const struct shuffle_cut_placement *lost = &want->places[i];
+    for (size_t i = 0; i < want->placements_count; i++) {
+        const struct shuffle_cut_placement *lost = &want->placements[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&lost->sinks); k++) {
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&lost->sinks, k);

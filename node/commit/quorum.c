@@ -46,7 +46,7 @@ bool commit_quorum_holds_without_force(const struct commit *c)
     }
     /* A history exists elsewhere, so this node must not start a second one. It may only
      * complete a value, which can be the first epoch of that very history. */
-    if (c->lead.state == COMMIT_ELECTING && commit_history_find_holder(c) != 0 &&
+    if (c->lead.phase == COMMIT_PHASE_ELECTING && commit_history_find_holder(c) != 0 &&
             c->lead.value.epoch != commit_log_head(&c->log) + 1) {
         return false;
     }
@@ -55,7 +55,7 @@ bool commit_quorum_holds_without_force(const struct commit *c)
 
 bool commit_quorum_needs_all(const struct commit *c)
 {
-    return c->lead.state == COMMIT_ELECTING || c->lead.is_forced ||
+    return c->lead.phase == COMMIT_PHASE_ELECTING || c->lead.is_forced ||
            (c->lead.value.keeper == COMMIT_KEEPER_FENCE && commit_keeper_is_vacant(c));
 }
 
@@ -74,7 +74,7 @@ bool commit_quorum_is_reached(const struct commit *c)
 {
     const struct commit_participant *self = commit_participants_find(&c->lead, c->options.id);
 
-    assert(c->lead.state == COMMIT_ELECTING || c->lead.state == COMMIT_ACCEPTING);
+    assert(c->lead.phase == COMMIT_PHASE_ELECTING || c->lead.phase == COMMIT_PHASE_ACCEPTING);
     if (!self->has_answered || (commit_quorum_needs_all(c) && !has_heard_all(c))) {
         return false;
     }

@@ -91,15 +91,15 @@ size_t commit_stages_list(const struct commit *c, struct bytes names[static COMM
     bool has_new = false;
 
     while (next_sink(c, &at, &stage)) {
-        const struct commit_place *place = commit_placement_find(c, stage);
+        const struct commit_placement *placement = commit_placement_find(c, stage);
 
-        if (place == NULL) {
+        if (placement == NULL) {
             has_new = true;
             continue;
         }
         sinks++;
-        if (!is_listed[place - c->places]) {
-            is_listed[place - c->places] = true;
+        if (!is_listed[placement - c->placements]) {
+            is_listed[placement - c->placements] = true;
             names[count++] = stage;
         }
     }

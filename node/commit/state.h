@@ -58,7 +58,7 @@ struct commit_term {
 };
 
 /* The current placement of a stage. */
-struct commit_place {
+struct commit_placement {
     char stage[SHUFFLE_STAGE_MAX + 1];
     /* The packed list belongs to this entry. */
     struct shuffle_wire_sinks sinks;
@@ -107,22 +107,22 @@ struct commit_value {
 /* The phases of a leader:
  *
  *   FOLLOWING ──an epoch is needed───────────────────► ELECTING
- *   ELECTING  ──a quorum has promised────────────────► LEADING
+ *   ELECTING  ──a quorum has promised────────────────► IDLE
  *             └─and a promise has an undecided value─► ACCEPTING
- *   LEADING   ──proposes an epoch with a cut─────────► CUTTING
+ *   IDLE      ──proposes an epoch with a cut─────────► CUTTING
  *             ├─proposes an epoch without a cut──────► ACCEPTING
  *             └─the roster must change───────────────► ELECTING
  *   CUTTING   ──all participants have written────────► ACCEPTING
- *             └─the cut is cancelled─────────────────► LEADING
- *   ACCEPTING ──a quorum has accepted────────────────► LEADING
+ *             └─the cut is cancelled─────────────────► IDLE
+ *   ACCEPTING ──a quorum has accepted────────────────► IDLE
  *
  * From any phase, a node returns to FOLLOWING when another node leads or has a higher term. */
-enum commit_state {
-    COMMIT_FOLLOWING,
-    COMMIT_ELECTING,
-    COMMIT_LEADING,
-    COMMIT_CUTTING,
-    COMMIT_ACCEPTING,
+enum commit_leader_phase {
+    COMMIT_PHASE_FOLLOWING,
+    COMMIT_PHASE_ELECTING,
+    COMMIT_PHASE_IDLE,
+    COMMIT_PHASE_CUTTING,
+    COMMIT_PHASE_ACCEPTING,
 };
 
 /* How far a leader has come in its term:
@@ -130,7 +130,7 @@ enum commit_state {
  *   UNELECTED ──quorum promises──► ELECTED ──proposes──► OPENING ──decided──► ESTABLISHED
  *
  * Only an ESTABLISHED leader may begin a cut, and only an ELECTED one may change the roster. */
-enum commit_tenure {
+enum commit_term_progress {
     COMMIT_UNELECTED,
     /* It has proposed no value of its own, but may be completing a former leader's value. */
     COMMIT_ELECTED,
@@ -170,7 +170,7 @@ enum commit_forgetting {
 /* The state of this node's term as the leader. Everything except `attempts` is cleared when it
  * steps down. */
 struct commit_lead {
-    enum commit_state state;
+    enum commit_leader_phase phase;
     struct commit_term term;
     /* The nodes of the current phase, including this one, in ascending order of id. */
     struct commit_participant *participants;
@@ -179,7 +179,7 @@ struct commit_lead {
     size_t answers;
     /* The number of values that this generation has proposed. It identifies the latest cut. */
     uint64_t attempts;
-    enum commit_tenure tenure;
+    enum commit_term_progress term_progress;
     /* This term is a forced recovery, in which all responding participants replace the majority. */
     bool is_forced;
     /* What the first epoch of this term does to the roster, and the new roster if it changes. Both
@@ -190,7 +190,7 @@ struct commit_lead {
      * and the negated hash at its sink, so the sum is 0 if everything that was sent has arrived. */
     uint64_t stream_checksum;
     /* The source names whose entries the running cut changes. */
-    struct shuffle_names names;
+    struct shuffle_names named_sources;
     /* The value to decide. During an election, it is the accepted value with the highest epoch and
      * term that any promise has reported. */
     struct commit_value value;
@@ -306,7 +306,7 @@ struct commit_part {
     /* This node's share of the checksum in struct commit_lead. Valid if is_written is set. */
     uint64_t stream_checksum;
     /* The local source names whose entries the cut changes. commit_names_list_changes fills it. */
-    struct shuffle_names names;
+    struct shuffle_names named_sources;
     /* When the leader is next told that this node is still writing, or DEADLINE_NEVER. */
     uint64_t keepalive_ms;
     /* The stages that cannot be cut on this node. The list is also kept between cuts. */
@@ -361,12 +361,12 @@ struct commit {
 
     struct commit_log log;
     struct commit_roster roster;
-    struct commit_place places[COMMIT_STAGES_MAX];
-    size_t places_count;
+    struct commit_placement placements[COMMIT_STAGES_MAX];
+    size_t placements_count;
     /* The latest epoch that had a cut. */
     uint64_t cut_epoch;
     /* The table of source names, and the latest epoch that removed a name from it. */
-    struct shuffle_names names;
+    struct shuffle_names named_sources;
     uint64_t removal_epoch;
     /* The keeper matters only before a roster exists. It is then the node whose disk alone holds the
      * decisions, so that every leader needs its promise, or 0 if there is none. It is also learned

@@ -34,7 +34,7 @@ static bool is_responding(const struct commit *c, const struct shuffle_member *f
 {
     const struct commit_participant *participant;
 
-    if (c->lead.state != COMMIT_ELECTING) {
+    if (c->lead.phase != COMMIT_PHASE_ELECTING) {
         return !commit_blocked_is_silent(c, facts->id);
     }
     participant = commit_participants_find(&c->lead, facts->id);

@@ -115,7 +115,7 @@ static const struct field ANNOUNCEMENT[] = {
         {"left_ms", NUMBER, A(left_ms), 0, PREPARE},
         {"asked", ASKED, A(asked), A(asked_count), PREPARE},
         {"left_out", ASCENDING_IDS, A(left_out), A(left_out_count), PREPARE},
-        {"place", PLACES, A(places), A(places_count), COMMIT},
+        {"place", PLACES, A(placements), A(placements_count), COMMIT},
         {"reason", TEXT, A(reason), 0, ABORT},
         {"missing", IDS, A(missing), A(missing_count), ABORT},
 };
@@ -154,7 +154,7 @@ static const struct field STEPS[] = {
         {"cut", BOOLEAN, S(has_cut), 0, VALUE},
         {"keeper", DIGITS, S(keeper), 0, VALUE | STATE},
         {"keeper_epoch", NUMBER, S(keeper_epoch), 0, STATE | OPTIONAL},
-        {"place", PLACES, S(places), S(places_count), VALUE | STATE | 1 << CONTROL_WANT},
+        {"place", PLACES, S(placements), S(placements_count), VALUE | STATE | 1 << CONTROL_WANT},
         {"members", ASCENDING_IDS, S(members), S(members_count), CUT | 1 << CONTROL_BLOCKED},
         {"wait_ms", NUMBER, S(sink_timeout_ms), 0, CUT | OPTIONAL},
         {"without", REASONS, S(skipped_stages), S(skipped_stages_count),
@@ -185,7 +185,7 @@ static const struct field PLACING_FIELDS[] = {
         {"ballot", DIGITS, L(ballot), 0, 0},
         {"generation", DIGITS, L(generation), 0, 0},
         {"number", DIGITS, L(number), 0, 0},
-        {"place", PLACES, L(places), L(places_count), 0},
+        {"place", PLACES, L(placements), L(placements_count), 0},
 };
 
 static const struct field EPOCHS_FIELDS[] = {
@@ -898,7 +898,7 @@ bool control_read_placing(
     struct control_placing read = {.ballot = 0};
     struct value values[FIELDS_MAX];
     bool ok = read_message(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), values, &read) &&
-              read.places_count <= 1;
+              read.placements_count <= 1;
 
     *placing = ok ? read : (struct control_placing){.ballot = 0};
     return ok;
@@ -915,7 +915,7 @@ bool control_read_sinks(struct control_memory *m, struct bytes json,
     return ok;
 }
 
-bool control_read_place(
+bool control_read_placement(
         struct control_memory *m, struct bytes json, struct shuffle_wire_sinks *place)
 {
     struct shuffle_cut_placement read = {.sinks.epoch = 0};
@@ -982,7 +982,7 @@ int control_write_sinks(
     return json_write_end(&w);
 }
 
-int control_write_place(const struct shuffle_wire_sinks *place, char *text, size_t capacity)
+int control_write_placement(const struct shuffle_wire_sinks *place, char *text, size_t capacity)
 {
     const struct shuffle_cut_placement placement = {.sinks = *place};
 

@@ -114,8 +114,8 @@ struct control_announcement {
     const uint64_t *left_out;
     size_t left_out_count;
     /* Commit: the new placements. */
-    const struct shuffle_cut_placement *places;
-    size_t places_count;
+    const struct shuffle_cut_placement *placements;
+    size_t placements_count;
     /* Abort: why the attempt failed, and the members that caused the failure. */
     struct bytes reason;
     const uint64_t *missing;
@@ -274,8 +274,8 @@ struct control_commit {
 
     /* A value lists the placements that change, and a state lists all placements. A WANT uses the
      * same form to report lost sinks. */
-    const struct shuffle_cut_placement *places;
-    size_t places_count;
+    const struct shuffle_cut_placement *placements;
+    size_t placements_count;
     /* ACCEPT, DECIDED and WRITTEN list the source names that change, and a state lists all names. A
      * WANT contains the name that it requests. */
     const struct shuffle_name *names;
@@ -362,8 +362,8 @@ struct control_placing {
     uint64_t number;
     /* This list has at most one entry. SINK contains the placement that is in force at the sink,
      * and PLACED contains the result. */
-    const struct shuffle_cut_placement *places;
-    size_t places_count;
+    const struct shuffle_cut_placement *placements;
+    size_t placements_count;
 };
 
 /* Holds the lists and texts of the message that was read last. It grows to six times the size of the
@@ -396,7 +396,7 @@ bool control_read_placing(
         struct control_memory *m, struct bytes json, struct control_placing *placing);
 bool control_read_sinks(struct control_memory *m, struct bytes json,
         const struct shuffle_member_sink **sinks, size_t *count);
-bool control_read_place(
+bool control_read_placement(
         struct control_memory *m, struct bytes json, struct shuffle_wire_sinks *place);
 bool control_read_epochs(
         struct control_memory *m, struct bytes json, struct shuffle_member_epochs *epochs);
@@ -410,5 +410,5 @@ int control_write_commit(const struct control_commit *commit, char *text, size_t
 int control_write_placing(const struct control_placing *placing, char *text, size_t capacity);
 int control_write_sinks(
         const struct shuffle_member_sink *sinks, size_t count, char *text, size_t capacity);
-int control_write_place(const struct shuffle_wire_sinks *place, char *text, size_t capacity);
+int control_write_placement(const struct shuffle_wire_sinks *place, char *text, size_t capacity);
 int control_write_epochs(const struct shuffle_member_epochs *epochs, char *text, size_t capacity);

@@ -150,8 +150,8 @@ static void begin_cut(struct node *n, const struct control_commit *msg)
 {
     struct bytes stages[COMMIT_STAGES_MAX];
 
-    for (size_t i = 0; i < msg->places_count; i++) {
-        stages[i] = msg->places[i].stage;
+    for (size_t i = 0; i < msg->placements_count; i++) {
+        stages[i] = msg->placements[i].stage;
     }
     shuffle_streams_begin_commit_cut(&n->streams, n->now_ms,
             &(struct shuffle_commit_order){
@@ -160,7 +160,7 @@ static void begin_cut(struct node *n, const struct control_commit *msg)
                     .members = msg->members,
                     .members_count = msg->members_count,
                     .moved_stages = stages,
-                    .moved_stages_count = msg->places_count,
+                    .moved_stages_count = msg->placements_count,
                     .skipped_stages = msg->skipped_stages,
                     .skipped_stages_count = msg->skipped_stages_count,
                     .can_skip_stages = msg->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT,
@@ -174,8 +174,8 @@ static void apply_outcome(struct node *n, const struct commit_action *action)
             .cut_id = action->cut_id, .epoch = action->epoch, .code = action->outcome, .text = ""};
 
     if (msg != NULL) {
-        outcome.places = msg->places;
-        outcome.places_count = msg->places_count;
+        outcome.placements = msg->placements;
+        outcome.placements_count = msg->placements_count;
     }
     shuffle_streams_apply_commit_outcome(&n->streams, n->now_ms, &outcome);
     node_update_ended_sources(n);
@@ -183,7 +183,7 @@ static void apply_outcome(struct node *n, const struct commit_action *action)
 
 static void install_placements(struct node *n, const struct control_commit *msg)
 {
-    shuffle_streams_install_placements(&n->streams, n->now_ms, msg == NULL ? NULL : msg->places, msg == NULL ? 0 : msg->places_count);
+    shuffle_streams_install_placements(&n->streams, n->now_ms, msg == NULL ? NULL : msg->placements, msg == NULL ? 0 : msg->placements_count);
     node_update_ended_sources(n);
 }
 

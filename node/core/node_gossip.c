@@ -24,7 +24,7 @@ enum {
 };
 
 /* Reads the placements that the member publishes. */
-static size_t read_places(struct node *n, const struct gossip_member *m)
+static size_t read_placements(struct node *n, const struct gossip_member *m)
 {
     struct writer w = writer_of(n->scratch->place_sinks, sizeof(n->scratch->place_sinks));
     struct bytes prefix = bytes_text(PLACE_PREFIX);
@@ -32,12 +32,12 @@ static size_t read_places(struct node *n, const struct gossip_member *m)
 
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
             e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(&m->state, e, prefix)) {
-        struct shuffle_member_placement *place = &n->scratch->places[count];
+        struct shuffle_member_placement *place = &n->scratch->placements[count];
         const uint8_t *packed = w.data + w.size;
 
         place->stage = bytes_skip(e->node.key, prefix.size);
         if (shuffle_wire_is_stage(place->stage) &&
-                control_read_place(&n->parse.control, e->value, &place->sinks)) {
+                control_read_placement(&n->parse.control, e->value, &place->sinks)) {
             writer_put(&w, place->sinks.packed);
             place->sinks.packed.data = packed;
             count += w.failed ? 0 : 1;
@@ -77,8 +77,8 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
                     speaks_weft && node_member_value(session_member, NODE_PLACING_KEY).size > 0,
             .can_commit =
                     speaks_weft && node_member_value(session_member, NODE_COMMITS_KEY).size > 0,
-            .places = n->scratch->places,
-            .places_count = read_places(n, session_member),
+            .placements = n->scratch->placements,
+            .placements_count = read_placements(n, session_member),
             .sinks = sinks,
     };
 

@@ -108,11 +108,11 @@ static void pass_on_evictions(struct node *n)
     struct shuffle_wait stages[COMMIT_STAGES_MAX];
     char why[SHUFFLE_WAIT_BYTES];
 
-    if (n->commit.places_count < COMMIT_STAGES_MAX) {
+    if (n->commit.placements_count < COMMIT_STAGES_MAX) {
         return;
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        stages[i] = (struct shuffle_wait){.stage = bytes_text(n->commit.places[i].stage)};
+        stages[i] = (struct shuffle_wait){.stage = bytes_text(n->commit.placements[i].stage)};
     }
     (void)snprintf(why, sizeof(why),
             "its stage had no sink and was dropped to make room for another, because a cluster has "
@@ -132,7 +132,7 @@ static enum step next_of_commit(struct node *n, struct node_action *action)
     if (node_perform_commit_action(n, &next, action)) {
         return RETURNED;
     }
-    if ((next.type == COMMIT_OUTCOME || next.type == COMMIT_INSTALL_PLACEMENTS) && next.message != NULL && next.message->places_count > 0) {
+    if ((next.type == COMMIT_OUTCOME || next.type == COMMIT_INSTALL_PLACEMENTS) && next.message != NULL && next.message->placements_count > 0) {
         pass_on_evictions(n);
     }
     return PASSED_ON;

@@ -232,7 +232,7 @@ static void answer_flush(struct node *n, const struct shuffle_streams_action *ac
             &n->streams, n->now_ms, action->client, is_written ? 0 : ERR_FULL, "");
 }
 
-static void publish_place(struct node *n, const struct shuffle_streams_action *action)
+static void publish_placement(struct node *n, const struct shuffle_streams_action *action)
 {
     char key[sizeof("weft:place:") + SHUFFLE_STAGE_MAX];
 
@@ -240,7 +240,7 @@ static void publish_place(struct node *n, const struct shuffle_streams_action *a
             (const char *)action->stage.data);
     if (!action->has_placement) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (control_write_place(&action->sinks, n->scratch->value, sizeof(n->scratch->value)) ==
+    } else if (control_write_placement(&action->sinks, n->scratch->value, sizeof(n->scratch->value)) ==
                0) {
         node_publish(n, key, n->scratch->value);
     } else {
@@ -312,8 +312,8 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_PUBLISH_SINKS:
         n->sinks_changed = true;
         break;
-    case SHUFFLE_STREAMS_PUBLISH_PLACE:
-        publish_place(n, action);
+    case SHUFFLE_STREAMS_PUBLISH_PLACEMENT:
+        publish_placement(n, action);
         node_note_placement_changed(n);
         break;
     case SHUFFLE_STREAMS_PLACE:
@@ -335,7 +335,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
-        commit_on_cut_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum, &n->streams.commit->names);
+        commit_on_cut_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum, &n->streams.commit->named_sources);
         break;
     case SHUFFLE_STREAMS_COMMIT_FAILED:
         commit_on_cut_failed(&n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);

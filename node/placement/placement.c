@@ -46,10 +46,10 @@ void placement_emit(struct placement *p, enum placement_action_type type, uint64
     struct placement_action action = {.type = type, .peer = peer, .message = *message};
 
     action.message.stage = copy_bytes(p, message->stage);
-    if (message->places_count > 0) {
+    if (message->placements_count > 0) {
         action.place = (struct shuffle_cut_placement){.stage = action.message.stage,
-                .sinks = {message->places[0].sinks.epoch,
-                        copy_bytes(p, message->places[0].sinks.packed)}};
+                .sinks = {message->placements[0].sinks.epoch,
+                        copy_bytes(p, message->placements[0].sinks.packed)}};
     }
     *(struct placement_action *)actions_push(&p->actions) = action;
 }
@@ -67,7 +67,7 @@ static void copy_out_of_queue(struct placement *p, struct placement_action *acti
         parts[i]->data = copy + w.size - parts[i]->size;
     }
     action->place.stage = action->message.stage;
-    action->message.places = &action->place;
+    action->message.placements = &action->place;
     free(p->popped);
     p->popped = copy;
 }
@@ -325,8 +325,8 @@ void placement_report(struct placement *p, uint64_t peer, const struct control_p
             .ballot = message->ballot,
             .generation = sink->generation,
             .number = sink->number,
-            .places = &place,
-            .places_count = in_force->packed.size > 0 ? 1 : 0};
+            .placements = &place,
+            .placements_count = in_force->packed.size > 0 ? 1 : 0};
 
     placement_emit(p, PLACEMENT_SEND, peer, &answer);
 }

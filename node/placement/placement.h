@@ -131,7 +131,7 @@ enum placement_action_type {
     PLACEMENT_SEND,
     /* Call placement_report with `peer`, `message` and this node's sink of the stage. */
     PLACEMENT_REPORT,
-    /* The stage in `message` is placed. If `message.places` is empty, it has no sinks to use
+    /* The stage in `message` is placed. If `message.placements` is empty, it has no sinks to use
      * now. */
     PLACEMENT_PLACED,
     /* No agreement is possible, so the sources of the stage in `message` choose their own sinks. */
@@ -143,7 +143,7 @@ struct placement_action {
     enum placement_action_type type;
     uint64_t peer;
     struct control_placing message;
-    /* The storage that `message.places` points to. */
+    /* The storage that `message.placements` points to. */
     struct shuffle_cut_placement place;
 };
 

@@ -143,8 +143,8 @@ void placement_query_on_answer(
     member->has_answered = true;
     member->generation = message->generation;
     member->number = message->number;
-    if (message->places_count > 0) {
-        note_in_force(query, &message->places[0].sinks);
+    if (message->placements_count > 0) {
+        note_in_force(query, &message->placements[0].sinks);
     }
 }
 
@@ -314,8 +314,8 @@ static void announce(struct placement *p, const struct placement_query *query,
     const struct shuffle_cut_placement place = {bytes_text(query->stage), *sinks};
     const struct control_placing message = {.step = CONTROL_PLACED,
             .stage = place.stage,
-            .places = &place,
-            .places_count = sinks->packed.size > 0 ? 1 : 0};
+            .placements = &place,
+            .placements_count = sinks->packed.size > 0 ? 1 : 0};
 
     for (size_t i = 0; i < query->members_count; i++) {
         if (query->members[i].wants_result) {

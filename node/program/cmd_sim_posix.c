@@ -110,7 +110,7 @@ static void run_worker(const struct sim *sim, size_t number, FILE *out)
 {
     const struct cli_value *flag = sim->cli->flag;
     bool has_trace = flag[CLI_TRACE].given || flag[CLI_UNTIL].given;
-    struct world_options options = {.like = &sim->like,
+    struct world_options options = {.node_template = &sim->like,
             .only = flag[CLI_ONLY].given ? sim->only.has : NULL,
             .traces = flag[CLI_TRACE].given,
             .out = has_trace && !cli_is_json(sim->cli) ? stdout : stderr};

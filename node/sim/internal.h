@@ -177,7 +177,7 @@ struct world_node {
     uint64_t life; /* Counts the processes that the node has run. */
     uint64_t first_generation; /* The generation with which this process started. */
     uint64_t clock_us; /* Its monotonic clock minus the world's time. */
-    int64_t wall_ms; /* The error of its wall clock. */
+    int64_t wall_offset_ms; /* The error of its wall clock. */
     struct world_store store;
     bool disk_hangs;
     bool disk_fails;

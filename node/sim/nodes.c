@@ -37,7 +37,7 @@ void world_create_node(struct world *w, uint64_t number)
     n->seeds_count = w->options.seeds;
     n->is_starting = true;
     n->wake_us = UINT64_MAX;
-    *o = *w->options.like;
+    *o = *w->options.node_template;
     o->id = number;
     o->name = "loom";
     o->cluster = "weft";
@@ -110,7 +110,7 @@ void world_start_process(struct world *w, struct world_node *n)
 
 static void start_node(struct world *w, struct world_node *n)
 {
-    uint64_t wall_ms = wall_clock_ms + w->now_us / 1000 + (uint64_t)n->wall_ms;
+    uint64_t wall_ms = wall_clock_ms + w->now_us / 1000 + (uint64_t)n->wall_offset_ms;
     uint64_t generation = identity_generation(wall_ms, n->store.generation);
 
     if (n->store.generation == 0) {
@@ -271,7 +271,7 @@ void world_step_clock(struct world *w, uint64_t node, int64_t ms)
 {
     if (!world_skips(w, node)) {
         world_trace(w, node, "has its wall clock stepped by %" PRId64 " ms", ms);
-        world_node_at(w, node)->wall_ms += ms;
+        world_node_at(w, node)->wall_offset_ms += ms;
     }
 }
 

@@ -240,7 +240,7 @@ static void add_mark(
 static void on_mark(struct world *w, struct world_program *c, const union message *m)
 {
     const struct shuffle_wire_mark *mark = &m->mark;
-    uint64_t records = c->role == WORLD_SOURCE ? c->base + mark->next : c->taken;
+    uint64_t records = c->role == WORLD_SOURCE ? c->base + mark->records_before : c->taken;
 
     world_trace(w, c->node,
             "%s %zu: mark of epoch %" PRIu64 " (%" PRIx64 ") at %" PRIu64 ", flags %" PRIu64,
@@ -428,7 +428,7 @@ static void step_source(struct world *w, struct world_program *c)
     }
     if (c->sent == c->records_max) {
         const struct shuffle_wire_mark mark = {
-                .next = c->sent - c->base, .flags = SHUFFLE_FLAG_DRAIN};
+                .records_before = c->sent - c->base, .flags = SHUFFLE_FLAG_DRAIN};
 
         c->has_drained = true;
         world_put(w, c, SHUFFLE_TAG_MARK, &mark);

@@ -24,7 +24,7 @@ struct world *world_new(const struct world_options *options)
     if (w->options.seeds == 0) {
         w->options.seeds = nodes <= WORLD_SMALL_NODES ? nodes - 1 : WORLD_SEEDS;
     }
-    w->interval_ms = options->like->gossip.interval_ms;
+    w->interval_ms = options->node_template->gossip.interval_ms;
     prng_init(&w->rng, w->options.seed);
     prng_init(&w->caller_rng, ~w->options.seed);
     w->nodes = xcalloc(nodes + 1, sizeof(w->nodes[0]));

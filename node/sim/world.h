@@ -111,7 +111,7 @@ struct world_options {
     double store_fails; /* The fraction of those writes that fails. */
     /* A template for the options of every node. The fields gossip, pool, streams, checkpoint,
      * memory_budget_bytes and keys are copied from it. */
-    const struct node_options *like;
+    const struct node_options *node_template;
 
     /* Each of these callbacks receives the number of a node, and may be NULL. */
     /* Called after each call into the node's core. */

@@ -525,8 +525,8 @@ void shuffle_streams_apply_checkpoint_outcome(
     } else {
         note_outcome(st, outcome);
     }
-    for (size_t i = 0; is_committed && i < outcome->places_count; i++) {
-        shuffle_rotate_stage(st, &outcome->places[i], is_current);
+    for (size_t i = 0; is_committed && i < outcome->placements_count; i++) {
+        shuffle_rotate_stage(st, &outcome->placements[i], is_current);
     }
     shuffle_rotate_on_outcome(st, outcome, is_current);
     if (cut->phase == SHUFFLE_PHASE_NONE) {

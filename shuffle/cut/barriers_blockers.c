@@ -123,7 +123,7 @@ static void count_stream(const struct shuffle_streams *st, const struct shuffle_
     uint64_t next = in->received_records;
 
     if (in->mark.cut_id == st->barriers->cut.cut_id) {
-        next = in->mark.next;
+        next = in->mark.records_before;
     } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
         next = in->total_records;
     }

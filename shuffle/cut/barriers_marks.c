@@ -124,15 +124,15 @@ static bool check_mark(struct shuffle_streams *st, struct shuffle_instream *in,
     uint64_t cut_id = mark->cut_id;
 
     if (in->mark.cut_id == cut_id) {
-        return in->mark.next == mark->next ||
-               reject_mark(st, in, cut_id, mark->next, in->mark.next, "were reported earlier");
+        return in->mark.records_before == mark->records_before ||
+               reject_mark(st, in, cut_id, mark->records_before, in->mark.records_before, "were reported earlier");
     }
-    if (mark->next < in->received_records) {
+    if (mark->records_before < in->received_records) {
         return reject_mark(
-                st, in, cut_id, mark->next, in->received_records, "have already arrived");
+                st, in, cut_id, mark->records_before, in->received_records, "have already arrived");
     }
-    return !in->has_end || mark->next <= in->total_records ||
-           reject_mark(st, in, cut_id, mark->next, in->total_records, "were sent in total");
+    return !in->has_end || mark->records_before <= in->total_records ||
+           reject_mark(st, in, cut_id, mark->records_before, in->total_records, "were sent in total");
 }
 
 /* A new mark replaces the stream's previous one. If the previous mark still parks records, its cut
@@ -169,7 +169,7 @@ static bool is_done(
     while (in != NULL && !(in->source.node == peer && in->number == mark->stream)) {
         in = in->next;
     }
-    return in != NULL && in->state == SHUFFLE_IN_DONE && mark->next <= in->acked_records;
+    return in != NULL && in->state == SHUFFLE_IN_DONE && mark->records_before <= in->acked_records;
 }
 
 void shuffle_barriers_on_stray_mark(
@@ -178,7 +178,7 @@ void shuffle_barriers_on_stray_mark(
     const struct shuffle_cut *cut = &st->barriers->cut;
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
-    if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->next == 0 ||
+    if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->records_before == 0 ||
             is_done(st, peer, mark) ||
             (shuffle_cut_is_current(cut, mark->cut_id) && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* No record before the cut was lost. */
@@ -193,8 +193,8 @@ void shuffle_barriers_on_stray_mark(
 bool shuffle_barriers_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
 {
-    return in->park_at == UINT64_MAX || next >= in->mark.next ||
-           reject_mark(st, in, in->mark.cut_id, in->mark.next, next, "were sent in total");
+    return in->park_at == UINT64_MAX || next >= in->mark.records_before ||
+           reject_mark(st, in, in->mark.cut_id, in->mark.records_before, next, "were sent in total");
 }
 
 void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_instream *in)

@@ -39,7 +39,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
     shuffle_waits_clear(&commit->skipped_by_leader);
     shuffle_waits_clear(&commit->blocked);
 
-    shuffle_names_clear(&commit->names);
+    shuffle_names_clear(&commit->named_sources);
     free(commit->members);
 }
 
@@ -124,13 +124,13 @@ static void list_named_sources(struct shuffle_streams *st)
 {
     const struct shuffle_cut *cut = &st->commit->cut;
 
-    shuffle_names_clear(&st->commit->names);
+    shuffle_names_clear(&st->commit->named_sources);
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
             bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
             const struct shuffle_name name = shuffle_named_at_cut(st, s, is_cut, cut->epoch);
 
-            shuffle_names_set(&st->commit->names, &name);
+            shuffle_names_set(&st->commit->named_sources, &name);
         }
     }
 }
@@ -163,7 +163,7 @@ static void skip_unplaced_stages(struct shuffle_streams *st)
             sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         struct bytes stage = bytes_text(sink->stage->name);
 
-        if (sink->placement.packed == NULL && shuffle_places_find(st, stage) == NULL) {
+        if (sink->placement.packed == NULL && shuffle_placements_find(st, stage) == NULL) {
             shuffle_waits_add(&st->commit->cut.skipped_stages, stage, "%s", "");
         }
     }
@@ -223,7 +223,7 @@ void shuffle_commit_on_mark(struct shuffle_streams *st, struct shuffle_instream 
 {
     if (shuffle_cut_find_finished(&st->commit->cut, mark->cut_id) != NULL ||
             mark->epoch <= in->sink->placement.epoch || in->mark.cut_id == mark->cut_id ||
-            mark->next < in->received_records) {
+            mark->records_before < in->received_records) {
         /* The mark is late or repeated, or later records have overtaken it. In the last case the
          * cut will fail. */
         return;
@@ -242,7 +242,7 @@ bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuff
     sink->commit.cut_records = sink->output.delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.cut_id == st->commit->cut.cut_id) {
-            st->commit->stream_checksum -= hash_mark(&in->source, &id, in->mark.next);
+            st->commit->stream_checksum -= hash_mark(&in->source, &id, in->mark.records_before);
         }
     }
     shuffle_pace_on_mark_sent(st, sink);
@@ -309,9 +309,9 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
         if (!is_committed || in->mark.cut_id != outcome->cut_id) {
             continue;
         }
-        in->committed_records = in->mark.next;
+        in->committed_records = in->mark.records_before;
         if (in->mark.is_final && in->state == SHUFFLE_IN_OPEN) {
-            shuffle_instream_set_end(in, in->mark.next);
+            shuffle_instream_set_end(in, in->mark.records_before);
         }
     }
     shuffle_cut_notify_sink(st, sink, outcome, false);
@@ -345,16 +345,16 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
 }
 
 /* Installs the placements of a decided epoch, and resumes the sources that were held for them. */
-static void start_next_epoch(struct shuffle_streams *st, const struct shuffle_cut_placement *places, size_t count)
+static void start_next_epoch(struct shuffle_streams *st, const struct shuffle_cut_placement *placements, size_t count)
 {
-    st->commit->repeat_ms = 0;
+    st->commit->repeat_interval_ms = 0;
     /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
      * date. */
     if (count > 0) {
         shuffle_waits_clear(&st->commit->skipped_by_leader);
     }
     for (size_t i = 0; i < count; i++) {
-        shuffle_recovery_install_placement(st, &places[i]);
+        shuffle_recovery_install_placement(st, &placements[i]);
     }
     shuffle_cut_release_sources(st, &st->commit->cut);
 }
@@ -366,15 +366,15 @@ void shuffle_streams_apply_commit_outcome(
     end_cut(st, outcome);
     if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
         /* This epoch served all nodes, so the interval until the next one starts now. */
-        st->commit->wanted_ms = now_ms;
+        st->commit->requested_at_ms = now_ms;
     }
-    start_next_epoch(st, outcome->places, outcome->places_count);
+    start_next_epoch(st, outcome->placements, outcome->placements_count);
 }
 
-void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *places, size_t count)
+void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *placements, size_t count)
 {
     shuffle_streams_begin(st, now_ms);
-    start_next_epoch(st, places, count);
+    start_next_epoch(st, placements, count);
 }
 
 void shuffle_streams_set_waiting_stages(

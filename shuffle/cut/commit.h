@@ -55,8 +55,8 @@ struct shuffle_commit {
     bool can_skip_stages; /* the leader can skip blocked stages; release 0.2 cannot */
     uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
-    uint64_t wanted_ms; /* when an epoch was last requested or committed */
-    uint64_t repeat_ms; /* the interval between urgent requests; 0 before the first */
+    uint64_t requested_at_ms; /* when an epoch was last requested or committed */
+    uint64_t repeat_interval_ms; /* the interval between urgent requests; 0 before the first */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
     struct shuffle_waits skipped_by_leader;
@@ -65,7 +65,7 @@ struct shuffle_commit {
     uint64_t checked_ms; /* when `blocked` was last rebuilt */
     uint64_t reported_ms; /* when `blocked` was last reported */
     /* The names of local sources, each with its record count at the cut. */
-    struct shuffle_names names;
+    struct shuffle_names named_sources;
     bool must_check_rollback; /* a sink may have to be rolled back because of a lost source */
 };
 
@@ -100,7 +100,7 @@ void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order);
 
 /* Installs the placements of an epoch in which this node had no cut. */
-void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *places, size_t count);
+void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *placements, size_t count);
 
 /* Applies the outcome of the current cut, and then installs the new placements. */
 void shuffle_streams_apply_commit_outcome(

@@ -56,7 +56,7 @@ bool shuffle_cut_moves_stage(const struct shuffle_cut *cut, const struct shuffle
 
 struct shuffle_wire_mark shuffle_cut_make_mark(const struct shuffle_cut *cut, uint64_t next)
 {
-    return (struct shuffle_wire_mark){.next = next, .cut_id = cut->cut_id, .epoch = cut->epoch};
+    return (struct shuffle_wire_mark){.records_before = next, .cut_id = cut->cut_id, .epoch = cut->epoch};
 }
 
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
@@ -218,9 +218,9 @@ void shuffle_cut_park_after_mark(struct shuffle_instream *in, const struct shuff
 {
     in->mark = (struct shuffle_mark){.cut_id = mark->cut_id,
             .epoch = mark->epoch,
-            .next = mark->next,
+            .next = mark->records_before,
             .is_final = (mark->flags & SHUFFLE_FLAG_DRAIN) != 0};
-    in->park_at = mark->next;
+    in->park_at = mark->records_before;
 }
 
 void shuffle_cut_remove_mark(struct shuffle_instream *in)
@@ -284,7 +284,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
 static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_instream *in)
 {
     return in->mark.cut_id == cut->cut_id
-                   ? in->delivered_records == in->mark.next
+                   ? in->delivered_records == in->mark.records_before
                    : in->state != SHUFFLE_IN_OPEN && in->waiting.head == NULL;
 }
 

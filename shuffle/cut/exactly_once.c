@@ -87,7 +87,7 @@ static void source_failed(struct shuffle_streams *st, const struct shuffle_sourc
 /* Requests the epoch that commits the source's last records without delay. */
 static void input_abandoned(struct shuffle_streams *st)
 {
-    st->commit->repeat_ms = 0;
+    st->commit->repeat_interval_ms = 0;
 }
 
 /* The stage may no longer be blocked, so the list of blocked stages is rebuilt at once. */

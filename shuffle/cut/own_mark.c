@@ -14,7 +14,7 @@ bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink
 {
     const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,
             sink->output.delivered_records, st->now_ms};
-    const struct shuffle_wire_mark mark = {.next = sink->output.delivered_records,
+    const struct shuffle_wire_mark mark = {.records_before = sink->output.delivered_records,
             .cut_id = hash_words(parts, 5),
             .epoch = st->commit->cut.epoch + 1};
 

@@ -33,7 +33,7 @@ static bool is_in_checksum(const struct shuffle_streams *st, const struct shuffl
     return shuffle_cut_is_undecided(&st->commit->cut) &&
            in->mark.cut_id == st->commit->cut.cut_id &&
            in->sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
-           in->delivered_records >= in->mark.next;
+           in->delivered_records >= in->mark.records_before;
 }
 
 void shuffle_commit_on_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
@@ -105,7 +105,7 @@ bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outs
 void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink)
 {
-    if (sink->node == st->options.id && shuffle_places_has_sink(st, stage, sink)) {
+    if (sink->node == st->options.id && shuffle_placements_has_sink(st, stage, sink)) {
         shuffle_streams_begin(st, now_ms);
         shuffle_sink_evict(st, shuffle_stage_find(st, stage)->sink,
                 "was detached, because another node could not reach it");
@@ -194,7 +194,7 @@ void shuffle_recovery_install_placement(struct shuffle_streams *st, const struct
     struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
     struct shuffle_source *next;
 
-    shuffle_places_set(st, p);
+    shuffle_placements_set(st, p);
     if (stage == NULL) {
         return;
     }
@@ -276,18 +276,18 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
 void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *stages, size_t count, const char *why)
 {
-    struct shuffle_place **at = &st->places;
+    struct shuffle_stored_placement **at = &st->placements;
 
     shuffle_streams_begin(st, now_ms);
     while (*at != NULL) {
-        struct shuffle_place *place = *at;
+        struct shuffle_stored_placement *placement = *at;
 
-        if (is_listed(bytes_text(place->stage), stages, count)) {
-            at = &place->next;
+        if (is_listed(bytes_text(placement->stage), stages, count)) {
+            at = &placement->next;
         } else {
-            *at = place->next;
-            evict_stage(st, place->stage, why);
-            free(place);
+            *at = placement->next;
+            evict_stage(st, placement->stage, why);
+            free(placement);
         }
     }
 }

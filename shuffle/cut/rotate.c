@@ -85,7 +85,7 @@ void shuffle_rotate_on_outcome(
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
     bool is_missed =
-            outcome->code == SHUFFLE_OUTCOME_COMMITTED && !is_in_time && outcome->places_count == 0;
+            outcome->code == SHUFFLE_OUTCOME_COMMITTED && !is_in_time && outcome->placements_count == 0;
     struct shuffle_source *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
@@ -200,8 +200,8 @@ size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
         if (!entry->is_member || !entry->facts.live) {
             continue;
         }
-        for (size_t k = 0; k < entry->facts.places_count; k++) {
-            check_placement(&s, entry->facts.places[k].stage, &entry->facts.places[k].sinks);
+        for (size_t k = 0; k < entry->facts.placements_count; k++) {
+            check_placement(&s, entry->facts.placements[k].stage, &entry->facts.placements[k].sinks);
         }
     }
     *due = s.due;

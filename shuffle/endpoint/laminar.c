@@ -509,7 +509,7 @@ static bool accept_data(struct shuffle_streams *st, struct shuffle_laminar_sourc
 static bool accept_mark(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_wire_mark *mark)
 {
-    if (mark->next != source->read_records || (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+    if (mark->records_before != source->read_records || (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
         return false;
     }
     source->is_drained = true;

@@ -163,9 +163,9 @@ struct shuffle_wire_sinks shuffle_open_send_present_sinks(const struct shuffle_s
 static const struct shuffle_member_placement *placement_of(
         const struct shuffle_member_entry *entry, struct bytes stage)
 {
-    for (size_t i = 0; i < entry->facts.places_count; i++) {
-        if (bytes_equal(entry->facts.places[i].stage, stage)) {
-            return &entry->facts.places[i];
+    for (size_t i = 0; i < entry->facts.placements_count; i++) {
+        if (bytes_equal(entry->facts.placements[i].stage, stage)) {
+            return &entry->facts.placements[i];
         }
     }
     return NULL;
@@ -256,7 +256,7 @@ void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *
 void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
     struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_PUBLISH_PLACE, .stage = bytes_text(stage->name)};
+            .type = SHUFFLE_STREAMS_PUBLISH_PLACEMENT, .stage = bytes_text(stage->name)};
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 
     find_own_latest(stage, NULL, &action.sinks);
@@ -514,7 +514,7 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     if (!shuffle_named_may_open(st, source)) {
         return;
     }
-    placed = shuffle_places_in_force(st, stage);
+    placed = shuffle_placements_in_force(st, stage);
     source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
     live = placed != NULL ? *placed : shuffle_open_send_present_sinks(st, stage, &none);
     if (shuffle_wire_sinks_count(&live) < source->want) {

@@ -8,36 +8,36 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/members.h"
 
-void shuffle_places_close(struct shuffle_streams *st)
+void shuffle_placements_close(struct shuffle_streams *st)
 {
-    while (st->places != NULL) {
-        struct shuffle_place *place = st->places;
+    while (st->placements != NULL) {
+        struct shuffle_stored_placement *placement = st->placements;
 
-        st->places = place->next;
-        free(place);
+        st->placements = placement->next;
+        free(placement);
     }
 }
 
-void shuffle_places_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
+void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
 {
-    struct shuffle_place **at = &st->places;
+    struct shuffle_stored_placement **at = &st->placements;
     size_t size = p->sinks.packed.size;
-    struct shuffle_place *place = xcalloc(1, sizeof(*place) + size);
+    struct shuffle_stored_placement *placement = xcalloc(1, sizeof(*placement) + size);
 
     while (*at != NULL && !bytes_equal_text(p->stage, (*at)->stage)) {
         at = &(*at)->next;
     }
-    memcpy(place->stage, p->stage.data, p->stage.size);
-    memcpy(place + 1, p->sinks.packed.data, size);
-    place->sinks = (struct shuffle_wire_sinks){p->sinks.epoch, bytes_of(place + 1, size)};
+    memcpy(placement->stage, p->stage.data, p->stage.size);
+    memcpy(placement + 1, p->sinks.packed.data, size);
+    placement->sinks = (struct shuffle_wire_sinks){p->sinks.epoch, bytes_of(placement + 1, size)};
     if (*at != NULL) {
-        place->next = (*at)->next;
+        placement->next = (*at)->next;
         free(*at);
     }
-    *at = place;
+    *at = placement;
 }
 
-bool shuffle_places_has_sink(
+bool shuffle_placements_has_sink(
         const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id->node);
@@ -59,27 +59,27 @@ bool shuffle_places_has_sink(
     return false;
 }
 
-const struct shuffle_place *shuffle_places_find(
+const struct shuffle_stored_placement *shuffle_placements_find(
         const struct shuffle_streams *st, struct bytes stage)
 {
-    const struct shuffle_place *place = st->places;
+    const struct shuffle_stored_placement *placement = st->placements;
 
-    while (place != NULL && !bytes_equal_text(stage, place->stage)) {
-        place = place->next;
+    while (placement != NULL && !bytes_equal_text(stage, placement->stage)) {
+        placement = placement->next;
     }
-    return place;
+    return placement;
 }
 
-const struct shuffle_wire_sinks *shuffle_places_in_force(
+const struct shuffle_wire_sinks *shuffle_placements_in_force(
         const struct shuffle_streams *st, struct bytes stage)
 {
-    const struct shuffle_place *place = shuffle_places_find(st, stage);
+    const struct shuffle_stored_placement *placement = shuffle_placements_find(st, stage);
 
-    for (size_t i = 0; place != NULL && i < shuffle_wire_sinks_count(&place->sinks); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(&place->sinks, i);
+    for (size_t i = 0; placement != NULL && i < shuffle_wire_sinks_count(&placement->sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(&placement->sinks, i);
 
-        if (shuffle_places_has_sink(st, stage, &id)) {
-            return &place->sinks;
+        if (shuffle_placements_has_sink(st, stage, &id)) {
+            return &placement->sinks;
         }
     }
     return NULL;

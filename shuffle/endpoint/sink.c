@@ -429,7 +429,7 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
         sink->state = SHUFFLE_SINK_END_SENT;
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){
-                        .next = sink->output.delivered_records, .flags = SHUFFLE_FLAG_DRAIN});
+                        .records_before = sink->output.delivered_records, .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 

@@ -264,7 +264,7 @@ static void notify_mark(struct shuffle_streams *st, struct shuffle_worker *worke
 {
     struct shuffle_wire_mark own = *mark;
 
-    own.next = worker->delivered_records;
+    own.records_before = worker->delivered_records;
     if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
         shuffle_pending_echoes_add(&worker->echoes, &own);
     }
@@ -390,7 +390,7 @@ static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink
 static bool handle_echo(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_pending_echoes_take(&worker->echoes, mark) || !note_ack(worker, mark->next)) {
+    if (!shuffle_pending_echoes_take(&worker->echoes, mark) || !note_ack(worker, mark->records_before)) {
         return false;
     }
     shuffle_shares_grant(st, worker->sink);

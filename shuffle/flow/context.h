@@ -110,7 +110,7 @@ struct shuffle_streams {
     size_t scratch_capacity; /* the size of each of these buffers */
 
     /* The state of the higher layers. */
-    struct shuffle_place *places;
+    struct shuffle_stored_placement *placements;
     struct shuffle_laminar *laminar;
     struct shuffle_barriers *barriers;
     struct shuffle_commit *commit;

@@ -599,7 +599,7 @@ void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outst
         out->is_end_sent = true;
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
-                        .next = out->routed_records,
+                        .records_before = out->routed_records,
                         .flags = SHUFFLE_FLAG_DRAIN});
     }
 }

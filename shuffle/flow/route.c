@@ -498,7 +498,7 @@ bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *sourc
 bool shuffle_route_mark(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_mark *mark)
 {
-    if (mark->next != source->input.records || shuffle_source_has_read_all(source) ||
+    if (mark->records_before != source->input.records || shuffle_source_has_read_all(source) ||
             (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
         return false;
     }

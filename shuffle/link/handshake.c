@@ -128,10 +128,10 @@ static enum shuffle_drop refusal_reason(const struct shuffle_pool *pool, const s
         return SHUFFLE_DROP_LEAVING;
     }
     if (pool->accepted_count >= pool->options.links_max - pool->options.links_max / 4) {
-        return SHUFFLE_DROP_LINKS;
+        return SHUFFLE_DROP_LINK_LIMIT;
     }
     if (count_from_host(pool, from) >= pool->options.links_per_host_max) {
-        return SHUFFLE_DROP_HOST;
+        return SHUFFLE_DROP_HOST_LIMIT;
     }
     return SHUFFLE_DROP_COUNT;
 }
@@ -169,14 +169,14 @@ static void evict_link(
             "busy: closed to make room for another connection"};
     struct shuffle_link *first = NULL;
 
-    if (ending.drop != SHUFFLE_DROP_HOST && ending.drop != SHUFFLE_DROP_LINKS) {
+    if (ending.drop != SHUFFLE_DROP_HOST_LIMIT && ending.drop != SHUFFLE_DROP_LINK_LIMIT) {
         return;
     }
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
         if (link != NULL && link != newest && is_evictable(pool, link) &&
-                (ending.drop == SHUFFLE_DROP_LINKS || addr_same_host(&link->address, from)) &&
+                (ending.drop == SHUFFLE_DROP_LINK_LIMIT || addr_same_host(&link->address, from)) &&
                 (first == NULL || is_evicted_before(link, first))) {
             first = link;
         }
@@ -195,7 +195,7 @@ int shuffle_pool_accepted(
     pool->now_ms = now_ms;
     if (drop == SHUFFLE_DROP_COUNT) {
         link = shuffle_link_open(pool, false, from);
-        drop = SHUFFLE_DROP_LINKS;
+        drop = SHUFFLE_DROP_LINK_LIMIT;
     }
     evict_link(pool, from, link);
     if (link == NULL) {
@@ -221,7 +221,7 @@ void shuffle_handshake_hello(
     }
     peer = shuffle_connect_add_peer(pool, id);
     if (peer == NULL) {
-        shuffle_link_reject(pool, link, SHUFFLE_DROP_LINKS, "busy: too many peers");
+        shuffle_link_reject(pool, link, SHUFFLE_DROP_LINK_LIMIT, "busy: too many peers");
         return;
     }
     link->peer = id;

@@ -194,7 +194,7 @@ static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
     if (shuffle_wire_is_skippable(tag)) {
         return SHUFFLE_DROP_SKIPPED;
     }
-    return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_PLACE : SHUFFLE_DROP_TAG;
+    return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_WRONG_STATE : SHUFFLE_DROP_TAG;
 }
 
 /* The frame after Hello is not GREET, so the peer speaks LaminarDB's dialect. UP is
@@ -533,7 +533,7 @@ void shuffle_pool_closed(
         return;
     }
     if (shuffle_input_held_bytes(link) > 0) {
-        ending.drop = SHUFFLE_DROP_CUT;
+        ending.drop = SHUFFLE_DROP_TRUNCATED;
     }
     if (may_lack_key(pool, link)) {
         ending.text = "closed during the encryption handshake; that node may lack this cluster key";

@@ -503,7 +503,7 @@ void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
 
 void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_PROTOCOL, SHUFFLE_DROP_PLACE,
+    static const struct shuffle_ending ending = {SHUFFLE_REASON_PROTOCOL, SHUFFLE_DROP_WRONG_STATE,
             "protocol: a frame that its stream does not allow"};
 
     close_if_up(pool, now_ms, number, &ending);

@@ -68,17 +68,17 @@ struct shuffle_secure *shuffle_secure_connect(
     struct shuffle_secure *s = create_session(ring, true);
     struct writer w;
 
-    s->written = block_new(blocks, SHUFFLE_SECURE_FIRST_BYTES);
-    if (s->written == NULL) {
+    s->unsent_ciphertext = block_new(blocks, SHUFFLE_SECURE_FIRST_BYTES);
+    if (s->unsent_ciphertext == NULL) {
         shuffle_secure_close(s);
         return NULL;
     }
     begin_noise(s, key);
-    w = writer_of(block_end(s->written), SHUFFLE_SECURE_FIRST_BYTES);
+    w = writer_of(block_end(s->unsent_ciphertext), SHUFFLE_SECURE_FIRST_BYTES);
     write_preamble(&w, key);
     write_length(&w, SHUFFLE_NOISE_HANDSHAKE_BYTES);
     (void)shuffle_noise_write(&s->noise, bytes_of(NULL, 0), w.data + w.size);
-    block_grow(s->written, SHUFFLE_SECURE_FIRST_BYTES);
+    block_grow(s->unsent_ciphertext, SHUFFLE_SECURE_FIRST_BYTES);
     return s;
 }
 
@@ -91,7 +91,7 @@ void shuffle_secure_close(struct shuffle_secure *s)
 {
     if (s != NULL) {
         block_free(s->partial);
-        block_free(s->written);
+        block_free(s->unsent_ciphertext);
         keyring_wipe(s, sizeof(*s));
         free(s);
     }
@@ -141,19 +141,19 @@ static enum shuffle_secure_status answer_first(struct shuffle_secure *s, struct 
     if (key == NULL) {
         return SHUFFLE_SECURE_FAILED;
     }
-    s->written = block_new(blocks, SECOND_BYTES);
-    if (s->written == NULL) {
+    s->unsent_ciphertext = block_new(blocks, SECOND_BYTES);
+    if (s->unsent_ciphertext == NULL) {
         return SHUFFLE_SECURE_NO_MEMORY;
     }
     begin_noise(s, key);
     (void)reader_take(&r, SHUFFLE_SECURE_LENGTH_BYTES);
-    w = writer_of(block_end(s->written), SECOND_BYTES);
+    w = writer_of(block_end(s->unsent_ciphertext), SECOND_BYTES);
     write_length(&w, SHUFFLE_NOISE_HANDSHAKE_BYTES);
     if (!shuffle_noise_read(&s->noise, r.rest, &none) ||
             !shuffle_noise_write(&s->noise, bytes_of(NULL, 0), w.data + w.size)) {
         return fail_session(s, SHUFFLE_DROP_FORGED);
     }
-    block_grow(s->written, SECOND_BYTES);
+    block_grow(s->unsent_ciphertext, SECOND_BYTES);
     shuffle_noise_split(&s->noise, &s->in, &s->out);
     return SHUFFLE_SECURE_READY;
 }
@@ -377,32 +377,32 @@ static void encrypt_outbox(struct shuffle_secure *s, struct outbox *out, struct 
 struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
         struct block_pool *blocks, struct block_pool *reserved)
 {
-    if (s->written == NULL && s->is_ready && !outbox_is_empty(out)) {
+    if (s->unsent_ciphertext == NULL && s->is_ready && !outbox_is_empty(out)) {
         size_t wanted =
                 MIN(out->queued_bytes + SMALL_OUTPUT_BYTES / 2, SHUFFLE_SECURE_OUTPUT_BYTES);
 
-        s->written = wanted <= SMALL_OUTPUT_BYTES ? NULL : block_new(blocks, wanted);
-        if (s->written == NULL) {
-            s->written = block_new(reserved, SMALL_OUTPUT_BYTES);
+        s->unsent_ciphertext = wanted <= SMALL_OUTPUT_BYTES ? NULL : block_new(blocks, wanted);
+        if (s->unsent_ciphertext == NULL) {
+            s->unsent_ciphertext = block_new(reserved, SMALL_OUTPUT_BYTES);
         }
-        s->is_starved = s->written == NULL;
-        if (s->written != NULL) {
-            encrypt_outbox(s, out, s->written);
+        s->is_starved = s->unsent_ciphertext == NULL;
+        if (s->unsent_ciphertext != NULL) {
+            encrypt_outbox(s, out, s->unsent_ciphertext);
         }
     }
-    return s->written == NULL ? bytes_of(NULL, 0) : block_bytes(s->written);
+    return s->unsent_ciphertext == NULL ? bytes_of(NULL, 0) : block_bytes(s->unsent_ciphertext);
 }
 
 void shuffle_secure_advance(struct shuffle_secure *s, size_t bytes)
 {
-    block_skip(s->written, bytes);
-    if (s->written->size == 0) {
-        block_free(s->written);
-        s->written = NULL;
+    block_skip(s->unsent_ciphertext, bytes);
+    if (s->unsent_ciphertext->size == 0) {
+        block_free(s->unsent_ciphertext);
+        s->unsent_ciphertext = NULL;
     }
 }
 
 bool shuffle_secure_has_output(const struct shuffle_secure *s, const struct outbox *out)
 {
-    return s->written != NULL || (s->is_ready && !outbox_is_empty(out));
+    return s->unsent_ciphertext != NULL || (s->is_ready && !outbox_is_empty(out));
 }

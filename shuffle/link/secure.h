@@ -58,7 +58,7 @@ struct shuffle_secure {
     size_t greeting_bytes;
     struct bytes rest; /* received, and not decrypted yet */
     struct block *partial; /* an incomplete message with its length */
-    struct block *written; /* encrypted, and not sent yet */
+    struct block *unsent_ciphertext; /* encrypted, and not sent yet */
 };
 
 /* True if a connection that begins with this byte is encrypted. */

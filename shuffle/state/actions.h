@@ -28,7 +28,7 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_PUBLISH_SINKS,
     /* Publish `sinks` as the placement of `stage`, or delete the published placement if
      * `has_placement` is false. */
-    SHUFFLE_STREAMS_PUBLISH_PLACE,
+    SHUFFLE_STREAMS_PUBLISH_PLACEMENT,
     /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
      * shuffle_streams_on_placement_chosen. */
     SHUFFLE_STREAMS_PLACE,

@@ -90,8 +90,8 @@ struct shuffle_cut_outcome {
     /* The reason for an abort, which is passed to the clients, or an empty string. It must fit into
      * SHUFFLE_REASON_BYTES, including its NUL. */
     const char *text;
-    const struct shuffle_cut_placement *places;
-    size_t places_count;
+    const struct shuffle_cut_placement *placements;
+    size_t placements_count;
 };
 
 /* The progress of a cut. The node receives each event at most once, in this order. */

@@ -65,9 +65,9 @@ static size_t texts_bytes(const struct shuffle_member *member)
     for (size_t i = 0; i < member->sinks_count; i++) {
         bytes += member->sinks[i].stage.size;
     }
-    for (size_t i = 0; i < member->places_count; i++) {
-        bytes += member->places[i].stage.size;
-        bytes += member->places[i].sinks.packed.size;
+    for (size_t i = 0; i < member->placements_count; i++) {
+        bytes += member->placements[i].stage.size;
+        bytes += member->placements[i].sinks.packed.size;
     }
     return bytes;
 }
@@ -85,27 +85,27 @@ static struct bytes copy_bytes(struct writer *w, struct bytes b)
 static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
 {
     size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);
-    size_t places_bytes = member->places_count * sizeof(*member->places);
-    size_t bytes = sinks_bytes + places_bytes + texts_bytes(member);
+    size_t placements_bytes = member->placements_count * sizeof(*member->placements);
+    size_t bytes = sinks_bytes + placements_bytes + texts_bytes(member);
     uint8_t *memory = xmalloc(bytes + 1);
     struct shuffle_member_sink *sinks = (void *)memory;
-    struct shuffle_member_placement *places = (void *)(memory + sinks_bytes);
+    struct shuffle_member_placement *placements = (void *)(memory + sinks_bytes);
     struct writer w = writer_of(memory, bytes);
 
-    w.size = sinks_bytes + places_bytes;
+    w.size = sinks_bytes + placements_bytes;
     for (size_t i = 0; i < member->sinks_count; i++) {
         sinks[i] = member->sinks[i];
         sinks[i].stage = copy_bytes(&w, member->sinks[i].stage);
     }
-    for (size_t i = 0; i < member->places_count; i++) {
-        places[i] = member->places[i];
-        places[i].stage = copy_bytes(&w, member->places[i].stage);
-        places[i].sinks.packed = copy_bytes(&w, member->places[i].sinks.packed);
+    for (size_t i = 0; i < member->placements_count; i++) {
+        placements[i] = member->placements[i];
+        placements[i].stage = copy_bytes(&w, member->placements[i].stage);
+        placements[i].sinks.packed = copy_bytes(&w, member->placements[i].sinks.packed);
     }
     entry->memory = memory;
     entry->facts = *member;
     entry->facts.sinks = sinks;
-    entry->facts.places = places;
+    entry->facts.placements = placements;
 }
 
 void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member)

@@ -50,8 +50,8 @@ struct shuffle_member {
     struct shuffle_member_epochs epochs;
     const struct shuffle_member_sink *sinks;
     size_t sinks_count;
-    const struct shuffle_member_placement *places;
-    size_t places_count;
+    const struct shuffle_member_placement *placements;
+    size_t placements_count;
 };
 
 struct shuffle_member_entry {

@@ -100,11 +100,11 @@ void shuffle_waits_set(struct shuffle_waits *waits, const struct shuffle_wait *i
     }
 }
 
-void shuffle_waits_set_stages(struct shuffle_waits *waits, const struct bytes *names, size_t count)
+void shuffle_waits_set_stages(struct shuffle_waits *waits, const struct bytes *stages, size_t count)
 {
     shuffle_waits_clear(waits);
     for (size_t i = 0; i < count; i++) {
-        add_wait(waits, names[i], bytes_of(NULL, 0));
+        add_wait(waits, stages[i], bytes_of(NULL, 0));
     }
 }
 

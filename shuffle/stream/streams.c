@@ -118,7 +118,7 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_open_accept_close(&st->deferred);
     shuffle_barriers_close(st->barriers);
     shuffle_commit_close(st->commit);
-    shuffle_places_close(st);
+    shuffle_placements_close(st);
     shuffle_waits_clear(&st->waits);
     shuffle_waits_clear(&st->without_epochs);
     shuffle_actions_close(&st->actions);
@@ -154,13 +154,13 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         shuffle_barriers_on_mark(st, in, mark);
         return true;
     }
-    if (mark->next < in->received_records || (in->has_end && mark->next != in->total_records)) {
+    if (mark->records_before < in->received_records || (in->has_end && mark->records_before != in->total_records)) {
         return false;
     }
-    if (!shuffle_barriers_on_stream_end(st, in, mark->next)) {
+    if (!shuffle_barriers_on_stream_end(st, in, mark->records_before)) {
         return true;
     }
-    shuffle_instream_set_end(in, mark->next);
+    shuffle_instream_set_end(in, mark->records_before);
     return true;
 }
 

@@ -7,7 +7,7 @@ static const struct {
     const char *name;
     const char *class;
 } drops[SHUFFLE_DROP_COUNT] = {
-        [SHUFFLE_DROP_CUT] = {"cut", "unexpected EOF"},
+        [SHUFFLE_DROP_TRUNCATED] = {"cut", "unexpected EOF"},
         [SHUFFLE_DROP_EMPTY] = {"empty", "invalid data"},
         [SHUFFLE_DROP_TOO_LONG] = {"too_long", "invalid input"},
         [SHUFFLE_DROP_BARRIER] = {"barrier", "invalid data"},
@@ -18,7 +18,7 @@ static const struct {
         [SHUFFLE_DROP_TAG] = {"tag", "invalid data"},
         [SHUFFLE_DROP_SKIPPED] = {"skipped", "protocol"},
         [SHUFFLE_DROP_UNUSED] = {"unused", "protocol"},
-        [SHUFFLE_DROP_PLACE] = {"place", "protocol"},
+        [SHUFFLE_DROP_WRONG_STATE] = {"place", "protocol"},
         [SHUFFLE_DROP_MALFORMED] = {"malformed", "protocol"},
         [SHUFFLE_DROP_NO_HELLO] = {"no_hello", "protocol"},
         [SHUFFLE_DROP_HELLO_LATE] = {"hello_late", "limit"},
@@ -26,8 +26,8 @@ static const struct {
         [SHUFFLE_DROP_GREET] = {"greet", "protocol"},
         [SHUFFLE_DROP_GREET_LATE] = {"greet_late", "limit"},
         [SHUFFLE_DROP_SUPERSEDED] = {"superseded", "protocol"},
-        [SHUFFLE_DROP_LINKS] = {"links", "limit"},
-        [SHUFFLE_DROP_HOST] = {"host", "limit"},
+        [SHUFFLE_DROP_LINK_LIMIT] = {"links", "limit"},
+        [SHUFFLE_DROP_HOST_LIMIT] = {"host", "limit"},
         [SHUFFLE_DROP_LEAVING] = {"leaving", "limit"},
         [SHUFFLE_DROP_CONNECT] = {"connect", "limit"},
         [SHUFFLE_DROP_STALLED] = {"stalled", "limit"},

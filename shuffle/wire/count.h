@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 enum shuffle_drop {
-    SHUFFLE_DROP_CUT, /* F1: end of stream inside a frame */
+    SHUFFLE_DROP_TRUNCATED, /* F1: end of stream inside a frame */
     SHUFFLE_DROP_EMPTY, /* F2: a frame of length 0 */
     SHUFFLE_DROP_TOO_LONG, /* F3: a frame longer than max_frame or the limit for its tag */
     SHUFFLE_DROP_BARRIER, /* F4: a Barrier that is not 24 bytes long */
@@ -19,7 +19,7 @@ enum shuffle_drop {
     SHUFFLE_DROP_TAG, /* F9: an unknown tag that may not be skipped */
     SHUFFLE_DROP_SKIPPED, /* an unknown tag from 80 to BF, which is skipped */
     SHUFFLE_DROP_UNUSED, /* CONTROL, Barrier or a second Hello that no component uses */
-    SHUFFLE_DROP_PLACE, /* a known frame in the wrong state or direction */
+    SHUFFLE_DROP_WRONG_STATE, /* a known frame in the wrong state or direction */
     SHUFFLE_DROP_MALFORMED, /* a Weft frame with invalid fields */
     SHUFFLE_DROP_NO_HELLO, /* the first frame was not Hello */
     SHUFFLE_DROP_HELLO_LATE, /* no Hello within connect_timeout */
@@ -27,8 +27,8 @@ enum shuffle_drop {
     SHUFFLE_DROP_GREET, /* GREET or WELCOME of an incompatible peer */
     SHUFFLE_DROP_GREET_LATE, /* no WELCOME within connect_timeout */
     SHUFFLE_DROP_SUPERSEDED, /* the peer greeted on a newer connection */
-    SHUFFLE_DROP_LINKS, /* a connection refused because of links_max */
-    SHUFFLE_DROP_HOST, /* a connection refused because of links_per_host_max */
+    SHUFFLE_DROP_LINK_LIMIT, /* a connection refused because of links_max */
+    SHUFFLE_DROP_HOST_LIMIT, /* a connection refused because of links_per_host_max */
     SHUFFLE_DROP_LEAVING, /* a connection refused because this node is leaving */
     SHUFFLE_DROP_CONNECT, /* a connect failed or timed out */
     SHUFFLE_DROP_STALLED, /* no output progress for peer_timeout */

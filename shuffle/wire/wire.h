@@ -246,7 +246,7 @@ struct shuffle_wire_need {
 
 struct shuffle_wire_mark {
     uint32_t stream;
-    uint64_t next; /* number of records before the mark */
+    uint64_t records_before; /* number of records before the mark */
     uint64_t cut_id;
     uint64_t epoch;
     uint64_t flags;

@@ -388,7 +388,7 @@ static void set_keys(uint8_t *payload, size_t record_bytes, size_t count, uint64
 
 static void say_end(struct node *node, uint64_t sent)
 {
-    const struct shuffle_wire_mark mark = {.next = sent, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.records_before = sent, .flags = SHUFFLE_FLAG_DRAIN};
     uint8_t text[64];
     struct writer w = writer_of(text, sizeof(text));
 

@@ -257,7 +257,7 @@ static double run(size_t record_bytes, double *routing_rate)
         }
     }
     {
-        const struct shuffle_wire_mark mark = {.next = sent, .flags = SHUFFLE_FLAG_DRAIN};
+        const struct shuffle_wire_mark mark = {.records_before = sent, .flags = SHUFFLE_FLAG_DRAIN};
         struct writer w = writer_of(payload, 64);
 
         shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);

@@ -84,8 +84,8 @@ static void some_place(struct fuzz *f, struct control_announcement *a)
     shuffle_wire_put_sink(&w, &sink);
     f->place = (struct shuffle_cut_placement){
             .stage = disturb_stage(f->choices), .sinks = {near(f, a->epoch), writer_bytes(&w)}};
-    a->places = &f->place;
-    a->places_count = 1;
+    a->placements = &f->place;
+    a->placements_count = 1;
 }
 
 static struct control_announcement made_up_announcement(struct fuzz *f, const struct checkpoint *to)

@@ -182,8 +182,8 @@ static const char *announcement(struct fuzz *f)
             .left_ms = 7000,
             .asked = &asked,
             .asked_count = fuzz_below(&f->r, 2),
-            .places = &place,
-            .places_count = fuzz_below(&f->r, 2),
+            .placements = &place,
+            .placements_count = fuzz_below(&f->r, 2),
             .reason = bytes_text("it was not to be")};
     size_t mask = fuzz_below(&f->r, 8);
 
@@ -392,7 +392,7 @@ static struct bytes mark_of(struct fuzz *f, struct writer *w)
 {
     const struct checkpoint *c = &first(f)->core.checkpoint;
     struct shuffle_wire_mark mark = {.stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
-            .next = fuzz_below(&f->r, 8),
+            .records_before = fuzz_below(&f->r, 8),
             .cut_id = fuzz_is(&f->r) ? c->participant.cut_id : 0,
             .epoch = near(f, c->participant.attempt.epoch),
             .flags = fuzz_below(&f->r, 4)};

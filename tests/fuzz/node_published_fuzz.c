@@ -35,13 +35,13 @@ static void try_place(struct control_memory *m, struct bytes json, char *text)
     struct shuffle_wire_sinks again;
     size_t count;
 
-    if (!control_read_place(m, json, &place)) {
+    if (!control_read_placement(m, json, &place)) {
         return;
     }
     count = shuffle_wire_sinks_count(&place);
     assert(count > 0 && count <= SHUFFLE_SINKS_MAX);
-    assert(control_write_place(&place, text, TEXT_BYTES) == 0);
-    assert(control_read_place(m, bytes_text(text), &again));
+    assert(control_write_placement(&place, text, TEXT_BYTES) == 0);
+    assert(control_read_placement(m, bytes_text(text), &again));
     assert(again.epoch == place.epoch);
     assert(shuffle_wire_sinks_count(&again) == count);
 }

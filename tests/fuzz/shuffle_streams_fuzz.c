@@ -156,7 +156,7 @@ static void end_cut(struct fixture *f, struct bytes bytes)
     struct writer w = writer_of(packed, sizeof(packed));
     const struct shuffle_sink_id sinks[] = {{PEER, 1, 1}, {US, 1, f->st.last_sink_number}};
     struct shuffle_cut_placement place = {.stage = bytes_text("words")};
-    struct shuffle_cut_outcome outcome = {.text = "", .places = &place};
+    struct shuffle_cut_outcome outcome = {.text = "", .placements = &place};
     uint8_t how = reader_u8(&r);
 
     outcome.cut_id = reader_u8(&r);
@@ -168,7 +168,7 @@ static void end_cut(struct fixture *f, struct bytes bytes)
         }
     }
     place.sinks = (struct shuffle_wire_sinks){outcome.epoch, writer_bytes(&w)};
-    outcome.places_count = w.size > 0;
+    outcome.placements_count = w.size > 0;
     shuffle_streams_apply_checkpoint_outcome(&f->st, f->now_ms, &outcome);
 }
 

@@ -117,7 +117,7 @@ static inline struct world *world_open(const struct world_options *options)
 
     o.seed = seed != NULL ? strtoull(seed, NULL, 10) : o.seed;
     o.traces = o.traces || getenv("WEFT_TRACE") != NULL;
-    o.like = o.like != NULL ? o.like : harness_settings(500, NULL);
+    o.node_template = o.node_template != NULL ? o.node_template : harness_settings(500, NULL);
     o.buffer_bytes = o.buffer_bytes > 0 ? o.buffer_bytes : 64 * 1024;
     o.out = o.out != NULL ? o.out : stdout;
     o.only = only != NULL ? harness_only(only) : o.only;

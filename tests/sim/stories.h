@@ -38,7 +38,7 @@ static inline struct world *story_open(size_t nodes, void (*tune)(struct node_op
     w = world_open(&(struct world_options){.nodes = nodes,
             .seed = nodes,
             .link = {.delay_us = 500},
-            .like = harness_settings(INTERVAL_MS, tune),
+            .node_template = harness_settings(INTERVAL_MS, tune),
             .out = story,
             .traces = true});
     for (uint64_t node = 1; node <= nodes; node++) {

@@ -22,7 +22,7 @@ static inline struct world_options with_disks(size_t nodes, uint64_t seed)
             .link = {.delay_us = 200, .jitter_us = 300},
             .has_disk = true,
             .store_us = 3000,
-            .like = harness_settings(500, align_soon)};
+            .node_template = harness_settings(500, align_soon)};
 }
 
 /* The latest message or answer of the program has these words. */

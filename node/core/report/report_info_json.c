@@ -208,7 +208,7 @@ static void add_commits(struct json_object *object, const struct node *n)
         json_add_digits(commits, "epoch", epoch);
         add_obstacle(commits, waiting);
         report_add_voters(commits, n);
-        add_names(commits, &n->commit.names);
+        add_names(commits, &n->commit.named_sources);
     }
 }
 

@@ -45,7 +45,7 @@ struct node_parse_memory {
 /* Large buffers. They are never cleared, so that unused pages take no memory. */
 struct node_scratch {
     /* The placements of the member that is being updated, and the sinks that they point to. */
-    struct shuffle_member_placement places[NODE_PLACES_MAX];
+    struct shuffle_member_placement placements[NODE_PLACES_MAX];
     uint8_t place_sinks[NODE_PLACES_BYTES];
     char value[NODE_VALUE_BYTES]; /* The KV value or control message that is being encoded. */
 };

@@ -148,7 +148,7 @@ TEST(a_lost_commit_is_sent_before_the_next_prepare)
     struct world *w = agreed(&(struct world_options){.nodes = 3,
             .seed = 60,
             .link = {.delay_us = 5000},
-            .like = harness_settings(500, align_soon)});
+            .node_template = harness_settings(500, align_soon)});
     size_t source;
     size_t barrier;
 

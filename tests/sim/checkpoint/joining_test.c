@@ -14,7 +14,7 @@ static struct world *cluster(uint64_t seed)
     struct world *w = world_open(&(struct world_options){.nodes = 4,
             .seed = seed,
             .link = {.delay_us = 200, .jitter_us = 300, .loss = 0.3},
-            .like = harness_settings(500, align_soon)});
+            .node_template = harness_settings(500, align_soon)});
 
     assert_true(world_within(w, world_agrees, 0, 60000));
     return w;

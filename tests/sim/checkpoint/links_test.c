@@ -67,7 +67,7 @@ static void a_seed(uint64_t seed)
     struct run r = {.w = world_open(&(struct world_options){.nodes = NODES,
                             .seed = seed,
                             .link = {.delay_us = 3000, .jitter_us = 1000},
-                            .like = harness_settings(500, tune)})};
+                            .node_template = harness_settings(500, tune)})};
 
     printf("seed %llu\n", (unsigned long long)seed);
     prng_init(&r.chance, seed);

@@ -275,7 +275,7 @@ static void begin(struct run *r, uint64_t seed)
             .has_disk = prng_below(&chance, 2) == 0,
             .store_us = prng_below(&chance, 50000),
             .store_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
-            .like = harness_settings(500, tune)});
+            .node_template = harness_settings(500, tune)});
     r->chance = world_rng(r->w);
     r->trouble = trouble_of(r->w, false);
     r->stages = 1 + below(r, STAGES);

@@ -17,7 +17,7 @@ static struct world *cluster(uint64_t seed)
 {
     struct world_options options = with_disks(3, seed);
 
-    options.like = harness_settings(500, tune);
+    options.node_template = harness_settings(500, tune);
     return agreed(&options);
 }
 

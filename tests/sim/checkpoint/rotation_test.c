@@ -22,7 +22,7 @@ static void begin_rotation(struct world *w, uint64_t leader, const char *other)
 /* The latest outcome at the node places "words" on two nodes. */
 static void expect_placed(uint64_t node, uint64_t first, uint64_t second)
 {
-    assert_int_equal(seen(node)->places_count, 1);
+    assert_int_equal(seen(node)->placements_count, 1);
     assert_string_equal(seen(node)->placed_stage, "words");
     assert_int_equal(seen(node)->placed_count, 2);
     assert_int_equal(seen(node)->placed_nodes[0], first);
@@ -39,12 +39,12 @@ TAP_TEST(an_ack_lists_the_current_sinks_of_all_rotated_stages)
     (void)add_sink(w, 2, "lines");
     begin_rotation(w, 1, "lines");
     world_run(w, 100);
-    assert_int_equal(seen(1)->places_count, 2);
+    assert_int_equal(seen(1)->placements_count, 2);
     world_kill_program(w, sink);
     assert_int_equal(core(converge(w), 2)->sinks.count, 1);
     begin_rotation(w, 1, "lines");
     world_run(w, 100);
-    assert_int_equal(seen(1)->places_count, 1);
+    assert_int_equal(seen(1)->placements_count, 1);
     assert_string_equal(seen(1)->placed_stage, "lines");
 }
 
@@ -89,7 +89,7 @@ TAP_TEST(a_forwarded_commit_has_its_placements)
     world_run(w, 12000);
     assert_int_equal(seen(3)->unknowns, 1);
     assert_int_equal(seen(3)->commits, 1);
-    assert_int_equal(seen(3)->places_count, 1);
+    assert_int_equal(seen(3)->placements_count, 1);
     assert_int_equal(seen(3)->placed_nodes[0], 2);
 }
 
@@ -128,7 +128,7 @@ TAP_TEST(a_new_leader_waits_for_the_pending_placement)
     world_run(w, 100);
     assert_int_equal(seen(3)->unknowns, 0);
     assert_int_equal(seen(3)->commits, 1);
-    assert_int_equal(seen(3)->places_count, 1);
+    assert_int_equal(seen(3)->placements_count, 1);
     (void)expect_commit(w, 1, 100);
 }
 

@@ -287,7 +287,7 @@ TEST(the_smaller_half_commits_nothing)
     struct world *w = agreed(&(struct world_options){.nodes = 3,
             .seed = 50,
             .link = {.delay_us = 200, .jitter_us = 300},
-            .like = harness_settings(500, expect_three)});
+            .node_template = harness_settings(500, expect_three)});
     uint64_t epoch;
 
     assert_true(commits_within(w, 1, 2000));

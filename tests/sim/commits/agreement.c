@@ -45,7 +45,7 @@ static bool is_majority(const struct world *w, const struct commit_roster *roste
         const struct agreement_votes *votes)
 {
     size_t needed =
-            roster->history == 0 ? w->options.like->checkpoint.expect : roster->voters_count;
+            roster->history == 0 ? w->options.node_template->checkpoint.expect : roster->voters_count;
     size_t count = 0;
 
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
@@ -159,7 +159,7 @@ static void check_leader(struct agreement *a, const struct world *w, const struc
         }
         term_of(a, lead->term)->is_forced = true;
     }
-    if (lead->state == COMMIT_ACCEPTING &&
+    if (lead->phase == COMMIT_PHASE_ACCEPTING &&
             (!is_same_term(seen->term, lead->term) || seen->proposed_epoch != lead->value.epoch)) {
         seen->term = lead->term;
         seen->proposed_epoch = lead->value.epoch;
@@ -268,7 +268,7 @@ void agreement_print(struct world *w)
         (void)fprintf(w->options.out,
                 "node %" PRIu64 " is at epoch %" PRIu64 " of history %" PRIx64
                 ", in leader state %d; voters since epoch %" PRIu64 ":",
-                i, commit_log_head(&c->log), c->roster.history, (int)c->lead.state,
+                i, commit_log_head(&c->log), c->roster.history, (int)c->lead.phase,
                 c->roster.epoch);
         for (size_t k = 0; k < c->roster.voters_count; k++) {
             const struct control_node *voter = &c->roster.voters[k];

@@ -76,7 +76,7 @@ static void check_names(struct world *w, const struct world_node *n)
 
         if (other != NULL && other->commit.roster.history == own->roster.history &&
                 commit_log_head(&other->commit.log) == commit_log_head(&own->log) &&
-                !are_same_names(&own->names, &other->commit.names)) {
+                !are_same_names(&own->named_sources, &other->commit.named_sources)) {
             world_fail(w, n->number,
                     "has other source names than node %" PRIu64 " at epoch %" PRIu64, i,
                     commit_log_head(&own->log));

@@ -64,7 +64,7 @@ void commits_limit_memory(struct node_options *settings, size_t memory_budget_by
 
 static bool has_little_memory(const struct commits *c)
 {
-    return c->w->options.like->memory_budget_bytes <= LITTLE_BUDGET_BYTES;
+    return c->w->options.node_template->memory_budget_bytes <= LITTLE_BUDGET_BYTES;
 }
 
 /* Large records fill a little budget within seconds. */
@@ -104,16 +104,16 @@ static bool has_recv(const struct commits *c, const struct commits_stage *stage,
 {
     size_t place = 0;
 
-    while (place < stage->places[node] && !is_running(c, stage, node, place)) {
+    while (place < stage->placements[node] && !is_running(c, stage, node, place)) {
         place++;
     }
-    return place < stage->places[node];
+    return place < stage->placements[node];
 }
 
 static void start_recvs(struct commits *c, const struct commits_stage *stage)
 {
     for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
-        for (size_t place = 0; place < stage->places[node]; place++) {
+        for (size_t place = 0; place < stage->placements[node]; place++) {
             if (stage->has_sink[node] && operator_may_use(c->w, node) &&
                     !is_running(c, stage, node, place)) {
                 (void)world_recv_beside(c->w, node, stage->name, place);
@@ -239,7 +239,7 @@ static struct commits_stage any_stage(struct commits *c, const char *name)
 
     for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
         stage.has_sink[node] = below(c, share) == 0;
-        stage.places[node] = below(c, 2) == 0 ? 1 : 1 + (size_t)below(c, PLACES_MAX);
+        stage.placements[node] = below(c, 2) == 0 ? 1 : 1 + (size_t)below(c, PLACES_MAX);
         stage.has_source[node] = below(c, share) == 0;
     }
     stage.has_sink[trouble_any_node(&c->trouble)] = true;
@@ -280,7 +280,7 @@ static void disturb_recv(struct commits *c)
 {
     struct commits_stage *stage = &c->stages[below(c, c->stages_count)];
     uint64_t node = trouble_any_node(&c->trouble);
-    struct world_recv *r = recv_at(c, stage, node, (size_t)below(c, stage->places[node]));
+    struct world_recv *r = recv_at(c, stage, node, (size_t)below(c, stage->placements[node]));
     uint64_t kind = below(c, 9);
 
     if (kind == 0) { /* the operator starts or removes a sink */

@@ -28,7 +28,7 @@ enum {
 struct commits_stage {
     const char *name;
     bool has_sink[WORLD_SMALL_NODES + 1]; /* by node; the operator changes it */
-    size_t places[WORLD_SMALL_NODES + 1]; /* sinks of a node that has any */
+    size_t placements[WORLD_SMALL_NODES + 1]; /* sinks of a node that has any */
     bool has_source[WORLD_SMALL_NODES + 1]; /* at some time */
     uint64_t sources; /* at one time, without names */
     /* one that continues; no records: none */

@@ -169,7 +169,7 @@ static void run_seed(uint64_t seed)
                       .link = {.delay_us = 200, .jitter_us = 300},
                       .has_disk = true,
                       .store_us = prng_below(&chance, 20000),
-                      .like = &settings});
+                      .node_template = &settings});
     start_sinks(&r);
     world_run(r.w, 3000);
     if (below(&r, 2) == 0) {

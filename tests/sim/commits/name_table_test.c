@@ -28,7 +28,7 @@ static void open_cluster(struct cluster *c)
             .seed = 1,
             .link = {.delay_us = 200},
             .has_disk = true,
-            .like = &c->settings});
+            .node_template = &c->settings});
     recvs_open(&c->all, c->w);
     assert_true(world_within(c->w, world_agrees, 0, 10000));
     (void)world_recv(c->w, 2, "orders");
@@ -46,7 +46,7 @@ static void close_cluster(struct cluster *c)
 
 static struct shuffle_names *table_of(const struct cluster *c, uint64_t node)
 {
-    return &world_node(c->w, node)->commit.names;
+    return &world_node(c->w, node)->commit.named_sources;
 }
 
 static const struct shuffle_name *find(const struct cluster *c, uint64_t node, const char *name)

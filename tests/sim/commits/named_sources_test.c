@@ -23,7 +23,7 @@ static void open(struct cluster *c)
             .seed = 1,
             .link = {.delay_us = 200},
             .has_disk = true,
-            .like = &c->settings});
+            .node_template = &c->settings});
     recvs_open(&c->all, c->w);
     assert_true(world_within(c->w, world_agrees, 0, 10000));
     (void)world_recv(c->w, 2, "orders");

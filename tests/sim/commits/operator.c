@@ -24,7 +24,7 @@ bool operator_has_stable_voters(struct world *w, uint64_t unused)
         const struct commit *c = &w->nodes[i]->core.commit;
 
         if (w->nodes[i]->is_up && (!commit_self(c)->active || commit_term_is_new(c) ||
-                                          c->lead.state == COMMIT_ELECTING ||
+                                          c->lead.phase == COMMIT_PHASE_ELECTING ||
                                           c->roster.history != a->roster.history)) {
             return false;
         }

@@ -73,7 +73,7 @@ static void start_nodes(struct cluster *c)
             .link = {.delay_us = 200, .jitter_us = 300},
             .has_disk = true,
             .store_us = 10000,
-            .like = &c->settings});
+            .node_template = &c->settings});
     recvs_open(&c->all, c->w);
 }
 

@@ -36,7 +36,7 @@ static void run_seed(uint64_t seed, void (*procedure)(struct trouble *t))
                               .has_disk = true,
                               .store_us = prng_below(&chance, 50000),
                               .store_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
-                              .like = &settings}));
+                              .node_template = &settings}));
     c.changes_members = procedure != NULL;
     commits_run(&c, TROUBLE_MS);
     if (procedure != NULL) {
@@ -92,7 +92,7 @@ TEST(lost_decision_does_not_hold_up_a_source)
             .seed = 1,
             .link = {.delay_us = 5000},
             .has_disk = true,
-            .like = &settings});
+            .node_template = &settings});
     uint64_t before;
     size_t source;
 

@@ -21,13 +21,13 @@ struct story {
     struct recvs all;
     struct prng chance;
     struct world_recv *sinks[2 * SINKS];
-    size_t places[2]; /* sinks of each node */
+    size_t placements[2]; /* sinks of each node */
 };
 
 static void start_all(struct story *s)
 {
     for (size_t i = 0; i < 2 * SINKS; i++) {
-        if (i % SINKS < s->places[i / SINKS] && (s->sinks[i] == NULL || !s->sinks[i]->is_running)) {
+        if (i % SINKS < s->placements[i / SINKS] && (s->sinks[i] == NULL || !s->sinks[i]->is_running)) {
             s->sinks[i] = world_recv_beside(s->w, 1 + i / SINKS, stage, i % SINKS);
         }
     }
@@ -94,12 +94,12 @@ static void run_seed(uint64_t seed)
                               .link = {.delay_us = 200, .jitter_us = 300},
                               .has_disk = true,
                               .store_us = 5000,
-                              .like = &settings})};
+                              .node_template = &settings})};
     size_t source;
 
     prng_init(&s.chance, seed);
-    s.places[0] = SINKS;
-    s.places[1] = (size_t)prng_below(&s.chance, SINKS + 1);
+    s.placements[0] = SINKS;
+    s.placements[1] = (size_t)prng_below(&s.chance, SINKS + 1);
     recvs_open(&s.all, s.w);
     assert_true(world_within(s.w, world_agrees, 0, 10000));
     start_all(&s);

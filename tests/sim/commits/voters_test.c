@@ -27,7 +27,7 @@ static void create(struct cluster *c, size_t nodes, uint32_t expect, uint64_t se
             .link = {.delay_us = 200, .jitter_us = 300},
             .has_disk = true,
             .store_us = 5000,
-            .like = &c->settings});
+            .node_template = &c->settings});
     recvs_open(&c->all, c->w);
 }
 

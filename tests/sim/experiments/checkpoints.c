@@ -22,7 +22,7 @@ static struct world *cluster(struct trial *t, void (*tune)(struct node_options *
     struct world_link link = near;
     struct world_options o = {.has_disk = true,
             .store_us = 3000,
-            .like = harness_settings(500, tune != NULL ? tune : trial_often)};
+            .node_template = harness_settings(500, tune != NULL ? tune : trial_often)};
 
     link.loss = trial_row(t)->loss;
     o.link = link;

@@ -27,7 +27,7 @@ static struct world_options options_of(struct trial *t, const struct node_option
             .link = {.delay_us = 200, .jitter_us = 300, .loss = trial_row(t)->loss},
             .has_disk = true,
             .store_us = STORE_US,
-            .like = settings};
+            .node_template = settings};
 }
 
 static void end(struct trial *t, struct commits *c)

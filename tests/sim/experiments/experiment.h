@@ -78,7 +78,7 @@ struct prng *trial_chance(struct trial *t);
 
 /* A new world. `nodes`, `seed` and `link` are set if they are 0 in `options`: to the size
  * of the row, the seed of the trial, and a link with the loss of the row, a delay of 1 to
- * 30 ms and 2 % duplicates. `like` is by default changed by trial_often. */
+ * 30 ms and 2 % duplicates. `node_template` is by default changed by trial_often. */
 struct world *trial_world(struct trial *t, const struct world_options *options);
 
 /* Makes a checkpoint every ten seconds. */

@@ -20,7 +20,7 @@ static void be_many(struct node_options *o)
 static void run_convergence(struct trial *t)
 {
     struct world *w = trial_settled(
-            t, &(struct world_options){.like = harness_settings(500,
+            t, &(struct world_options){.node_template = harness_settings(500,
                                                trial_row(t)->nodes > 500 ? be_many : trial_often)});
     uint64_t interval_ms = world_interval_ms(w);
 
@@ -89,7 +89,7 @@ static void disturb(struct trial *t, struct world *w)
  * version decreases and no deletion is undone. */
 static void run_disorder(struct trial *t)
 {
-    const struct world_options o = {.like = harness_settings(200, trial_often),
+    const struct world_options o = {.node_template = harness_settings(200, trial_often),
             .link = {.loss = trial_row(t)->loss,
                     .doubled = 0.3,
                     .delay_us = 1000,

@@ -147,7 +147,7 @@ static void forget_quickly(struct node_options *o)
 static void run_forgotten(struct trial *t)
 {
     struct world *w = trial_settled(
-            t, &(struct world_options){.like = harness_settings(500, forget_quickly)});
+            t, &(struct world_options){.node_template = harness_settings(500, forget_quickly)});
     uint64_t nodes = trial_row(t)->nodes;
 
     for (uint64_t node = 1; node <= nodes; node++) {

@@ -65,8 +65,8 @@ struct world *trial_world(struct trial *t, const struct world_options *options)
         o.link = (struct world_link){
                 .loss = t->row->loss, .doubled = 0.02, .delay_us = 1000, .jitter_us = 29000};
     }
-    if (o.like == NULL) {
-        o.like = harness_settings(500, trial_often);
+    if (o.node_template == NULL) {
+        o.node_template = harness_settings(500, trial_often);
     }
     o.traces = t->options->traces;
     o.only = t->options->only != NULL ? harness_only(t->options->only) : NULL;

@@ -66,7 +66,7 @@ static struct world *mixed(const enum kind *kinds, size_t nodes, double loss, ui
             .seed = seed,
             .seeds = 1,
             .link = {.loss = loss, .doubled = 0.02, .delay_us = 1000, .jitter_us = 29000},
-            .like = harness_settings(500, with_room)});
+            .node_template = harness_settings(500, with_room)});
 
     for (uint64_t node = 1; node <= nodes; node++) {
         world_hold(w, node);

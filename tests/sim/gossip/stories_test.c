@@ -11,7 +11,7 @@ static struct world *cluster(
             .seed = seed,
             .seeds = 1,
             .link = {.delay_us = 1000, .jitter_us = 4000},
-            .like = harness_settings(interval_ms, tune)});
+            .node_template = harness_settings(interval_ms, tune)});
 
     world_observe(w);
     return w;
@@ -524,7 +524,7 @@ TEST(cluster_converges_after_random_faults)
                 .seed = 600 + seed,
                 .seeds = 1,
                 .link = {.doubled = 0.1, .delay_us = 1000, .jitter_us = 149000},
-                .like = harness_settings(200, short_graces)});
+                .node_template = harness_settings(200, short_graces)});
 
         world_run(w, 2000);
         for (int i = 0; i < 80; i++) {

@@ -16,7 +16,7 @@ static struct world *settled(size_t nodes, uint64_t seed)
     struct world *w = world_open(&(struct world_options){.nodes = nodes,
             .seed = seed,
             .link = {.delay_us = 500, .jitter_us = 500},
-            .like = harness_settings(INTERVAL_MS, NULL)});
+            .node_template = harness_settings(INTERVAL_MS, NULL)});
 
     world_observe(w);
     assert_true(world_within(w, world_agrees, 0, 20000));

@@ -603,7 +603,7 @@ TEST(frame_that_comes_with_a_checkpoint_is_counted)
     world_run(w, 10);
     assert_true(take_until(w, source, SHUFFLE_TAG_MARK, &frame));
     assert_true(shuffle_wire_decode(frame.tag, frame.payload, &mark));
-    assert_int_equal(mark.next, 1);
+    assert_int_equal(mark.records_before, 1);
     story_end(w);
 }
 

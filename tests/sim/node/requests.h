@@ -16,7 +16,7 @@ static inline struct world *begin_with_disks(
             .link = {.delay_us = 500},
             .has_disk = true,
             .store_us = 1000,
-            .like = harness_settings(INTERVAL_MS, tune),
+            .node_template = harness_settings(INTERVAL_MS, tune),
             .out = story,
             .traces = true});
     assert_true(world_within(w, world_agrees, 0, 40 * INTERVAL_MS));

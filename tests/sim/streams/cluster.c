@@ -29,7 +29,7 @@ void cluster_open(size_t nodes, uint64_t seed)
             .seed = seed,
             .link = {.delay_us = 100, .jitter_us = 100},
             .ended = on_end,
-            .like = harness_settings(CLUSTER_INTERVAL_MS, tune)});
+            .node_template = harness_settings(CLUSTER_INTERVAL_MS, tune)});
     assert_true(world_within(world, world_agrees, 0, 10000));
     cluster_run(4 * CLUSTER_INTERVAL_MS);
 }
@@ -272,12 +272,12 @@ void cluster_decide(const struct tap_attempt *a, uint64_t node, enum shuffle_out
             .epoch = a->epoch,
             .code = code,
             .text = code == SHUFFLE_OUTCOME_ABORTED ? "node 9 is dead" : "",
-            .places = &place};
+            .placements = &place};
 
     if (code == SHUFFLE_OUTCOME_COMMITTED) {
         assert_int_equal(a->code, code);
         place.stage = bytes_text(a->rotate != NULL ? a->rotate : "");
-        outcome.places_count = a->sinks_count > 0 ? 1 : 0;
+        outcome.placements_count = a->sinks_count > 0 ? 1 : 0;
     }
     for (uint64_t id = 1; id <= world->options.nodes; id++) {
         if (is_among(id, node)) {

@@ -140,7 +140,7 @@ static inline const struct shuffle_instream *stream_at(uint64_t node)
 static inline void forge_mark(const struct tap_attempt *a, uint32_t stream, uint64_t next)
 {
     const struct shuffle_wire_mark mark = {
-            .stream = stream, .next = next, .cut_id = a->checkpoint, .epoch = a->epoch};
+            .stream = stream, .records_before = next, .cut_id = a->checkpoint, .epoch = a->epoch};
 
     assert_true(cluster_forge(1, 2, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark)));
     cluster_settle();

@@ -29,7 +29,7 @@ static void read_more(struct script *source)
     cluster_settle();
 }
 
-static struct bytes published_place(uint64_t node)
+static struct bytes published_placement(uint64_t node)
 {
     struct bytes value;
 
@@ -62,7 +62,7 @@ CLUSTER_TEST(a_late_sink_gets_its_keys_at_the_next_cut, 3)
     assert_int_equal(early[0]->received + early[1]->received, cluster_mark(source, a)->records);
     cluster_decide(a, ALL_NODES, committed);
     assert_int_equal(late->state, SHUFFLE_STATE_ATTACHED);
-    assert_true(control_read_place(&world->control, published_place(1), &place));
+    assert_true(control_read_placement(&world->control, published_placement(1), &place));
     assert_int_equal(place.epoch, a->epoch);
     assert_int_equal(shuffle_wire_sinks_count(&place), 3);
     cluster_run(10);

@@ -484,7 +484,7 @@ CLUSTER_TEST(a_mark_below_the_received_records_fails_its_stream, 2)
 
 CLUSTER_TEST(a_mark_beyond_the_end_fails_its_stream, 2)
 {
-    struct shuffle_wire_mark end = {.next = 900000, .flags = SHUFFLE_FLAG_DRAIN};
+    struct shuffle_wire_mark end = {.records_before = 900000, .flags = SHUFFLE_FLAG_DRAIN};
     struct tap_attempt *a;
 
     cluster_spread(50);

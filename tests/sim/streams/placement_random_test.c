@@ -158,7 +158,7 @@ static void a_seed(uint64_t seed)
     struct world *w = world_open(&(struct world_options){.nodes = 2 + seed % (NODES_MAX - 1),
             .seed = seed,
             .link = {.delay_us = 200, .jitter_us = 800, .loss = 0.05},
-            .like = harness_settings(500, settle_soon)});
+            .node_template = harness_settings(500, settle_soon)});
 
     assert_true(world_within(w, world_agrees, 0, 60000));
     for (int i = 0; i < TURNS; i++) {

@@ -71,7 +71,7 @@ static void step_source(struct script *s)
     if (s->sent == s->total && (s->input == NULL || s->input->has_drained)) {
         s->has_drained = true;
         world_put(world, p, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){.next = s->sent, .flags = SHUFFLE_FLAG_DRAIN});
+                &(struct shuffle_wire_mark){.records_before = s->sent, .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 
@@ -114,7 +114,7 @@ static void step_sink(struct script *s)
 
         world_put(world, p, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){
-                        .next = mark->records, .cut_id = mark->checkpoint, .epoch = mark->epoch});
+                        .records_before = mark->records, .cut_id = mark->checkpoint, .epoch = mark->epoch});
     }
     if (s->has_drained && !s->is_done && s->confirmed == s->received &&
             s->echoed == p->marks_count) {
@@ -209,7 +209,7 @@ static void on_mark(struct script *s, const struct shuffle_wire_mark *mark)
     struct world_program *p = s->program;
 
     assert_int_equal(mark->stream, 0);
-    assert_true(s->is_sink ? mark->next == s->received : mark->next <= s->sent);
+    assert_true(s->is_sink ? mark->records_before == s->received : mark->records_before <= s->sent);
     if (mark->flags == SHUFFLE_FLAG_DRAIN) {
         assert_true(s->is_sink);
         s->has_drained = true;
@@ -219,7 +219,7 @@ static void on_mark(struct script *s, const struct shuffle_wire_mark *mark)
     assert_int_equal(mark->epoch, tap_attempt(mark->cut_id)->epoch);
     assert_false(s->is_sink && s->has_drained);
     p->marks = grow(p->marks, p->marks_count, sizeof(p->marks[0]));
-    p->marks[p->marks_count++] = (struct world_mark){mark->cut_id, mark->epoch, mark->next};
+    p->marks[p->marks_count++] = (struct world_mark){mark->cut_id, mark->epoch, mark->records_before};
 }
 
 static void on_frame(struct script *s, const struct frame *frame)

@@ -103,8 +103,8 @@ WRAP(void, shuffle_streams_apply_checkpoint_outcome, struct shuffle_streams *st,
     if (a != NULL && outcome->code != SHUFFLE_OUTCOME_UNKNOWN) {
         a->code = outcome->code;
     }
-    if (a != NULL && outcome->places_count > 0) {
-        const struct shuffle_wire_sinks *sinks = &outcome->places[0].sinks;
+    if (a != NULL && outcome->placements_count > 0) {
+        const struct shuffle_wire_sinks *sinks = &outcome->placements[0].sinks;
 
         a->sinks_count = shuffle_wire_sinks_count(sinks);
         memcpy(a->sinks, sinks->packed.data, sinks->packed.size);

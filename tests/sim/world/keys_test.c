@@ -20,7 +20,7 @@ static struct world *cluster(size_t nodes, uint64_t seed)
     struct world *w = world_open(&(struct world_options){.nodes = nodes,
             .seed = seed,
             .link = quick,
-            .like = harness_settings(500, forgets_soon)});
+            .node_template = harness_settings(500, forgets_soon)});
 
     world_observe(w);
     assert_true(world_within(w, world_agrees, 0, 30000));

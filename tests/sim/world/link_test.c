@@ -222,7 +222,7 @@ TEST(large_datagrams_vanish_and_small_ones_do_not)
     w = world_open(&(struct world_options){.nodes = 2,
             .seed = 5,
             .link = link,
-            .like = harness_settings(500, send_whole_messages)});
+            .node_template = harness_settings(500, send_whole_messages)});
     assert_true(world_within(w, world_agrees, 0, 30000));
     for (size_t i = 0; i + 1 < sizeof(value); i++) { /* does not compress */
         value[i] = (char)('!' + prng_below(world_rng(w), 90));

@@ -4,7 +4,7 @@
 
 static void add(struct marks *marks, uint64_t checkpoint, uint64_t records)
 {
-    marks_add(marks, &(struct shuffle_wire_mark){.cut_id = checkpoint, .next = records});
+    marks_add(marks, &(struct shuffle_wire_mark){.cut_id = checkpoint, .records_before = records});
 }
 
 TEST(a_mark_is_due_when_its_records_are_written)
@@ -30,6 +30,6 @@ TEST(the_oldest_mark_is_dropped_first)
         add(&marks, i, 7 * i);
     }
     assert_null(marks_find(&marks, 0));
-    assert_int_equal(marks_find(&marks, 1)->wire.next, 7);
-    assert_int_equal(marks_find(&marks, MARKS_MAX)->wire.next, 7 * MARKS_MAX);
+    assert_int_equal(marks_find(&marks, 1)->wire.records_before, 7);
+    assert_int_equal(marks_find(&marks, MARKS_MAX)->wire.records_before, 7 * MARKS_MAX);
 }

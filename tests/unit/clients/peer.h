@@ -267,7 +267,7 @@ static inline void peer_send_mark(
         struct peer *p, uint64_t next, uint64_t checkpoint, uint64_t epoch)
 {
     peer_send(p, SHUFFLE_TAG_MARK,
-            &(struct shuffle_wire_mark){.next = next, .cut_id = checkpoint, .epoch = epoch});
+            &(struct shuffle_wire_mark){.records_before = next, .cut_id = checkpoint, .epoch = epoch});
 }
 
 static inline void peer_send_outcome(struct peer *p, uint64_t checkpoint, uint64_t epoch,
@@ -297,5 +297,5 @@ static inline void peer_send_texts(struct peer *p, const char *const texts[])
 static inline void peer_send_drain(struct peer *p)
 {
     peer_send(p, SHUFFLE_TAG_MARK,
-            &(struct shuffle_wire_mark){.next = p->sent, .flags = SHUFFLE_FLAG_DRAIN});
+            &(struct shuffle_wire_mark){.records_before = p->sent, .flags = SHUFFLE_FLAG_DRAIN});
 }

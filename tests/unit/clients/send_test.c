@@ -91,7 +91,7 @@ static struct received collect(struct peer *p, uint8_t format)
     }
     assert_int_equal(frame.tag, SHUFFLE_TAG_MARK);
     assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, frame.payload, &mark));
-    assert_true(mark.next == r.records);
+    assert_true(mark.records_before == r.records);
     assert_int_equal(mark.flags, SHUFFLE_FLAG_DRAIN);
     return r;
 }
@@ -224,7 +224,7 @@ static int send_text(struct peer *p, const struct keys_options *keys, const char
 
         assert_int_equal(frame.tag, SHUFFLE_TAG_MARK);
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, frame.payload, &mark));
-        peer_send_done(p, mark.next);
+        peer_send_done(p, mark.records_before);
     }
     return peer_end(p);
 }

@@ -378,15 +378,15 @@ FIXTURE_TEST(commit_has_the_new_placements)
 
     assert_true(read_announcement(*state, OUR_COMMIT, strlen(OUR_COMMIT), &a));
     assert_true(a.is_weft);
-    assert_int_equal(a.places_count, 2);
-    assert_true(bytes_equal_text(a.places[0].stage, "words"));
-    assert_int_equal(a.places[0].sinks.epoch, 5);
-    assert_int_equal(shuffle_wire_sinks_count(&a.places[0].sinks), 2);
-    sink = shuffle_wire_sink_at(&a.places[0].sinks, 1);
+    assert_int_equal(a.placements_count, 2);
+    assert_true(bytes_equal_text(a.placements[0].stage, "words"));
+    assert_int_equal(a.placements[0].sinks.epoch, 5);
+    assert_int_equal(shuffle_wire_sinks_count(&a.placements[0].sinks), 2);
+    sink = shuffle_wire_sink_at(&a.placements[0].sinks, 1);
     assert_int_equal(sink.node, 2);
     assert_int_equal(sink.generation, 1767225600001);
     assert_int_equal(sink.number, 1);
-    assert_int_equal(shuffle_wire_sinks_count(&a.places[1].sinks), 1);
+    assert_int_equal(shuffle_wire_sinks_count(&a.placements[1].sinks), 1);
 }
 
 FIXTURE_TEST(abort_has_reason_and_missing_members)
@@ -510,7 +510,7 @@ FIXTURE_TEST(an_invalid_weft_field_makes_an_announcement_laminars)
         assert_true(a.epoch == 5 && a.checkpoint_id == 42);
         assert_false(a.is_weft);
         assert_true(a.leader == 0 && a.attempt == 0);
-        assert_int_equal(a.members_count + a.places_count + a.rotate_count, 0);
+        assert_int_equal(a.members_count + a.placements_count + a.rotate_count, 0);
     }
 }
 
@@ -737,7 +737,7 @@ struct chance {
     struct bytes stages[RANDOM_ITEMS];
     struct control_asked asked[RANDOM_ITEMS];
     struct shuffle_member_sink sinks[RANDOM_ITEMS];
-    struct shuffle_cut_placement places[RANDOM_ITEMS];
+    struct shuffle_cut_placement placements[RANDOM_ITEMS];
     uint8_t packed[RANDOM_ITEMS][RANDOM_ITEMS * SHUFFLE_SINK_BYTES];
     char names[RANDOM_ITEMS][SHUFFLE_STAGE_MAX + 1];
     char sentence[256];
@@ -827,7 +827,7 @@ static struct control_watermark watermark_of(struct chance *c)
     return w;
 }
 
-static size_t fill_places(struct chance *c)
+static size_t fill_placements(struct chance *c)
 {
     size_t count = fill_stages(c);
 
@@ -844,9 +844,9 @@ static size_t fill_places(struct chance *c)
 
             shuffle_wire_put_sink(&w, &sink);
         }
-        c->places[i].stage = c->stages[i];
-        c->places[i].sinks.epoch = number(c);
-        c->places[i].sinks.packed = writer_bytes(&w);
+        c->placements[i].stage = c->stages[i];
+        c->placements[i].sinks.epoch = number(c);
+        c->placements[i].sinks.packed = writer_bytes(&w);
     }
     return count;
 }
@@ -891,8 +891,8 @@ static struct control_announcement random_announcement(struct chance *c)
         a.left_out = c->left_out;
         break;
     case CONTROL_COMMIT:
-        a.places_count = fill_places(c);
-        a.places = c->places;
+        a.placements_count = fill_placements(c);
+        a.placements = c->placements;
         break;
     case CONTROL_ABORT:
         a.reason = fill_sentence(c);
@@ -924,11 +924,11 @@ static void assert_same_lists(
     for (size_t i = 0; i < a->left_out_count; i++) {
         assert_true(a->left_out[i] == b->left_out[i]);
     }
-    assert_int_equal(a->places_count, b->places_count);
-    for (size_t i = 0; i < a->places_count; i++) {
-        assert_true(bytes_equal(a->places[i].stage, b->places[i].stage));
-        assert_true(a->places[i].sinks.epoch == b->places[i].sinks.epoch);
-        assert_true(bytes_equal(a->places[i].sinks.packed, b->places[i].sinks.packed));
+    assert_int_equal(a->placements_count, b->placements_count);
+    for (size_t i = 0; i < a->placements_count; i++) {
+        assert_true(bytes_equal(a->placements[i].stage, b->placements[i].stage));
+        assert_true(a->placements[i].sinks.epoch == b->placements[i].sinks.epoch);
+        assert_true(bytes_equal(a->placements[i].sinks.packed, b->placements[i].sinks.packed));
     }
     assert_true(bytes_equal(a->reason, b->reason));
     assert_int_equal(a->missing_count, b->missing_count);

@@ -199,7 +199,7 @@ static void ask(struct fixture *f, uint64_t id)
     placement_request(&node_of(f, id)->core, f->now_ms, bytes_text("words"), 1);
 }
 
-static void expect_place(struct fixture *f, uint64_t id, const uint64_t place[NODES])
+static void expect_placement(struct fixture *f, uint64_t id, const uint64_t place[NODES])
 {
     struct node_double *n = node_of(f, id);
 
@@ -215,7 +215,7 @@ static void expect_answer(struct fixture *f, uint64_t id, const uint64_t place[N
 {
     ask(f, id);
     settle(f);
-    expect_place(f, id, place);
+    expect_placement(f, id, place);
 }
 
 /* --- the placement --- */
@@ -230,8 +230,8 @@ FIXTURE_TEST(all_present_sinks_are_placed)
     ask(f, 4); /* another source */
     ask(f, 1);
     settle(f);
-    expect_place(f, 4, (uint64_t[NODES]){0, 7, 0, 0, 3});
-    expect_place(f, 1, (uint64_t[NODES]){0, 7, 0, 0, 3});
+    expect_placement(f, 4, (uint64_t[NODES]){0, 7, 0, 0, 3});
+    expect_placement(f, 1, (uint64_t[NODES]){0, 7, 0, 0, 3});
     assert_int_equal(f->lists, NODES - 1); /* one list for both */
 }
 
@@ -239,7 +239,7 @@ FIXTURE_TEST(without_sinks_the_answer_is_empty)
 {
     ask(*state, 4);
     settle(*state);
-    expect_place(*state, 4, (uint64_t[NODES]){0});
+    expect_placement(*state, 4, (uint64_t[NODES]){0});
 }
 
 /* The earlier source has ended. One that waits for two sinks gets them at once. */
@@ -254,7 +254,7 @@ FIXTURE_TEST(new_sink_may_wait_for_a_second)
     expect_answer(f, 5, (uint64_t[NODES]){0, 7, 0, 0, 0});
     placement_request(&node_of(f, 4)->core, f->now_ms, bytes_text("words"), 2);
     settle(f);
-    expect_place(f, 4, (uint64_t[NODES]){0, 7, 1, 0, 0});
+    expect_placement(f, 4, (uint64_t[NODES]){0, 7, 1, 0, 0});
     node_of(f, 5)->sink = 1;
     f->now_ms += PLACEMENT_REUSE_MS;
     expect_answer(f, 5, (uint64_t[NODES]){0, 7, 1, 0, 1});
@@ -333,7 +333,7 @@ FIXTURE_TEST(silent_member_is_waited_for_once)
     run(f, 3 * INTERVAL_MS - 10);
     assert_int_equal(node_of(f, 5)->placed, 0);
     run(f, 20);
-    expect_place(f, 5, (uint64_t[NODES]){0, 0, 4, 0, 0}); /* as published */
+    expect_placement(f, 5, (uint64_t[NODES]){0, 0, 4, 0, 0}); /* as published */
     expect_answer(f, 5, (uint64_t[NODES]){0, 0, 4, 0, 0});
     node_of(f, 3)->is_silent = false;
     ask(f, 5);
@@ -341,7 +341,7 @@ FIXTURE_TEST(silent_member_is_waited_for_once)
     node_of(f, 5)->placed = 0;
     ask(f, 5); /* it has answered, and is waited for again */
     settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0});
+    expect_placement(f, 5, (uint64_t[NODES]){0});
 }
 
 FIXTURE_TEST(node_lists_the_sinks_itself_without_a_leader)
@@ -357,7 +357,7 @@ FIXTURE_TEST(node_lists_the_sinks_itself_without_a_leader)
     settle(f);
     placement_unreachable(&node_of(f, 5)->core, f->now_ms, 1);
     settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
+    expect_placement(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
 }
 
 FIXTURE_TEST(leader_that_does_not_answer_is_given_one_interval)
@@ -370,7 +370,7 @@ FIXTURE_TEST(leader_that_does_not_answer_is_given_one_interval)
     run(f, 4 * INTERVAL_MS - 10);
     assert_int_equal(node_of(f, 5)->placed, 0);
     run(f, 30);
-    expect_place(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
+    expect_placement(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
 }
 
 FIXTURE_TEST(sources_beside_an_earlier_release_choose_themselves)
@@ -396,7 +396,7 @@ FIXTURE_TEST(unknown_node_gets_no_answer)
     assert_int_equal(node_of(f, 5)->placed, 0);
     know(f, 1, (struct shuffle_member){.id = 5, .live = true, .active = true, .can_place = true});
     run(f, PLACEMENT_REPEAT_MS + 10);
-    expect_place(f, 5, (uint64_t[NODES]){0});
+    expect_placement(f, 5, (uint64_t[NODES]){0});
 }
 
 /* --- competing lists --- */
@@ -444,7 +444,7 @@ FIXTURE_TEST(rejected_list_is_repeated_with_a_higher_ballot)
     run(f, 10);
     assert_int_equal(node_of(f, 5)->placed, 0);
     run(f, 60);
-    expect_place(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
+    expect_placement(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
     assert_true(node_of(f, 1)->core.ballot > 100);
 }
 
@@ -464,7 +464,7 @@ FIXTURE_TEST(messages_are_written_as_they_are_read)
     assert_true(control_read_placing(m, bytes_text(SINK_TEXT), &read));
     assert_int_equal(read.step, CONTROL_SINK);
     assert_true(read.ballot == 7 && read.number == 3);
-    assert_int_equal(read.places[0].sinks.epoch, 5);
+    assert_int_equal(read.placements[0].sinks.epoch, 5);
     assert_int_equal(control_write_placing(&read, text, sizeof(text)), 0);
     assert_string_equal(text, SINK_TEXT);
     assert_int_equal(control_write_placing(&read, text, sizeof(text) - 1), ERR_FULL);

@@ -112,7 +112,7 @@ static void take_client_frame(struct fixture *f, const struct shuffle_streams_ac
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, a->payload, &f->source_mark));
     } else if (a->tag == SHUFFLE_TAG_MARK) {
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, a->payload, &f->mark));
-        assert_int_equal(f->mark.next, f->frames);
+        assert_int_equal(f->mark.records_before, f->frames);
         f->marks++;
     } else if (a->tag == SHUFFLE_TAG_STATE) {
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_STATE, a->payload, &state));
@@ -248,7 +248,7 @@ static bool give(struct fixture *f, uint64_t first, uint64_t peer, uint32_t vnod
 
 static void mark(struct fixture *f, uint64_t next)
 {
-    const struct shuffle_wire_mark mark = {.next = next, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.records_before = next, .flags = SHUFFLE_FLAG_DRAIN};
     assert_true(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
     drain(f);
@@ -819,7 +819,7 @@ FIXTURE_TEST(a_barrier_splits_the_records_of_its_link)
     barrier_of(f, 1, 42, ANNOUNCED);
     assert_true((f->events & ALIGNED) != 0);
     assert_false(f->is_held[1]);
-    assert_int_equal(f->mark.next, 3);
+    assert_int_equal(f->mark.records_before, 3);
     assert_int_equal(f->events & WRITTEN, 0);
     arrive_on(f, 1, 42, "behind");
     assert_int_equal(f->frames, 4);
@@ -848,7 +848,7 @@ FIXTURE_TEST(behind_its_barrier_a_link_waits_for_the_others)
     turn(f);
     assert_true((f->events & ALIGNED) != 0);
     assert_false(f->is_held[1]);
-    assert_int_equal(f->mark.next, 3);
+    assert_int_equal(f->mark.records_before, 3);
     assert_int_equal(f->frames, 4);
 }
 
@@ -862,7 +862,7 @@ FIXTURE_TEST(records_behind_a_barrier_outlive_their_link)
     shuffle_streams_on_link_down(&f->st, f->now_ms, 1);
     barrier_of(f, 2, 42, ANNOUNCED);
     turn(f);
-    assert_int_equal(f->mark.next, 2); /* the third stays behind it */
+    assert_int_equal(f->mark.records_before, 2); /* the third stays behind it */
     assert_int_equal(f->frames, 3);
 }
 
@@ -935,7 +935,7 @@ FIXTURE_TEST(a_source_gets_the_number_of_frames_before_the_cut)
     assert_true(give(f, 0, 42, 7, "one"));
     assert_true(give(f, 1, 42, 7, "two"));
     begin_cut(f);
-    assert_int_equal(f->source_mark.next, 2);
+    assert_int_equal(f->source_mark.records_before, 2);
     assert_int_equal(f->source_mark.cut_id, CHECKPOINT);
 }
 

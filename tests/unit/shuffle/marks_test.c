@@ -30,8 +30,8 @@ TEST(a_ninth_pending_outcome_drops_the_oldest)
 
 TEST(echoes_match_in_order)
 {
-    const struct shuffle_wire_mark first = {.next = 5, .cut_id = 1};
-    const struct shuffle_wire_mark second = {.next = 9, .cut_id = 2};
+    const struct shuffle_wire_mark first = {.records_before = 5, .cut_id = 1};
+    const struct shuffle_wire_mark second = {.records_before = 9, .cut_id = 2};
     struct shuffle_pending_echoes echoes = {.count = 0};
 
     assert_false(shuffle_pending_echoes_take(&echoes, &first));

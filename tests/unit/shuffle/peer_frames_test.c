@@ -234,7 +234,7 @@ static bool send_data(struct fixture *f, uint32_t link, uint32_t stream, uint64_
 
 static bool send_mark(struct fixture *f, uint64_t next)
 {
-    const struct shuffle_wire_mark mark = {.stream = 1, .next = next, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.stream = 1, .records_before = next, .flags = SHUFFLE_FLAG_DRAIN};
     return receive(f, IN, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark));
 }
 
@@ -795,7 +795,7 @@ FIXTURE_TEST(done_before_the_end_mark_is_rejected)
 FIXTURE_TEST(done_must_ack_all_records)
 {
     struct fixture *f = *state;
-    const struct shuffle_wire_mark mark = {.next = 2, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.records_before = 2, .flags = SHUFFLE_FLAG_DRAIN};
 
     begin_out(f);
     assert_true(shuffle_streams_on_client_frame(
@@ -810,7 +810,7 @@ FIXTURE_TEST(done_must_ack_all_records)
 FIXTURE_TEST(a_client_mark_must_count_all_its_records)
 {
     struct fixture *f = *state;
-    const struct shuffle_wire_mark mark = {.next = 3, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.records_before = 3, .flags = SHUFFLE_FLAG_DRAIN};
 
     begin_out(f);
     assert_false(shuffle_streams_on_client_frame(

@@ -232,13 +232,13 @@ POOL_TEST(connections_are_limited_in_total_and_per_address)
     for (uint8_t i = 0; i < 8; i++) {
         assert_int_equal(peer_is_closed(laminar_connects(net, i / 2)), i >= 6);
     }
-    assert_int_equal(drops(net, 0, SHUFFLE_DROP_LINKS), 2);
+    assert_int_equal(drops(net, 0, SHUFFLE_DROP_LINK_LIMIT), 2);
 
     net = begin_limited(8, 2);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(peer_is_closed(laminar_connects(net, 1)), i == 2);
     }
-    assert_int_equal(drops(net, 0, SHUFFLE_DROP_HOST), 1);
+    assert_int_equal(drops(net, 0, SHUFFLE_DROP_HOST_LIMIT), 1);
 }
 
 POOL_TEST(an_unfinished_handshake_gives_way_to_a_new_connection)
@@ -492,7 +492,7 @@ POOL_TEST(a_frame_can_be_rejected_by_its_reader)
     static const struct {
         void (*judge)(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number);
         enum shuffle_drop drop;
-    } ROWS[] = {{shuffle_pool_reject, SHUFFLE_DROP_PLACE},
+    } ROWS[] = {{shuffle_pool_reject, SHUFFLE_DROP_WRONG_STATE},
             {shuffle_pool_no_memory, SHUFFLE_DROP_MEMORY}};
 
     for (size_t i = 0; i < 2; i++) {

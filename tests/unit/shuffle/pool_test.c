@@ -92,7 +92,7 @@ static const struct malformed malformed_table[] = {
         {"a Weft frame without greeting",
                 "0000000d 35 0100000002000000000000"
                 "00",
-                SHUFFLE_DROP_PLACE, "protocol"},
+                SHUFFLE_DROP_WRONG_STATE, "protocol"},
 };
 
 /* After VnodeData a link uses the fast path for more of it. */
@@ -224,14 +224,14 @@ POOL_TEST(a_frame_cut_at_every_byte_is_an_unexpected_end)
         stranger_says_bytes(net, wire, bytes_of(session, cut));
         stranger_ends(net, wire);
         assert_true(peer_is_closed(wire));
-        assert_int_equal(drops(net, 0, SHUFFLE_DROP_CUT), is_boundary ? 0 : 1);
+        assert_int_equal(drops(net, 0, SHUFFLE_DROP_TRUNCATED), is_boundary ? 0 : 1);
         net_expect_log(net, 0,
                 cut < 42    ? ""
                 : cut == 42 ? "up:3<laminar 02:3:24 down:3<ended"
                             : "up:3<laminar 02:3:24 "
                               "down:3<ended");
     }
-    assert_string_equal(shuffle_drop_class(SHUFFLE_DROP_CUT), "unexpected EOF");
+    assert_string_equal(shuffle_drop_class(SHUFFLE_DROP_TRUNCATED), "unexpected EOF");
 }
 
 POOL_TEST(exactly_64_mib_is_sent_and_taken_and_one_more_is_not)
@@ -664,7 +664,7 @@ POOL_TEST(nothing_is_written_back_before_greet)
     assert_true(peer_is_closed(wire));
     assert_string_equal(peer_received(wire), "");
     assert_int_equal(drops(net, 0, SHUFFLE_DROP_SKIPPED), 1);
-    assert_int_equal(drops(net, 0, SHUFFLE_DROP_PLACE), 1);
+    assert_int_equal(drops(net, 0, SHUFFLE_DROP_WRONG_STATE), 1);
 }
 
 POOL_TEST(leaving_says_nothing_to_a_laminar_connector)

@@ -32,8 +32,8 @@ static void set_member(struct fixture *f, uint64_t id)
             .speaks_weft = true,
             .sinks = &sink,
             .sinks_count = id <= 1 + SINKS ? 1 : 0,
-            .places = &place,
-            .places_count = 1};
+            .placements = &place,
+            .placements_count = 1};
 
     shuffle_streams_update_member(&f->st, 1000, &member);
 }

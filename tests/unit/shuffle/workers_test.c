@@ -90,7 +90,7 @@ static void take_frame(struct fixture *f, uint32_t client, uint8_t tag, struct b
         worker->number = number.number;
     } else if (tag == SHUFFLE_TAG_MARK) {
         assert_true(shuffle_wire_decode(tag, payload, &worker->mark));
-        assert_int_equal(worker->mark.next, worker->taken);
+        assert_int_equal(worker->mark.records_before, worker->taken);
         worker->marks++;
     } else if (tag == SHUFFLE_TAG_FAIL) {
         assert_true(shuffle_wire_decode(tag, payload, &fail));
@@ -280,7 +280,7 @@ static void place(struct fixture *f)
     shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
     placement.sinks = (struct shuffle_wire_sinks){++f->cut, writer_bytes(&w)};
     shuffle_streams_apply_commit_outcome(&f->st, f->now_ms,
-            &(struct shuffle_cut_outcome){.places = &placement, .places_count = 1, .text = ""});
+            &(struct shuffle_cut_outcome){.placements = &placement, .placements_count = 1, .text = ""});
     turn(f);
 }
 
@@ -549,7 +549,7 @@ FIXTURE_TEST(worker_without_credit_stops_the_sink)
 FIXTURE_TEST(all_workers_end_with_the_input)
 {
     struct fixture *f = *state;
-    const struct shuffle_wire_mark end = {.next = 500, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark end = {.records_before = 500, .flags = SHUFFLE_FLAG_DRAIN};
 
     send_records(f, 500);
     assert_true(put(f, SOURCE, SHUFFLE_TAG_MARK, &end));
@@ -576,10 +576,10 @@ FIXTURE_TEST(impossible_frames_are_refused)
     send_records(f, 500);
     begin_cut(f);
     mark = f->workers[1].mark;
-    mark.next++;
+    mark.records_before++;
     assert_false(put(f, 1, SHUFFLE_TAG_MARK, &mark));
-    assert_false(put(f, 1, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.taken = mark.next}));
-    assert_false(put(f, 1, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = mark.next - 1}));
+    assert_false(put(f, 1, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.taken = mark.records_before}));
+    assert_false(put(f, 1, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = mark.records_before - 1}));
 }
 
 FIXTURE_TEST(only_workers_share_a_sink)
@@ -636,7 +636,7 @@ static void send_any(struct fixture *f, uint32_t client, struct prng *chance)
     if (kind < 4) {
         is_fine = put(f, client, SHUFFLE_TAG_GRANT, &grant);
     } else if (kind < 7) {
-        mark.next += kind == 4 ? 1 : 0;
+        mark.records_before += kind == 4 ? 1 : 0;
         is_fine = put(f, client, SHUFFLE_TAG_MARK, &mark);
     } else {
         is_fine = put(f, client, SHUFFLE_TAG_DONE, &done);

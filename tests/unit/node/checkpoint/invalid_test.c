@@ -50,12 +50,12 @@ F_TEST(a_placement_of_a_future_epoch_is_ignored)
     f_prepare(f, 9, 50, &prepare);
     f_run(f, 1);
     commit = f_outcome_of(&prepare, CONTROL_COMMIT);
-    commit.places = &place;
-    commit.places_count = 1;
+    commit.placements = &place;
+    commit.placements_count = 1;
     f_announce(f, 9, 0, commit);
     assert_int_equal(f->cp.contradictions, 1);
     assert_int_equal(f->seen.commits, 0);
-    commit.places_count = 0;
+    commit.placements_count = 0;
     f_announce(f, 9, 0, commit);
     assert_int_equal(f->seen.commits, 1);
 }

@@ -78,7 +78,7 @@ FIXTURE_TEST(a_placement_is_converted_to_the_wire_format)
     struct shuffle_wire_sinks place;
     struct shuffle_sink_id sink;
 
-    assert_true(control_read_place(*state,
+    assert_true(control_read_placement(*state,
             bytes_text("{\"epoch\":\"5\",\"sinks\":[[\"1\",\"1767225600000\","
                        "\"3\"],[\"2\",\"1767225600001\",\"1\"]]}"),
             &place));
@@ -109,7 +109,7 @@ FIXTURE_TEST(invalid_placements_are_ignored)
 
     for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i]);
-        assert_false(control_read_place(*state, bytes_text(ROWS[i]), &place));
+        assert_false(control_read_placement(*state, bytes_text(ROWS[i]), &place));
     }
 }
 
@@ -121,10 +121,10 @@ FIXTURE_TEST(a_placement_round_trips)
     struct shuffle_wire_sinks place;
     char written[sizeof(text)];
 
-    assert_true(control_read_place(*state, bytes_text(text), &place));
-    assert_int_equal(control_write_place(&place, written, sizeof(written)), 0);
+    assert_true(control_read_placement(*state, bytes_text(text), &place));
+    assert_int_equal(control_write_placement(&place, written, sizeof(written)), 0);
     assert_string_equal(written, text);
-    assert_int_equal(control_write_place(&place, written, sizeof(written) - 1), ERR_FULL);
+    assert_int_equal(control_write_placement(&place, written, sizeof(written) - 1), ERR_FULL);
 }
 
 FIXTURE_TEST(sinks_are_written)

@@ -35,7 +35,7 @@ struct seen {
     unsigned aborts;
     unsigned unknowns;
     char outcome_text[CHECKPOINT_REASON_BYTES]; /* of the latest outcome */
-    size_t places_count; /* likewise */
+    size_t placements_count; /* likewise */
     char placed_stage[SHUFFLE_STAGE_MAX + 1]; /* of its first placement */
     uint64_t placed_nodes[SEEN_PLACED_MAX];
     size_t placed_count;
@@ -73,15 +73,15 @@ static inline void seen_cut(struct seen *s, const struct shuffle_cut_order *orde
 
 static inline void seen_outcome(struct seen *s, const struct shuffle_cut_outcome *outcome)
 {
-    const struct shuffle_cut_placement *first = outcome->places;
+    const struct shuffle_cut_placement *first = outcome->placements;
 
     s->commits += outcome->code == SHUFFLE_OUTCOME_COMMITTED ? 1 : 0;
     s->aborts += outcome->code == SHUFFLE_OUTCOME_ABORTED ? 1 : 0;
     s->unknowns += outcome->code == SHUFFLE_OUTCOME_UNKNOWN ? 1 : 0;
     SEEN_COPY(s->outcome_text, outcome->text);
-    s->places_count = outcome->places_count;
+    s->placements_count = outcome->placements_count;
     s->placed_count = 0;
-    if (outcome->places_count == 0) {
+    if (outcome->placements_count == 0) {
         return;
     }
     (void)snprintf(s->placed_stage, sizeof(s->placed_stage), "%.*s", (int)first->stage.size,

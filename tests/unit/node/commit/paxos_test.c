@@ -594,7 +594,7 @@ static void fail_as_stuck(const struct cluster *c)
             printf("node %zu: epoch %" PRIu64 ", history %" PRIx64 ", %zu voters, keeper %" PRId64
                    ", leader state %d\n",
                     i + 1, commit_log_head(&n->log), n->roster.history, n->roster.voters_count,
-                    (int64_t)n->keeper, n->lead.state);
+                    (int64_t)n->keeper, n->lead.phase);
         }
     }
     fail_msg("commits do not resume by %" PRIu64 " ms", c->now_ms);
@@ -905,7 +905,7 @@ TEST(forced_recovery_founds_a_history_despite_an_accepted_list)
 
     stop(c, 2);
     set_view(c, 0, 2, false);
-    for (size_t step = 0; leader->lead.state != COMMIT_ACCEPTING; step++) {
+    for (size_t step = 0; leader->lead.phase != COMMIT_PHASE_ACCEPTING; step++) {
         assert_true(step < CALM_STEPS);
         step_without_gossip(c, step % c->count);
     }

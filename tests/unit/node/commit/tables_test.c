@@ -64,7 +64,7 @@ static void settle(struct commit *c)
         struct commit_plan plan;
 
         commit_placement_plan(c, &plan);
-        commit_placement_set(c, plan.places, plan.count);
+        commit_placement_set(c, plan.placements, plan.count);
         changes = plan.count;
         free(plan.memory);
     }
@@ -82,7 +82,7 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_d
     settle(&l->commit);
     add_nodes(l, nodes, COMMIT_STAGES_MAX);
     settle(&l->commit);
-    assert_int_equal(l->commit.places_count, admitted);
+    assert_int_equal(l->commit.placements_count, admitted);
     assert_true(commit_message_encode_state(&l->commit));
     commit_waiting_update(&l->commit, 1);
     assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
