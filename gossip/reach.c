@@ -1,5 +1,12 @@
 #include "gossip/reach.h"
 
+enum {
+    /* When this many Syns have been sent, both counts are halved, so that old losses fade. */
+    DECAY_AT_SYNS = 2 * GOSSIP_REACH_SYNS,
+    /* The network counts as lossy if a smaller share of the Syns gets a reply. */
+    ANSWERED_MIN_PERCENT = 90,
+};
+
 void gossip_reach_start(struct gossip_reach *r, uint64_t now_ms)
 {
     r->since_ms = now_ms;
@@ -15,7 +22,7 @@ void gossip_reach_syn_received(struct gossip_reach *r, uint64_t now_ms)
 void gossip_reach_syn_sent(struct gossip_reach *r)
 {
     r->sent++;
-    if (r->sent == 2 * GOSSIP_REACH_SYNS) {
+    if (r->sent == DECAY_AT_SYNS) {
         r->sent /= 2;
         r->answered /= 2;
     }
@@ -23,7 +30,7 @@ void gossip_reach_syn_sent(struct gossip_reach *r)
 
 bool gossip_reach_is_lossy(const struct gossip_reach *r)
 {
-    return 10 * r->answered < 9 * r->sent;
+    return 100 * r->answered < ANSWERED_MIN_PERCENT * r->sent;
 }
 
 void gossip_reach_reply_received(struct gossip_reach *r, uint64_t now_ms, const struct addr *from)

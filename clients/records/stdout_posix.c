@@ -39,7 +39,6 @@ static bool may_block(int fd)
     return !S_ISREG(st.st_mode) && (!S_ISCHR(st.st_mode) || isatty(fd) != 0);
 }
 
-/* poll never reports room for a file that is open for reading only, as with `>&0`. */
 int stdout_open(struct stdout_file *out)
 {
     int fd = STDOUT_FILENO;
@@ -48,6 +47,7 @@ int stdout_open(struct stdout_file *out)
     out->fd = pipe_fd >= 0 ? pipe_fd : fd;
     out->write_max = pipe_fd < 0 && may_block(fd) ? PIPE_BUF : SIZE_MAX;
     out->may_grow = pipe_fd >= 0 && fcntl(pipe_fd, F_GETPIPE_SZ) < STDOUT_PIPE_BYTES;
+    /* poll never reports room for a file that is open for reading only, as with `>&0`. */
     return is_read_only(fd) ? -1 : 0;
 }
 
@@ -59,7 +59,6 @@ void stdout_close(struct stdout_file *out)
     out->fd = -1;
 }
 
-/* The system may refuse to grow the pipe, because it limits the total size of a user's pipes. */
 static void grow_if_fast(struct stdout_file *out, size_t bytes, uint64_t now_ms)
 {
     if (now_ms - out->since_ms > 1000) {
@@ -69,6 +68,7 @@ static void grow_if_fast(struct stdout_file *out, size_t bytes, uint64_t now_ms)
     out->taken_bytes += bytes;
     if (out->taken_bytes >= STDOUT_FAST_BYTES) {
         out->may_grow = false;
+        /* The system may refuse to grow the pipe, because it limits the total size of a user's pipes. */
         (void)fcntl(out->fd, F_SETPIPE_SZ, STDOUT_PIPE_BYTES);
     }
 }

@@ -209,7 +209,8 @@ struct commit_lead {
 /* Work that is due at the leader. Any file may add a reason, and several can hold at once. */
 enum commit_due {
     /* Records are waiting to be committed. Removed when a cut begins or proves to be impossible,
-     * and added again if that cut is cancelled. */
+     * and added again if that cut is cancelled. A leader without a term first holds an election
+     * for it, so this reason is also used to trigger an election. */
     COMMIT_DUE_CUT = 1 << 0,
     /* The placements or the keeper may have to change, or a roster has to be proposed or confirmed.
      * Removed when planning finds nothing to do. */

@@ -14,8 +14,8 @@
 #include "node/core/state/output.h"
 #include "shuffle/endpoint/named.h"
 
-/* After a node has become active, it waits this many gossip intervals before it starts an epoch,
- * because it may not know all members yet. */
+/* A node that has become active may not know all members yet. For this many gossip intervals, the
+ * commit core is therefore told that the node is not active. */
 enum {
     SETTLE_INTERVALS = 3
 };

@@ -10,7 +10,9 @@
 
 #include "node/core/requests/answer.h"
 
-/* Each part of a node derives its random seed by adding an offset to the node's seed. */
+/* Each part of a node derives its random seed by adding an offset to the node's seed. Two
+ * parts may share an offset if their choices are unrelated: the commit core uses its seed only for
+ * disk ids and election rounds, which the placement core never sees. */
 enum {
     NODE_SEED_OFFSET_POOL = 1,
     NODE_SEED_OFFSET_STREAMS = 2,
@@ -75,6 +77,8 @@ void node_check_port(struct node *n, uint64_t id);
 
 /* Performs an action of the connection pool. Returns false if the TCP adaptor must perform it. */
 bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *action);
+
+/* Performs an action of the streams. */
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action);
 
 /* Publishes the node's sinks if they have changed, and returns true if it did. It waits for the
@@ -116,10 +120,19 @@ bool node_perform_checkpoint_action(
 
 /* --- node_commit.c: between the commits and the other cores --- */
 
+/* Publishes this node's history, latest epoch and ability to lead, if it has a data_dir. */
 void node_publish_epochs(struct node *n);
+
+/* Starts the commit core from the stored state. Fails as commit_init does. */
 int node_commit_init(struct node *n, struct error *err);
+
+/* Frees the commit core and the memory for parsing its messages. */
 void node_commit_close(struct node *n);
+
+/* Runs the commit core's timers, and passes changes on to the streams, gossip and the log. */
 void node_commit_tick(struct node *n);
+
+/* Returns when node_commit_tick is next due, or when the node may begin to take part in commits. */
 uint64_t node_commit_deadline_ms(const struct node *n);
 
 /* Publishes the node's committing sinks, and that it takes part in commits. */
