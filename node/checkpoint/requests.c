@@ -350,8 +350,8 @@ static size_t count_handled(const struct checkpoint *c, const struct control_ann
         listed++;
     }
     while (placed < listed && commit->placements_count > 0 &&
-            bytes_compare(batch->list[placed], commit->placements[commit->placements_count - 1].stage) <=
-                    0) {
+            bytes_compare(batch->list[placed],
+                    commit->placements[commit->placements_count - 1].stage) <= 0) {
         placed++;
     }
     return placed > 0 ? placed : listed;

@@ -199,7 +199,8 @@ static void report_lost(struct commit *c, const struct commit_lost *lost)
     shuffle_wire_put_sink(&w, &lost->sink);
     placement.sinks.packed = writer_bytes(&w);
     commit_message_send(c, lost->sink.node,
-            &(struct control_commit){.step = CONTROL_WANT, .placements = &placement, .placements_count = 1});
+            &(struct control_commit){
+                    .step = CONTROL_WANT, .placements = &placement, .placements_count = 1});
 }
 
 static void report_attached_lost(struct commit *c)

@@ -189,7 +189,8 @@ void commit_report_lost_sink(
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_cut_placement lost = {.stage = stage};
-    const struct control_commit message = {.step = CONTROL_WANT, .placements = &lost, .placements_count = 1};
+    const struct control_commit message = {
+            .step = CONTROL_WANT, .placements = &lost, .placements_count = 1};
 
     shuffle_wire_put_sink(&w, sink);
     lost.sinks.packed = writer_bytes(&w);

@@ -164,8 +164,8 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
 /* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
  * with the number of its records before the cut. The call is ignored unless `cut_id` is the running
  * cut. */
-void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
-        const struct shuffle_names *names);
+void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
+        uint64_t stream_checksum, const struct shuffle_names *names);
 
 /* Reports that the cut has failed on this node because of the stages in `blocked`. */
 void commit_on_cut_failed(
@@ -189,8 +189,8 @@ void commit_report_lost_sink(
 
 /* Requests a name for a local source, and writes the reason for the wait to `why`. Repeat the call
  * until COMMIT_NAMED is emitted. */
-void commit_request_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
-        char why[static SHUFFLE_WAIT_BYTES]);
+void commit_request_source_name(struct commit *c, uint64_t now_ms,
+        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES]);
 
 /* Asks the leader to remove the name of a source; only `stage` and `name` are used. `since` is
  * the latest decided epoch at the first call. Repeat the call until COMMIT_NAME_REMOVED, or until

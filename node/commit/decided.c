@@ -54,11 +54,12 @@ static void note_cut(struct commit *c, const struct control_commit *value)
 void commit_decided_confirm_placements(struct commit *c)
 {
     struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
-    const struct control_commit current = {.placements = placements, .placements_count = c->placements_count};
+    const struct control_commit current = {
+            .placements = placements, .placements_count = c->placements_count};
 
     for (size_t i = 0; i < c->placements_count; i++) {
-        placements[i] =
-                (struct shuffle_cut_placement){bytes_text(c->placements[i].stage), c->placements[i].sinks};
+        placements[i] = (struct shuffle_cut_placement){
+                bytes_text(c->placements[i].stage), c->placements[i].sinks};
     }
     if (c->startup.may_be_stale) {
         commit_message_emit_action(
@@ -95,7 +96,8 @@ void commit_decided_replace_placements(struct commit *c, const struct control_co
     commit_placement_clear(c);
     commit_placement_set(c, state->placements, state->placements_count);
     for (size_t i = 0; i < state->lagging_count; i++) {
-        struct commit_placement *placement = commit_placement_find_mutable(c, state->lagging[i].stage);
+        struct commit_placement *placement =
+                commit_placement_find_mutable(c, state->lagging[i].stage);
 
         if (placement != NULL) {
             placement->cut_epoch = state->lagging[i].epoch;

@@ -114,7 +114,8 @@ void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms)
         /* Gossip shows that all other nodes know the new keeper. */
         commit_phases_decide(c, now_ms);
     }
-    for (size_t i = 0; c->lead.phase == COMMIT_PHASE_CUTTING && i < c->lead.participants_count; i++) {
+    for (size_t i = 0; c->lead.phase == COMMIT_PHASE_CUTTING && i < c->lead.participants_count;
+            i++) {
         if (is_gone(c, &c->lead.participants[i])) {
             commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }

@@ -135,7 +135,8 @@ static bool encode_state(
 
         placements[i] = (struct shuffle_cut_placement){stage, placement->sinks};
         if (placement->cut_epoch < c->cut_epoch) {
-            lagging[state.lagging_count++] = (struct control_stage_epoch){stage, placement->cut_epoch};
+            lagging[state.lagging_count++] =
+                    (struct control_stage_epoch){stage, placement->cut_epoch};
         }
     }
     commit_roster_write(&c->roster, &state);

@@ -200,8 +200,8 @@ static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle
             &(struct control_commit){.step = CONTROL_WANT, .names = wanted, .names_count = 1});
 }
 
-void commit_request_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
-        char why[static SHUFFLE_WAIT_BYTES])
+void commit_request_source_name(struct commit *c, uint64_t now_ms,
+        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES])
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
     uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_names);

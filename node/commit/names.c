@@ -25,8 +25,10 @@ uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, 
     uint64_t count = 0;
 
     for (size_t i = 0; i < c->named_sources.count; i++) {
-        count += c->named_sources.items[i].ended > since && bytes_equal(c->named_sources.items[i].stage, stage) ? 1
-                                                                                                : 0;
+        count += c->named_sources.items[i].ended > since &&
+                                 bytes_equal(c->named_sources.items[i].stage, stage)
+                         ? 1
+                         : 0;
     }
     return count;
 }
@@ -124,7 +126,8 @@ static bool make_room(struct commit *c)
 {
     const struct shuffle_name *oldest = NULL;
 
-    for (size_t i = 0; c->named_sources.count == CONTROL_NAMES_MAX && i < c->named_sources.count; i++) {
+    for (size_t i = 0; c->named_sources.count == CONTROL_NAMES_MAX && i < c->named_sources.count;
+            i++) {
         const struct shuffle_name *name = &c->named_sources.items[i];
 
         if (name->ended != 0 && name->node == 0 &&
@@ -200,7 +203,8 @@ void commit_names_replace(struct commit *c, const struct control_commit *state, 
 void commit_names_discard(struct commit *c)
 {
     while (c->named_sources.count > 0) {
-        remove_name(c, &c->named_sources.items[c->named_sources.count - 1], COMMIT_REMOVED_IN_MISSED_EPOCH);
+        remove_name(c, &c->named_sources.items[c->named_sources.count - 1],
+                COMMIT_REMOVED_IN_MISSED_EPOCH);
     }
     c->removal_epoch = 0;
 }

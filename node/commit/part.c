@@ -12,7 +12,8 @@ enum {
 /* The `cut_id` of the returned action is 0 if no cut was running. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    struct commit_action action = {.type = c->part.cut_id != 0 ? COMMIT_OUTCOME : COMMIT_INSTALL_PLACEMENTS,
+    struct commit_action action = {
+            .type = c->part.cut_id != 0 ? COMMIT_OUTCOME : COMMIT_INSTALL_PLACEMENTS,
             .cut_id = c->part.cut_id,
             .epoch = c->part.epoch,
             .outcome = outcome};
@@ -103,8 +104,8 @@ void commit_part_send_blocked(struct commit *c, uint64_t to)
 /* A node with a sink in the cut sends WRITTEN only after its log is on disk. If it restarted
  * without the latest epochs, it would not know which nodes to ask whether its sinks' files were
  * committed. */
-void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id, uint64_t stream_checksum,
-        const struct shuffle_names *names)
+void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
+        uint64_t stream_checksum, const struct shuffle_names *names)
 {
     if (cut_id == 0 || cut_id != c->part.cut_id) {
         return;

@@ -10,8 +10,8 @@ enum {
 };
 
 /* Begins a phase with a fresh list of participants. */
-static void begin_phase(
-        struct commit *c, uint64_t now_ms, enum commit_leader_phase phase, enum commit_audience audience)
+static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_phase phase,
+        enum commit_audience audience)
 {
     commit_participants_list(c, now_ms, audience);
     c->lead.phase = phase;
@@ -289,8 +289,8 @@ static void send_accept(struct commit *c, uint64_t now_ms)
 void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
 {
     assert(c->lead.phase == COMMIT_PHASE_IDLE ||
-            (c->lead.phase == COMMIT_PHASE_CUTTING && c->lead.answers == c->lead.participants_count &&
-                    c->lead.stream_checksum == 0));
+            (c->lead.phase == COMMIT_PHASE_CUTTING &&
+                    c->lead.answers == c->lead.participants_count && c->lead.stream_checksum == 0));
     begin_phase(c, now_ms, COMMIT_PHASE_ACCEPTING, COMMIT_WITH_SILENT);
     send_accept(c, now_ms);
 }

@@ -55,7 +55,8 @@ static struct commit_placement *add_placement(struct commit *c, struct bytes sta
     if (c->placements_count == COMMIT_STAGES_MAX) {
         free_placement(&c->placements[0]);
         c->placements_count--;
-        memmove(&c->placements[0], &c->placements[1], c->placements_count * sizeof(c->placements[0]));
+        memmove(&c->placements[0], &c->placements[1],
+                c->placements_count * sizeof(c->placements[0]));
     }
     placement = &c->placements[c->placements_count++];
     *placement = (struct commit_placement){.cut_epoch = c->cut_epoch};
@@ -359,7 +360,8 @@ static void protect_from_eviction(const struct commit *c, struct commit_plan *pl
     size_t end;
 
     for (size_t i = 0; i < plan->count; i++) {
-        const struct commit_placement *placement = commit_placement_find(c, plan->placements[i].stage);
+        const struct commit_placement *placement =
+                commit_placement_find(c, plan->placements[i].stage);
 
         if (placement == NULL) {
             added[added_count++] = plan->placements[i];
@@ -378,8 +380,9 @@ static void protect_from_eviction(const struct commit *c, struct commit_plan *pl
         bool is_changed = changed[i].packed.size > 0;
 
         if (is_changed || (i < end && usage[i] != USAGE_EVICTED)) {
-            plan->placements[plan->count++] = (struct shuffle_cut_placement){
-                    bytes_text(c->placements[i].stage), is_changed ? changed[i] : c->placements[i].sinks};
+            plan->placements[plan->count++] =
+                    (struct shuffle_cut_placement){bytes_text(c->placements[i].stage),
+                            is_changed ? changed[i] : c->placements[i].sinks};
         }
     }
 }

@@ -157,7 +157,8 @@ static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 {
     const struct commit_participant *participant = commit_participants_find(&c->lead, from);
 
-    return c->lead.phase == COMMIT_PHASE_CUTTING && participant != NULL && !participant->has_answered;
+    return c->lead.phase == COMMIT_PHASE_CUTTING && participant != NULL &&
+           !participant->has_answered;
 }
 
 /* A WANT has no field that asks for a cut. It does so unless it reports lost sinks, which it lists

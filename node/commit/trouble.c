@@ -114,8 +114,8 @@ static void explain_foreign(
 enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why)
 {
     const struct shuffle_member *foreign = find_foreign(c);
-    bool is_needed =
-            commit_log_head(&c->log) > 0 || c->waiting.count > 0 || commit_history_find_holder(c) != 0;
+    bool is_needed = commit_log_head(&c->log) > 0 || c->waiting.count > 0 ||
+                     commit_history_find_holder(c) != 0;
 
     if (c->disk.is_failing) {
         (void)error_set(why, 0,

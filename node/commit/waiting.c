@@ -53,7 +53,8 @@ static uint64_t find_unanswered(const struct commit *c)
         const struct commit_participant *participant = &c->lead.participants[i];
 
         if (!participant->has_answered && participant->id != c->options.id &&
-                (c->lead.phase == COMMIT_PHASE_ELECTING || commit_quorum_must_ask(c, participant->id))) {
+                (c->lead.phase == COMMIT_PHASE_ELECTING ||
+                        commit_quorum_must_ask(c, participant->id))) {
             return participant->id;
         }
     }
@@ -63,8 +64,9 @@ static uint64_t find_unanswered(const struct commit *c)
 /* Finds the node that keeps all stages from committing, although a quorum is live. */
 static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
 {
-    bool is_stuck = (c->lead.phase == COMMIT_PHASE_ELECTING || c->lead.phase == COMMIT_PHASE_ACCEPTING) &&
-                    now_ms >= c->lead.phase_started_ms + WAIT_MIN_MS;
+    bool is_stuck =
+            (c->lead.phase == COMMIT_PHASE_ELECTING || c->lead.phase == COMMIT_PHASE_ACCEPTING) &&
+            now_ms >= c->lead.phase_started_ms + WAIT_MIN_MS;
     uint64_t unanswered = find_unanswered(c);
 
     if (c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS) {

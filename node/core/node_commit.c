@@ -183,7 +183,8 @@ static void apply_outcome(struct node *n, const struct commit_action *action)
 
 static void install_placements(struct node *n, const struct control_commit *msg)
 {
-    shuffle_streams_install_placements(&n->streams, n->now_ms, msg == NULL ? NULL : msg->placements, msg == NULL ? 0 : msg->placements_count);
+    shuffle_streams_install_placements(&n->streams, n->now_ms, msg == NULL ? NULL : msg->placements,
+            msg == NULL ? 0 : msg->placements_count);
     node_update_ended_sources(n);
 }
 
@@ -208,7 +209,8 @@ bool node_perform_commit_action(
         install_placements(n, action->message);
         break;
     case COMMIT_MISSED:
-        shuffle_streams_on_missed_epochs(&n->streams, n->now_ms, action->spared, action->spared_count);
+        shuffle_streams_on_missed_epochs(
+                &n->streams, n->now_ms, action->spared, action->spared_count);
         break;
     case COMMIT_DISCARDED:
         node_log(n, NODE_NOTICE,
@@ -222,7 +224,8 @@ bool node_perform_commit_action(
                 &n->streams, n->now_ms, action->message->members, action->message->members_count);
         break;
     case COMMIT_NAMED:
-        shuffle_streams_on_name_granted(&n->streams, n->now_ms, action->name, action->previous_name);
+        shuffle_streams_on_name_granted(
+                &n->streams, n->now_ms, action->name, action->previous_name);
         break;
     case COMMIT_NAME_REMOVED:
         node_on_source_name_removed(n, action->name, action->removal);

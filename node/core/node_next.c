@@ -132,7 +132,8 @@ static enum step next_of_commit(struct node *n, struct node_action *action)
     if (node_perform_commit_action(n, &next, action)) {
         return RETURNED;
     }
-    if ((next.type == COMMIT_OUTCOME || next.type == COMMIT_INSTALL_PLACEMENTS) && next.message != NULL && next.message->placements_count > 0) {
+    if ((next.type == COMMIT_OUTCOME || next.type == COMMIT_INSTALL_PLACEMENTS) &&
+            next.message != NULL && next.message->placements_count > 0) {
         pass_on_evictions(n);
     }
     return PASSED_ON;

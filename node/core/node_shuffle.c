@@ -240,8 +240,8 @@ static void publish_placement(struct node *n, const struct shuffle_streams_actio
             (const char *)action->stage.data);
     if (!action->has_placement) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (control_write_placement(&action->sinks, n->scratch->value, sizeof(n->scratch->value)) ==
-               0) {
+    } else if (control_write_placement(
+                       &action->sinks, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, key, n->scratch->value);
     } else {
         node_log(n, NODE_ERROR, "%s has too many sinks to announce them to the cluster", key);
@@ -335,10 +335,12 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
-        commit_on_cut_written(&n->commit, n->now_ms, action->barrier.cut_id, action->stream_checksum, &n->streams.commit->named_sources);
+        commit_on_cut_written(&n->commit, n->now_ms, action->barrier.cut_id,
+                action->stream_checksum, &n->streams.commit->named_sources);
         break;
     case SHUFFLE_STREAMS_COMMIT_FAILED:
-        commit_on_cut_failed(&n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);
+        commit_on_cut_failed(
+                &n->commit, n->now_ms, action->barrier.cut_id, &n->streams.commit->blocked);
         break;
     case SHUFFLE_STREAMS_COMMIT_BLOCKED:
         commit_report_blocked(&n->commit, n->now_ms, &n->streams.commit->blocked);

@@ -43,7 +43,8 @@ void shuffle_barriers_close(struct shuffle_barriers *b)
     *b = (struct shuffle_barriers){0};
 }
 
-struct shuffle_barriers_find_peer *shuffle_barriers_find_peer(const struct shuffle_streams *st, uint64_t node)
+struct shuffle_barriers_find_peer *shuffle_barriers_find_peer(
+        const struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_barriers *b = st->barriers;
     size_t at = sort_position(&node, b->peers, b->peers_count, sizeof(*b->peers), sort_compare_id);
@@ -86,8 +87,9 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char
     emit(st, SHUFFLE_CUT_FAILED, peer, text);
 }
 
-void shuffle_barriers_on_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
-        const struct shuffle_outstream *culprit, const char *why)
+void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
+        const struct shuffle_source *source, const struct shuffle_outstream *culprit,
+        const char *why)
 {
     if (!shuffle_source_is_established(source)) {
         return;

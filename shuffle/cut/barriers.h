@@ -41,7 +41,8 @@ struct shuffle_barriers {
     uint64_t retry_ms; /* when a Barrier that could not be sent is retried */
     struct shuffle_barriers_find_peer *peers; /* the other participants, sorted by id */
     size_t peers_count;
-    struct shuffle_barriers_find_or_add_early *early; /* at most one for each node, the oldest first */
+    struct shuffle_barriers_find_or_add_early
+            *early; /* at most one for each node, the oldest first */
     size_t early_count;
     uint64_t discarded; /* counts the early cuts that no Prepare announced in time */
     uint64_t *blockers; /* memory for the result of shuffle_streams_list_cut_blockers */
@@ -66,8 +67,9 @@ void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t peer);
 
 /* Fails the cut because a source ends with unacknowledged records. `culprit` is the stream that
  * caused that, or NULL. */
-void shuffle_barriers_on_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
-        const struct shuffle_outstream *culprit, const char *why);
+void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
+        const struct shuffle_source *source, const struct shuffle_outstream *culprit,
+        const char *why);
 
 /* Removes a cut that has failed. This is the first step of a turn. */
 void shuffle_barriers_clear_failed(struct shuffle_streams *st);

@@ -189,13 +189,15 @@ static void add_sink(struct description *desc, const struct shuffle_sink *sink)
             count_stream(desc->st, in, &backlog);
         }
         if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-            backlog.bytes += desc->st->laminar->waiting_bytes - shuffle_laminar_count_parked_bytes(desc->st);
+            backlog.bytes +=
+                    desc->st->laminar->waiting_bytes - shuffle_laminar_count_parked_bytes(desc->st);
         }
     }
     add_backlog(desc, sink->stage->name, &backlog);
 }
 
-void shuffle_streams_list_cut_blockers(struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
+void shuffle_streams_list_cut_blockers(
+        struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     struct description desc = {.st = st, .blockers = blockers};

@@ -73,8 +73,8 @@ struct shuffle_barriers_find_or_add_early *shuffle_barriers_find_or_add_early(
         discard_early_cut(st, b->early[at].cut_id);
     }
     b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
-    b->early[b->early_count++] =
-            (struct shuffle_barriers_find_or_add_early){.cut_id = cut_id, .node = node, .since_ms = st->now_ms};
+    b->early[b->early_count++] = (struct shuffle_barriers_find_or_add_early){
+            .cut_id = cut_id, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, expires_ms(st));
     return &b->early[b->early_count - 1];
 }
@@ -125,14 +125,16 @@ static bool check_mark(struct shuffle_streams *st, struct shuffle_instream *in,
 
     if (in->mark.cut_id == cut_id) {
         return in->mark.records_before == mark->records_before ||
-               reject_mark(st, in, cut_id, mark->records_before, in->mark.records_before, "were reported earlier");
+               reject_mark(st, in, cut_id, mark->records_before, in->mark.records_before,
+                       "were reported earlier");
     }
     if (mark->records_before < in->received_records) {
         return reject_mark(
                 st, in, cut_id, mark->records_before, in->received_records, "have already arrived");
     }
     return !in->has_end || mark->records_before <= in->total_records ||
-           reject_mark(st, in, cut_id, mark->records_before, in->total_records, "were sent in total");
+           reject_mark(
+                   st, in, cut_id, mark->records_before, in->total_records, "were sent in total");
 }
 
 /* A new mark replaces the stream's previous one. If the previous mark still parks records, its cut
@@ -178,8 +180,8 @@ void shuffle_barriers_on_stray_mark(
     const struct shuffle_cut *cut = &st->barriers->cut;
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
-    if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->records_before == 0 ||
-            is_done(st, peer, mark) ||
+    if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 ||
+            mark->records_before == 0 || is_done(st, peer, mark) ||
             (shuffle_cut_is_current(cut, mark->cut_id) && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* No record before the cut was lost. */
     }
@@ -194,7 +196,8 @@ bool shuffle_barriers_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
 {
     return in->park_at == UINT64_MAX || next >= in->mark.records_before ||
-           reject_mark(st, in, in->mark.cut_id, in->mark.records_before, next, "were sent in total");
+           reject_mark(
+                   st, in, in->mark.cut_id, in->mark.records_before, next, "were sent in total");
 }
 
 void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_instream *in)

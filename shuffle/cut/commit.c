@@ -72,8 +72,8 @@ static void report_cut_written(struct shuffle_streams *st)
 /* Tells the node that the running cut, if there is one, has failed. `blocked` holds the reasons. */
 static void fail_cut(struct shuffle_streams *st)
 {
-    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_FAILED,
-            .barrier = {.cut_id = st->commit->cut.cut_id}};
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_COMMIT_FAILED, .barrier = {.cut_id = st->commit->cut.cut_id}};
 
     if (shuffle_cut_is_running(&st->commit->cut)) {
         st->commit->cut.phase = SHUFFLE_PHASE_FAILED;
@@ -345,7 +345,8 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
 }
 
 /* Installs the placements of a decided epoch, and resumes the sources that were held for them. */
-static void start_next_epoch(struct shuffle_streams *st, const struct shuffle_cut_placement *placements, size_t count)
+static void start_next_epoch(
+        struct shuffle_streams *st, const struct shuffle_cut_placement *placements, size_t count)
 {
     st->commit->repeat_interval_ms = 0;
     /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
@@ -371,7 +372,8 @@ void shuffle_streams_apply_commit_outcome(
     start_next_epoch(st, outcome->placements, outcome->placements_count);
 }
 
-void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *placements, size_t count)
+void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_cut_placement *placements, size_t count)
 {
     shuffle_streams_begin(st, now_ms);
     start_next_epoch(st, placements, count);

@@ -100,7 +100,8 @@ void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order);
 
 /* Installs the placements of an epoch in which this node had no cut. */
-void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_placement *placements, size_t count);
+void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_cut_placement *placements, size_t count);
 
 /* Applies the outcome of the current cut, and then installs the new placements. */
 void shuffle_streams_apply_commit_outcome(
@@ -113,8 +114,8 @@ void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_m
 
 /* Reports that another node considers this sink lost. Evicts the sink if it is still attached
  * here. */
-void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_sink_id *sink);
+void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Drops the placements of all stages that are not listed in `stages`. The sources of a dropped
  * stage fail, and its sinks are evicted and attach again. `why` is the reason that they are

@@ -56,7 +56,8 @@ bool shuffle_cut_moves_stage(const struct shuffle_cut *cut, const struct shuffle
 
 struct shuffle_wire_mark shuffle_cut_make_mark(const struct shuffle_cut *cut, uint64_t next)
 {
-    return (struct shuffle_wire_mark){.records_before = next, .cut_id = cut->cut_id, .epoch = cut->epoch};
+    return (struct shuffle_wire_mark){
+            .records_before = next, .cut_id = cut->cut_id, .epoch = cut->epoch};
 }
 
 const struct shuffle_cut_finished *shuffle_cut_find_finished(

@@ -167,7 +167,8 @@ static void request_epoch_if_due(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = st->commit;
     enum need need = find_need(st);
-    uint64_t due_ms = commit->requested_at_ms + (need == NOW ? commit->repeat_interval_ms : SHUFFLE_COMMIT_MS);
+    uint64_t due_ms = commit->requested_at_ms +
+                      (need == NOW ? commit->repeat_interval_ms : SHUFFLE_COMMIT_MS);
 
     if (need == NONE) {
         return;
@@ -177,10 +178,13 @@ static void request_epoch_if_due(struct shuffle_streams *st)
         return;
     }
     commit->requested_at_ms = st->now_ms;
-    commit->repeat_interval_ms = commit->repeat_interval_ms == 0                  ? REPEAT_INTERVAL_MIN_MS
-                        : commit->repeat_interval_ms < SHUFFLE_COMMIT_MS ? 2 * commit->repeat_interval_ms
-                                                                : SHUFFLE_COMMIT_MS;
-    shuffle_actions_push(&st->actions, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_WANTED}, bytes_of(NULL, 0));
+    commit->repeat_interval_ms = commit->repeat_interval_ms == 0 ? REPEAT_INTERVAL_MIN_MS
+                                 : commit->repeat_interval_ms < SHUFFLE_COMMIT_MS
+                                         ? 2 * commit->repeat_interval_ms
+                                         : SHUFFLE_COMMIT_MS;
+    shuffle_actions_push(&st->actions,
+            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_WANTED},
+            bytes_of(NULL, 0));
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
 

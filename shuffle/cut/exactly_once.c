@@ -121,7 +121,8 @@ static bool defers_new_stream(const struct shuffle_streams *st, const struct shu
 static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_open *open)
 {
-    bool is_moving = shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves_stage(cut(st), sink->stage);
+    bool is_moving =
+            shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves_stage(cut(st), sink->stage);
 
     return sink->placement.id != open->placement_id || is_moving ? SHUFFLE_OPENED_FULL
                                                                  : SHUFFLE_OPENED_OK;

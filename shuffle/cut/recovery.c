@@ -102,8 +102,8 @@ bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outs
     return true;
 }
 
-void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_sink_id *sink)
+void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_sink_id *sink)
 {
     if (sink->node == st->options.id && shuffle_placements_has_sink(st, stage, sink)) {
         shuffle_streams_begin(st, now_ms);
@@ -189,7 +189,8 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
 }
 
-void shuffle_recovery_install_placement(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
+void shuffle_recovery_install_placement(
+        struct shuffle_streams *st, const struct shuffle_cut_placement *p)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
     struct shuffle_source *next;

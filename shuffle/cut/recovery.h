@@ -10,4 +10,5 @@
 void shuffle_recovery_roll_back_sinks(struct shuffle_streams *st);
 
 /* Stores a stage's new placement, and switches its local sources and its sink to it. */
-void shuffle_recovery_install_placement(struct shuffle_streams *st, const struct shuffle_cut_placement *p);
+void shuffle_recovery_install_placement(
+        struct shuffle_streams *st, const struct shuffle_cut_placement *p);

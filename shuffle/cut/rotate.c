@@ -84,8 +84,8 @@ void shuffle_rotate_on_outcome(
         struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time)
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
-    bool is_missed =
-            outcome->code == SHUFFLE_OUTCOME_COMMITTED && !is_in_time && outcome->placements_count == 0;
+    bool is_missed = outcome->code == SHUFFLE_OUTCOME_COMMITTED && !is_in_time &&
+                     outcome->placements_count == 0;
     struct shuffle_source *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
@@ -201,7 +201,8 @@ size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
             continue;
         }
         for (size_t k = 0; k < entry->facts.placements_count; k++) {
-            check_placement(&s, entry->facts.placements[k].stage, &entry->facts.placements[k].sinks);
+            check_placement(
+                    &s, entry->facts.placements[k].stage, &entry->facts.placements[k].sinks);
         }
     }
     *due = s.due;

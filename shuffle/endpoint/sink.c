@@ -428,8 +428,8 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
             shuffle_sink_has_delivered_all(sink)) {
         sink->state = SHUFFLE_SINK_END_SENT;
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){
-                        .records_before = sink->output.delivered_records, .flags = SHUFFLE_FLAG_DRAIN});
+                &(struct shuffle_wire_mark){.records_before = sink->output.delivered_records,
+                        .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 

@@ -200,7 +200,8 @@ bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
 bool shuffle_sink_on_echo(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    return sink->mode->sink_echoed(st, sink, mark) && shuffle_sink_on_ack(st, sink, mark->records_before);
+    return sink->mode->sink_echoed(st, sink, mark) &&
+           shuffle_sink_on_ack(st, sink, mark->records_before);
 }
 
 void shuffle_sink_set_limits(struct shuffle_sink *sink, uint64_t credit_limit, uint32_t record_max)

@@ -390,7 +390,8 @@ static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink
 static bool handle_echo(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_pending_echoes_take(&worker->echoes, mark) || !note_ack(worker, mark->records_before)) {
+    if (!shuffle_pending_echoes_take(&worker->echoes, mark) ||
+            !note_ack(worker, mark->records_before)) {
         return false;
     }
     shuffle_shares_grant(st, worker->sink);

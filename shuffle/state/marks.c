@@ -46,8 +46,8 @@ void shuffle_pending_echoes_add(
 
 static bool is_same(const struct shuffle_wire_mark *a, const struct shuffle_wire_mark *b)
 {
-    return a->stream == b->stream && a->records_before == b->records_before && a->cut_id == b->cut_id &&
-           a->epoch == b->epoch && a->flags == b->flags;
+    return a->stream == b->stream && a->records_before == b->records_before &&
+           a->cut_id == b->cut_id && a->epoch == b->epoch && a->flags == b->flags;
 }
 
 bool shuffle_pending_echoes_take(

@@ -32,7 +32,8 @@ void shuffle_waits_add(struct shuffle_waits *waits, struct bytes stage, const ch
 void shuffle_waits_set(struct shuffle_waits *waits, const struct shuffle_wait *items, size_t count);
 
 /* Replaces the list with the named stages, which have no reasons. */
-void shuffle_waits_set_stages(struct shuffle_waits *waits, const struct bytes *stages, size_t count);
+void shuffle_waits_set_stages(
+        struct shuffle_waits *waits, const struct bytes *stages, size_t count);
 
 /* Replaces the list with `latest`, which becomes empty. A stage that is in both keeps its
  * `since_ms`. */

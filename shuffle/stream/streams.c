@@ -154,7 +154,8 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         shuffle_barriers_on_mark(st, in, mark);
         return true;
     }
-    if (mark->records_before < in->received_records || (in->has_end && mark->records_before != in->total_records)) {
+    if (mark->records_before < in->received_records ||
+            (in->has_end && mark->records_before != in->total_records)) {
         return false;
     }
     if (!shuffle_barriers_on_stream_end(st, in, mark->records_before)) {

@@ -95,7 +95,8 @@ void shuffle_streams_remove_member(struct shuffle_streams *st, uint64_t now_ms, 
 /* Reports when any link last received data from a member. The node calls this at least once a
  * second for members that are not live. Frames that are passed to the streams need not be
  * reported. */
-void shuffle_streams_set_last_received(struct shuffle_streams *st, uint64_t id, uint64_t received_ms);
+void shuffle_streams_set_last_received(
+        struct shuffle_streams *st, uint64_t id, uint64_t received_ms);
 
 /* Reports a new link to a Weft peer. `outgoing` is true if this node made the connection. */
 void shuffle_streams_on_link_up(
@@ -123,8 +124,8 @@ void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms
 
 /* Answers PLACE with one placement for all sources of the stage. If it has no sinks, the sources
  * ask again later. If `sinks` is NULL, they choose a placement themselves. */
-void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_wire_sinks *sinks);
+void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_wire_sinks *sinks);
 
 /* --- after a pause of the process --- */
 
@@ -135,7 +136,8 @@ void shuffle_streams_set_fenced(struct shuffle_streams *st, uint64_t now_ms, boo
 /* Reports that this node was declared dead, and fails every source and sink with exact record
  * counts. No client may attach afterwards. `fate` completes the sentence "node 7 …", as in "was
  * taken for dead". */
-void shuffle_streams_on_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate);
+void shuffle_streams_on_declared_dead(
+        struct shuffle_streams *st, uint64_t now_ms, const char *fate);
 
 /* --- local clients; the node numbers them, never 0 --- */
 

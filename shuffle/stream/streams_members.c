@@ -57,7 +57,8 @@ void shuffle_streams_remove_member(struct shuffle_streams *st, uint64_t now_ms, 
     st->must_recheck = true;
 }
 
-void shuffle_streams_set_last_received(struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
+void shuffle_streams_set_last_received(
+        struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
 {
     struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id);
 
@@ -66,8 +67,8 @@ void shuffle_streams_set_last_received(struct shuffle_streams *st, uint64_t id, 
     }
 }
 
-void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_wire_sinks *sinks)
+void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {
     const struct shuffle_stage *known = shuffle_stage_find(st, stage);
 

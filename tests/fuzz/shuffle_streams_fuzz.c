@@ -203,8 +203,8 @@ static void from_laminar(struct fixture *f, struct bytes bytes)
 {
     const struct shuffle_wire_vnode_data data = {1, bytes};
 
-    if (bytes.size == 0 ||
-            !shuffle_streams_on_laminar_data(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, &data, NULL)) {
+    if (bytes.size == 0 || !shuffle_streams_on_laminar_data(
+                                   &f->st, f->now_ms, LINK_LAMINAR, LAMINAR, &data, NULL)) {
         shuffle_streams_on_link_down(&f->st, f->now_ms, LINK_LAMINAR);
     }
 }

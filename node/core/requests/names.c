@@ -68,7 +68,8 @@ static void log_removal(
             is_loss ? "; sending its input again would duplicate them" : "");
 }
 
-void node_on_source_name_removed(struct node *n, const struct shuffle_name *name, enum commit_removal removal)
+void node_on_source_name_removed(
+        struct node *n, const struct shuffle_name *name, enum commit_removal removal)
 {
     log_removal(n, name, removal);
     shuffle_streams_name_removed(&n->streams, n->now_ms, name);

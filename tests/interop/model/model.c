@@ -189,7 +189,8 @@ static void run(struct model *m, uint64_t seed)
             .link = {.loss = (double)m->loss_percent / 100,
                     .delay_us = DELAY_MIN_MS * 1000,
                     .jitter_us = (DELAY_MAX_MS - DELAY_MIN_MS) * 1000},
-            .node_template = harness_settings(INTERVAL_MS, m->version == 1 ? open_in_v1 : open_in_v0)});
+            .node_template =
+                    harness_settings(INTERVAL_MS, m->version == 1 ? open_in_v1 : open_in_v0)});
     world_run(m->w, WARM_UP_MS);
     measure_traffic(m);
     measure_convergence(m);

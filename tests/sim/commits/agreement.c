@@ -44,8 +44,8 @@ static struct agreement_term *term_of(struct agreement *a, struct commit_term id
 static bool is_majority(const struct world *w, const struct commit_roster *roster,
         const struct agreement_votes *votes)
 {
-    size_t needed =
-            roster->history == 0 ? w->options.node_template->checkpoint.expect : roster->voters_count;
+    size_t needed = roster->history == 0 ? w->options.node_template->checkpoint.expect
+                                         : roster->voters_count;
     size_t count = 0;
 
     for (uint64_t i = 1; i <= w->options.nodes; i++) {

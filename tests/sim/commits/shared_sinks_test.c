@@ -27,7 +27,8 @@ struct story {
 static void start_all(struct story *s)
 {
     for (size_t i = 0; i < 2 * SINKS; i++) {
-        if (i % SINKS < s->placements[i / SINKS] && (s->sinks[i] == NULL || !s->sinks[i]->is_running)) {
+        if (i % SINKS < s->placements[i / SINKS] &&
+                (s->sinks[i] == NULL || !s->sinks[i]->is_running)) {
             s->sinks[i] = world_recv_beside(s->w, 1 + i / SINKS, stage, i % SINKS);
         }
     }

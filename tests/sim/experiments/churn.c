@@ -19,8 +19,8 @@ static void many_lives(struct node_options *o)
 /* One node in five is replaced each minute, while others write keys. */
 static void run_churn(struct trial *t)
 {
-    struct world *w =
-            trial_settled(t, &(struct world_options){.node_template = harness_settings(500, many_lives)});
+    struct world *w = trial_settled(
+            t, &(struct world_options){.node_template = harness_settings(500, many_lives)});
     size_t nodes = trial_row(t)->nodes;
     uint64_t gap_ms = MINUTE_MS / (nodes / 5);
     uint64_t end_ms = world_now_ms(w) + trial_row(t)->ms;
@@ -185,8 +185,8 @@ static const struct experiment_row rows_of_addresses[] = {
  * member is evicted. */
 static void run_many_dead(struct trial *t)
 {
-    struct world *w =
-            trial_settled(t, &(struct world_options){.node_template = harness_settings(500, many_lives)});
+    struct world *w = trial_settled(
+            t, &(struct world_options){.node_template = harness_settings(500, many_lives)});
     size_t nodes = trial_row(t)->nodes;
 
     for (size_t life = 0; life < DEAD_PER_NODE; life++) {

@@ -252,8 +252,8 @@ static bool run_absence(struct trial *t, struct world *w, uint64_t node)
  * receives a report in time. Up to five intervals it needs none. */
 static void run_absences(struct trial *t)
 {
-    struct world *w =
-            trial_settled(t, &(struct world_options){.node_template = harness_settings(500, many_lives)});
+    struct world *w = trial_settled(
+            t, &(struct world_options){.node_template = harness_settings(500, many_lives)});
     size_t convictions = 0;
 
     for (size_t i = 0; i < ABSENCES; i++) {
@@ -300,8 +300,8 @@ static void run_low_phi(struct trial *t)
     static void (*const tunes[])(struct node_options * o) = {
             [2] = be_rash, [3] = be_hasty, [4] = be_brisk, [8] = trial_often};
     int phi = atoi(trial_row(t)->what + strlen("phi "));
-    struct world *w =
-            trial_world(t, &(struct world_options){.node_template = harness_settings(500, tunes[phi])});
+    struct world *w = trial_world(
+            t, &(struct world_options){.node_template = harness_settings(500, tunes[phi])});
     size_t deaths;
 
     (void)world_within(w, world_agrees, 0, SETTLING_MS);

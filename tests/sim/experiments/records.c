@@ -215,7 +215,8 @@ static void often(struct node_options *o)
  * acknowledged record is missing. */
 static void run_leaving(struct trial *t)
 {
-    struct flow f = flow_of(t, &(struct world_options){.node_template = harness_settings(500, often)});
+    struct flow f =
+            flow_of(t, &(struct world_options){.node_template = harness_settings(500, often)});
     uint64_t leaver = f.sinks;
     uint64_t start_ms = world_now_ms(f.w);
 

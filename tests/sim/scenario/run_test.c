@@ -28,7 +28,8 @@ static void run(struct run_fixture *f, const char *text, uint64_t seed)
     f->file = tmpfile();
     assert_non_null(f->file);
     scenario_run(&f->base->scenario,
-            &(struct world_options){.node_template = &f->like, .seed = seed, .out = stderr}, f->file);
+            &(struct world_options){.node_template = &f->like, .seed = seed, .out = stderr},
+            f->file);
     rewind(f->file);
     assert_true(scenario_result_read(&f->result, f->file));
 }

@@ -267,7 +267,8 @@ static inline bool is_idle(struct world *w, uint64_t unused)
         const struct shuffle_streams *st = cluster_streams(id);
 
         if (st->sources != NULL || st->instreams_count > 0 ||
-                shuffle_streams_count_parked_bytes(st) > 0 || node_queued_bytes(world_node(w, id)) > 0) {
+                shuffle_streams_count_parked_bytes(st) > 0 ||
+                node_queued_bytes(world_node(w, id)) > 0) {
             return false;
         }
     }

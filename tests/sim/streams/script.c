@@ -71,7 +71,8 @@ static void step_source(struct script *s)
     if (s->sent == s->total && (s->input == NULL || s->input->has_drained)) {
         s->has_drained = true;
         world_put(world, p, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){.records_before = s->sent, .flags = SHUFFLE_FLAG_DRAIN});
+                &(struct shuffle_wire_mark){
+                        .records_before = s->sent, .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 
@@ -113,8 +114,9 @@ static void step_sink(struct script *s)
         const struct world_mark *mark = &p->marks[s->echoed++];
 
         world_put(world, p, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){
-                        .records_before = mark->records, .cut_id = mark->checkpoint, .epoch = mark->epoch});
+                &(struct shuffle_wire_mark){.records_before = mark->records,
+                        .cut_id = mark->checkpoint,
+                        .epoch = mark->epoch});
     }
     if (s->has_drained && !s->is_done && s->confirmed == s->received &&
             s->echoed == p->marks_count) {
@@ -219,7 +221,8 @@ static void on_mark(struct script *s, const struct shuffle_wire_mark *mark)
     assert_int_equal(mark->epoch, tap_attempt(mark->cut_id)->epoch);
     assert_false(s->is_sink && s->has_drained);
     p->marks = grow(p->marks, p->marks_count, sizeof(p->marks[0]));
-    p->marks[p->marks_count++] = (struct world_mark){mark->cut_id, mark->epoch, mark->records_before};
+    p->marks[p->marks_count++] =
+            (struct world_mark){mark->cut_id, mark->epoch, mark->records_before};
 }
 
 static void on_frame(struct script *s, const struct frame *frame)

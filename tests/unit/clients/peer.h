@@ -267,7 +267,8 @@ static inline void peer_send_mark(
         struct peer *p, uint64_t next, uint64_t checkpoint, uint64_t epoch)
 {
     peer_send(p, SHUFFLE_TAG_MARK,
-            &(struct shuffle_wire_mark){.records_before = next, .cut_id = checkpoint, .epoch = epoch});
+            &(struct shuffle_wire_mark){
+                    .records_before = next, .cut_id = checkpoint, .epoch = epoch});
 }
 
 static inline void peer_send_outcome(struct peer *p, uint64_t checkpoint, uint64_t epoch,

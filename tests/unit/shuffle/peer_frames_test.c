@@ -234,7 +234,8 @@ static bool send_data(struct fixture *f, uint32_t link, uint32_t stream, uint64_
 
 static bool send_mark(struct fixture *f, uint64_t next)
 {
-    const struct shuffle_wire_mark mark = {.stream = 1, .records_before = next, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {
+            .stream = 1, .records_before = next, .flags = SHUFFLE_FLAG_DRAIN};
     return receive(f, IN, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark));
 }
 

@@ -280,7 +280,8 @@ static void place(struct fixture *f)
     shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
     placement.sinks = (struct shuffle_wire_sinks){++f->cut, writer_bytes(&w)};
     shuffle_streams_apply_commit_outcome(&f->st, f->now_ms,
-            &(struct shuffle_cut_outcome){.placements = &placement, .placements_count = 1, .text = ""});
+            &(struct shuffle_cut_outcome){
+                    .placements = &placement, .placements_count = 1, .text = ""});
     turn(f);
 }
 
@@ -578,8 +579,10 @@ FIXTURE_TEST(impossible_frames_are_refused)
     mark = f->workers[1].mark;
     mark.records_before++;
     assert_false(put(f, 1, SHUFFLE_TAG_MARK, &mark));
-    assert_false(put(f, 1, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.taken = mark.records_before}));
-    assert_false(put(f, 1, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = mark.records_before - 1}));
+    assert_false(put(
+            f, 1, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.taken = mark.records_before}));
+    assert_false(put(
+            f, 1, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = mark.records_before - 1}));
 }
 
 FIXTURE_TEST(only_workers_share_a_sink)
