@@ -144,9 +144,9 @@ tap(PROGRAMS sim_tests node_checkpoint_fuzz SOURCES sim/checkpoint/tap.c LIBRARY
     FUNCTIONS checkpoint_report_blockers checkpoint_report_cut checkpoint_next node_receive_control)
 tap(PROGRAMS sim_tests shuffle_cluster_fuzz
     SOURCES sim/streams/cluster.c sim/streams/script.c sim/streams/tap.c LIBRARY weft_shuffle
-    FUNCTIONS shuffle_rotate_stale_stages shuffle_streams_attach
+    FUNCTIONS shuffle_rotate_find_stale_stages shuffle_streams_attach
     shuffle_streams_on_client_frame
-    shuffle_streams_cut shuffle_streams_member shuffle_streams_next shuffle_streams_outcome
+    shuffle_streams_begin_checkpoint_cut shuffle_streams_update_member shuffle_streams_next shuffle_streams_apply_checkpoint_outcome
     shuffle_streams_receive)
 
 # Benches are built by the target `bench` and run by bench/run.py, not by ctest.

@@ -140,7 +140,7 @@ static void count_deliveries(const struct shuffle_sink *sink, struct backlog *ba
     uint64_t records = sink->output.delivered_records - sink->output.acked_records;
 
     if (sink->cut.state == SHUFFLE_SINK_CUT_MARKED && sink->cut.echoes.count > 0) {
-        uint64_t next = sink->cut.echoes.marks[sink->cut.echoes.count - 1].next;
+        uint64_t next = sink->cut.echoes.marks[sink->cut.echoes.count - 1].records_before;
 
         records = next > sink->output.acked_records ? next - sink->output.acked_records : 0;
     }

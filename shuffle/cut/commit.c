@@ -288,7 +288,9 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
             shuffle_outstream_finish(st, out);
         }
     }
-    source->has_replayed &= !is_committed;
+    if (is_committed) {
+        shuffle_recovery_on_source_committed(source);
+    }
     if (shuffle_cut_notify_source(st, source, outcome, false) && is_committed &&
             source->cut.is_final) {
         shuffle_source_committed(st, source);

@@ -219,7 +219,7 @@ void shuffle_cut_park_after_mark(struct shuffle_instream *in, const struct shuff
 {
     in->mark = (struct shuffle_mark){.cut_id = mark->cut_id,
             .epoch = mark->epoch,
-            .next = mark->records_before,
+            .records_before = mark->records_before,
             .is_final = (mark->flags & SHUFFLE_FLAG_DRAIN) != 0};
     in->park_at = mark->records_before;
 }

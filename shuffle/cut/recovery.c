@@ -158,6 +158,11 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
     }
 }
 
+void shuffle_recovery_on_source_committed(struct shuffle_source *source)
+{
+    source->has_replayed = false;
+}
+
 /* A mark may belong to a cut for which this node receives neither Prepare nor an outcome. Usually
  * the next mark replaces it. After a new placement, however, the stage is not cut until the records
  * of lost sinks have been resent, and the stale mark would park those records forever. */

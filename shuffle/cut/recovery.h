@@ -12,3 +12,6 @@ void shuffle_recovery_roll_back_sinks(struct shuffle_streams *st);
 /* Stores a stage's new placement, and switches its local sources and its sink to it. */
 void shuffle_recovery_install_placement(
         struct shuffle_streams *st, const struct shuffle_cut_placement *p);
+
+/* Notes that any records which the source has resent are now committed. */
+void shuffle_recovery_on_source_committed(struct shuffle_source *source);

@@ -144,7 +144,7 @@ struct shuffle_source {
     /* Written by cuts.c. */
     struct shuffle_source_cut cut;
 
-    /* Written by commit.c. */
+    /* Written by recovery.c. */
     bool has_replayed; /* records of a lost sink were resent since the latest commit */
 
     /* Written by stalled.c. */

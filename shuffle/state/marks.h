@@ -21,7 +21,7 @@ enum {
 struct shuffle_mark {
     uint64_t cut_id; /* identifies the cut; 0 if the stream has no mark */
     uint64_t epoch;
-    uint64_t next; /* the number of the stream's records before the cut */
+    uint64_t records_before; /* the number of the stream's records before the cut */
     bool is_final; /* the stream has no records after this mark */
 };
 

@@ -43,7 +43,7 @@ WRAP(void, shuffle_streams_update_member, struct shuffle_streams *st, uint64_t n
     facts.live = (facts.live || n->seems_live) && !n->seems_dead;
     facts.can_place = facts.can_place && !streams_tap.are_earlier;
     if (!n->is_stale) {
-        __real_shuffle_streams_member(st, now_ms, &facts);
+        __real_shuffle_streams_update_member(st, now_ms, &facts);
     }
 }
 
@@ -53,7 +53,7 @@ WRAP(size_t, shuffle_rotate_find_stale_stages, const struct shuffle_streams *st,
         const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due)
 {
     if (!streams_tap.holds_checkpoints && streams_tap.rotate == NULL) {
-        return __real_shuffle_rotate_stale_stages(st, excluded, stages, max, due);
+        return __real_shuffle_rotate_find_stale_stages(st, excluded, stages, max, due);
     }
     *due = 0;
     stages[0] = bytes_text(streams_tap.rotate != NULL ? streams_tap.rotate : "");
@@ -86,13 +86,13 @@ WRAP(void, shuffle_streams_begin_checkpoint_cut, struct shuffle_streams *st, uin
         note_prepare(st->options.id, order);
     }
     if (!streams_tap.holds_checkpoints) {
-        __real_shuffle_streams_cut(st, now_ms, order);
+        __real_shuffle_streams_begin_checkpoint_cut(st, now_ms, order);
     }
 }
 
 void tap_order(uint64_t node, const struct shuffle_cut_order *order)
 {
-    __real_shuffle_streams_cut(cluster_streams(node), cluster_now_ms(node), order);
+    __real_shuffle_streams_begin_checkpoint_cut(cluster_streams(node), cluster_now_ms(node), order);
 }
 
 WRAP(void, shuffle_streams_apply_checkpoint_outcome, struct shuffle_streams *st, uint64_t now_ms,
@@ -110,13 +110,14 @@ WRAP(void, shuffle_streams_apply_checkpoint_outcome, struct shuffle_streams *st,
         memcpy(a->sinks, sinks->packed.data, sinks->packed.size);
     }
     if (!streams_tap.holds_checkpoints) {
-        __real_shuffle_streams_outcome(st, now_ms, outcome);
+        __real_shuffle_streams_apply_checkpoint_outcome(st, now_ms, outcome);
     }
 }
 
 void tap_outcome(uint64_t node, const struct shuffle_cut_outcome *outcome)
 {
-    __real_shuffle_streams_outcome(cluster_streams(node), cluster_now_ms(node), outcome);
+    __real_shuffle_streams_apply_checkpoint_outcome(
+            cluster_streams(node), cluster_now_ms(node), outcome);
 }
 
 static void note_cut(uint64_t node, const struct shuffle_streams_action *action)

@@ -92,7 +92,8 @@ static const struct golden goldens[] = {
         {"MARK",
                 "00000025 34 01000000 0200000000000000 0000000000000000 "
                 "0000000000000000 0200000000000000",
-                FRAME(mark, .stream = 1, .next = 2, .flags = SHUFFLE_FLAG_DRAIN), 36, TAIL_GROWS},
+                FRAME(mark, .stream = 1, .records_before = 2, .flags = SHUFFLE_FLAG_DRAIN), 36,
+                TAIL_GROWS},
         {"DONE", "0000000d 35 01000000 0200000000000000", FRAME(done, .stream = 1, .taken = 2), 12,
                 TAIL_GROWS},
         {"FAIL", "00000012 36 01000000 1104000000000000 05 676f6e65",
@@ -140,7 +141,7 @@ static const struct golden goldens[] = {
         {"MARK with a header",
                 "0000002c 34 01000000 0200000000000000 1100000000000000 "
                 "2a00000000000000 0800000000000000 69642c63697479",
-                FRAME(mark, .stream = 1, .next = 2, .cut_id = 17, .epoch = 42,
+                FRAME(mark, .stream = 1, .records_before = 2, .cut_id = 17, .epoch = 42,
                         .flags = SHUFFLE_FLAG_COMMIT, .header = TEXT("id,city")),
                 36, TAIL_FREE},
         {"HEADER", "00000008 45 69642c63697479", FRAME(header, TEXT("id,city")), 0, TAIL_FREE},

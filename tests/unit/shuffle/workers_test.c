@@ -279,9 +279,7 @@ static void place(struct fixture *f)
 
     shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
     placement.sinks = (struct shuffle_wire_sinks){++f->cut, writer_bytes(&w)};
-    shuffle_streams_apply_commit_outcome(&f->st, f->now_ms,
-            &(struct shuffle_cut_outcome){
-                    .placements = &placement, .placements_count = 1, .text = ""});
+    shuffle_streams_install_placements(&f->st, f->now_ms, &placement, 1);
     turn(f);
 }
 
