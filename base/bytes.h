@@ -39,13 +39,13 @@ static inline struct bytes bytes_skip(struct bytes b, size_t from)
 }
 
 enum {
-    BYTES_MARK_SIZE = 3,
+    BYTES_BOM_SIZE = 3,
 };
 
 /* True if the text begins with a UTF-8 byte-order mark. */
-static inline bool bytes_has_mark(struct bytes text)
+static inline bool bytes_has_bom(struct bytes text)
 {
-    return text.size >= BYTES_MARK_SIZE && text.data[0] == 0xEF && text.data[1] == 0xBB &&
+    return text.size >= BYTES_BOM_SIZE && text.data[0] == 0xEF && text.data[1] == 0xBB &&
            text.data[2] == 0xBF;
 }
 
@@ -59,8 +59,8 @@ static inline struct bytes bytes_line(struct bytes line)
     if (line.data[line.size - 1] == '\r') {
         line.size--;
     }
-    if (line.data[0] == 0xEF && bytes_has_mark(line)) {
-        line = bytes_of(line.data + BYTES_MARK_SIZE, line.size - BYTES_MARK_SIZE);
+    if (line.data[0] == 0xEF && bytes_has_bom(line)) {
+        line = bytes_of(line.data + BYTES_BOM_SIZE, line.size - BYTES_BOM_SIZE);
     }
     return line;
 }

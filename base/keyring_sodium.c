@@ -173,7 +173,7 @@ static int add_lines(struct keyring *ring, struct bytes text, struct error *err)
 int keyring_parse(struct keyring *ring, struct bytes text, struct error *err)
 {
     size_t before = ring->count;
-    int code = add_lines(ring, bytes_skip(text, bytes_has_mark(text) ? BYTES_MARK_SIZE : 0), err);
+    int code = add_lines(ring, bytes_skip(text, bytes_has_bom(text) ? BYTES_BOM_SIZE : 0), err);
 
     while (code != 0 && ring->count > before) {
         keyring_remove(ring, ring->keys[ring->count - 1].id);

@@ -46,7 +46,7 @@ int conf_ini_check_encoding(struct bytes *text, struct error *err)
     if (wide != NULL) {
         return error_set(err, ERR_INVALID, "is encoded in %s; save it as UTF-8", wide);
     }
-    *text = bytes_skip(*text, bytes_has_mark(*text) ? BYTES_MARK_SIZE : 0);
+    *text = bytes_skip(*text, bytes_has_bom(*text) ? BYTES_BOM_SIZE : 0);
     return 0;
 }
 

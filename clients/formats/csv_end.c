@@ -20,14 +20,14 @@ static enum csv_state leave_quotes(struct csv_end *e, uint8_t c)
         return CSV_CLOSED;
     }
     e->has_trailing_text = true;
-    e->is_misquoted |= e->feeds > e->feeds_before_quote;
+    e->is_misquoted |= e->newlines > e->newlines_before_quote;
     return CSV_PLAIN;
 }
 
 static enum csv_state next_state(struct csv_end *e, uint8_t c)
 {
     if (e->state == CSV_QUOTED) {
-        e->feeds += c == '\n';
+        e->newlines += c == '\n';
         return c == '"' ? CSV_QUOTE : CSV_QUOTED;
     }
     if (c == e->format.delimiter) {
@@ -38,7 +38,7 @@ static enum csv_state next_state(struct csv_end *e, uint8_t c)
         return CSV_QUOTED;
     }
     if (c == '"' && e->state == CSV_FIELD) {
-        e->feeds_before_quote = e->feeds;
+        e->newlines_before_quote = e->newlines;
         e->has_quoted = true;
         return CSV_QUOTED;
     }
@@ -54,7 +54,7 @@ static bool parse_byte(struct csv_end *e, uint8_t c)
 {
     if (e->is_escaped || (c == e->format.escape && c != 0)) {
         e->is_escaped = !e->is_escaped;
-        e->feeds += c == '\n';
+        e->newlines += c == '\n';
         e->state = e->state == CSV_QUOTED ? CSV_QUOTED : CSV_PLAIN;
         return false;
     }
@@ -118,7 +118,7 @@ struct carry {
  * field and reopens it. `violations` receives the bytes that violate RFC 4180: quotes that open in
  * the middle of a field, and text after a closing quote. */
 static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint32_t delimiters,
-        uint32_t feeds, uint32_t *violations)
+        uint32_t newlines, uint32_t *violations)
 {
     uint32_t inside = quotes ^ carry->inside;
     uint32_t closing;
@@ -135,8 +135,8 @@ static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint3
     after_closing = closing << 1 | carry->closed;
     returns = after_closing & bits_of_byte(b, '\r');
     *violations = (quotes & inside & ~(borders << 1 | carry->opens)) |
-                  (after_closing & ~(borders | feeds | returns) & 0xFFFF) |
-                  ((returns << 1 | carry->has_return_after_quote) & ~feeds & 0xFFFF);
+                  (after_closing & ~(borders | newlines | returns) & 0xFFFF) |
+                  ((returns << 1 | carry->has_return_after_quote) & ~newlines & 0xFFFF);
     carry->has_return_after_quote = returns >> 15;
     carry->inside = inside >> 15;
     carry->opens = borders >> 15;
@@ -152,20 +152,20 @@ static bool find_quoted_end(struct csv_end *e, struct bytes text, size_t at, siz
 
     for (; at + BLOCK_BYTES <= text.size; at += BLOCK_BYTES) {
         block b = block_load(text.data + at);
-        uint32_t feeds = bits_of_byte(b, '\n');
+        uint32_t newlines = bits_of_byte(b, '\n');
         uint32_t delimiters = bits_of_byte(b, e->format.delimiter);
         uint32_t violations;
         uint32_t inside =
-                find_inside(&carry, b, bits_of_byte(b, '"'), delimiters, feeds, &violations);
-        uint32_t before = mask_below_lowest(feeds & ~inside);
+                find_inside(&carry, b, bits_of_byte(b, '"'), delimiters, newlines, &violations);
+        uint32_t before = mask_below_lowest(newlines & ~inside);
 
         if ((violations & before) != 0) {
             return false;
         }
         e->delimiters += count_bits(delimiters & ~inside & before);
-        e->feeds += count_bits(feeds & inside & before);
-        if ((feeds & ~inside) != 0) {
-            *size = at + (size_t)__builtin_ctz(feeds & ~inside);
+        e->newlines += count_bits(newlines & inside & before);
+        if ((newlines & ~inside) != 0) {
+            *size = at + (size_t)__builtin_ctz(newlines & ~inside);
             return true;
         }
     }
@@ -178,7 +178,7 @@ static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
     size_t max = text.size < PLAIN_MAX ? text.size : PLAIN_MAX;
     block delimiters = {0};
 
-    e->feeds = 0;
+    e->newlines = 0;
     for (size_t at = 0; at + BLOCK_BYTES <= max; at += BLOCK_BYTES) {
         block b = block_load(text.data + at);
         block found = (block)(b == e->format.delimiter);
@@ -203,9 +203,9 @@ static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
 /* Skips a byte-order mark. Returns false if only part of a mark has arrived. */
 static bool skip_bom(struct csv_end *e, struct bytes text)
 {
-    static const uint8_t mark[BYTES_MARK_SIZE] = {0xEF, 0xBB, 0xBF};
+    static const uint8_t mark[BYTES_BOM_SIZE] = {0xEF, 0xBB, 0xBF};
 
-    e->at = bytes_has_mark(text) ? BYTES_MARK_SIZE : 0;
+    e->at = bytes_has_bom(text) ? BYTES_BOM_SIZE : 0;
     return e->at > 0 || text.size >= sizeof(mark) ||
            !bytes_starts_with(bytes_of(mark, sizeof(mark)), text);
 }
@@ -218,7 +218,7 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size)
         if (e->format.escape == 0 && find_fast(e, text, size)) {
             return true;
         }
-        e->feeds = 0;
+        e->newlines = 0;
         e->delimiters = 0;
         if (!skip_bom(e, text)) {
             *size = text.size;

@@ -31,8 +31,8 @@ struct csv_end {
     bool has_trailing_text; /* text follows the closing quote of a field */
     bool is_misquoted; /* text follows the closing quote of a field that contains line feeds */
     size_t at; /* bytes of `text` that have been parsed */
-    uint64_t feeds; /* line feeds in quoted fields of this record */
-    uint64_t feeds_before_quote; /* the value of `feeds` when the latest quoted field began */
+    uint64_t newlines; /* line feeds in quoted fields of this record */
+    uint64_t newlines_before_quote; /* the value of `newlines` when the latest quoted field began */
     uint64_t delimiters; /* delimiters between the fields of this record */
 };
 

@@ -69,8 +69,8 @@ void input_begin(struct input *in)
     in->ended = false;
     in->is_skipping = false;
     in->count = 0;
-    in->feeds = 0;
-    in->last_feeds = 0;
+    in->newlines = 0;
+    in->last_newlines = 0;
     csv_end_next(&in->csv);
 }
 
@@ -81,7 +81,7 @@ bool input_drop_line(struct input *in)
     const uint8_t *found = block_search(start, end, '\n');
 
     in->start = found == end ? in->end : (size_t)(found - in->data) + 1;
-    in->feeds += found != end;
+    in->newlines += found != end;
     return found != end;
 }
 
@@ -92,17 +92,17 @@ struct bytes input_unread(const struct input *in)
 
 uint64_t input_last_line(const struct input *in)
 {
-    return in->count + in->feeds - in->last_feeds;
+    return in->count + in->newlines - in->last_newlines;
 }
 
 uint64_t input_line(const struct input *in)
 {
-    return in->count + in->feeds + 1;
+    return in->count + in->newlines + 1;
 }
 
 uint64_t input_quote_line(const struct input *in)
 {
-    return input_line(in) + in->csv.feeds_before_quote;
+    return input_line(in) + in->csv.newlines_before_quote;
 }
 
 static enum input_status emit_record(
@@ -168,8 +168,8 @@ static enum input_status next_text(struct input *in, struct input_record *record
         return INPUT_MISQUOTED;
     }
     if (in->kind == INPUT_CSV) {
-        in->feeds += in->csv.feeds;
-        in->last_feeds = in->csv.feeds;
+        in->newlines += in->csv.newlines;
+        in->last_newlines = in->csv.newlines;
         record->fields = in->csv.delimiters + 1;
         record->has_irregular_quotes = csv_end_has_irregular_quotes(&in->csv);
         csv_end_next(&in->csv);

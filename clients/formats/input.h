@@ -56,8 +56,8 @@ struct input {
     /* The scanner for the next record. For plain lines, only its field `at` is used. */
     struct csv_end csv;
     uint64_t count; /* records of this file so far */
-    uint64_t feeds; /* line feeds inside those records */
-    uint64_t last_feeds; /* line feeds inside the latest record */
+    uint64_t newlines; /* line feeds inside those records */
+    uint64_t last_newlines; /* line feeds inside the latest record */
 };
 
 struct input_record {

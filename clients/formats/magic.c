@@ -120,7 +120,7 @@ static const struct magic array = ROW("", "is a JSON array, but --json needs one
 
 static bool is_array(struct bytes text)
 {
-    text = bytes_skip(text, bytes_has_mark(text) ? BYTES_MARK_SIZE : 0);
+    text = bytes_skip(text, bytes_has_bom(text) ? BYTES_BOM_SIZE : 0);
     while (text.size > 0 && strchr(" \t\r\n", text.data[0]) != NULL) {
         text = bytes_skip(text, 1);
     }

@@ -8,7 +8,8 @@
  *
  *     output_take(&out, records);          a frame's records, borrowed
  *     while (output_fill(&out), (b = output_pending(&out)).size > 0) {
- *         output_written(&out, write(fd, b.data, b.size));
+ *         n = write(fd, b.data, b.size);   handle an error here
+ *         output_written(&out, (size_t)n);
  *     }                                    then the next frame */
 #pragma once
 

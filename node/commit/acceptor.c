@@ -49,15 +49,15 @@ static void on_prepare(
         refuse(c, from, prepare->attempt);
         return;
     }
-    if (c->part.cut_id == cut_id) {
+    if (c->local_cut.cut_id == cut_id) {
         if (commit_is_durable(c)) {
             /* The leader has repeated its request, so the first answer may have been lost. */
-            commit_part_send_written(c);
+            commit_local_cut_send_written(c);
         }
         return;
     }
     c->acceptor.promised = commit_term_of(prepare);
-    commit_part_begin(c, now_ms, from, prepare);
+    commit_local_cut_begin(c, now_ms, from, prepare);
 }
 
 static void on_accept(
@@ -89,8 +89,9 @@ static void on_decided(
 
 static void on_cancel(struct commit *c, const struct control_commit *cancel)
 {
-    if (c->part.cut_id == commit_cut_id(cancel->proposer, cancel->generation, cancel->attempt)) {
-        commit_part_cancel(c, SHUFFLE_OUTCOME_ABORTED);
+    if (c->local_cut.cut_id ==
+            commit_cut_id(cancel->proposer, cancel->generation, cancel->attempt)) {
+        commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
     }
 }
 

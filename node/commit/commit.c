@@ -60,7 +60,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                              .epochs = {.is_known = true, .can_lead = true, .can_forget = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = DEADLINE_NEVER;
-    c->part.keepalive_ms = DEADLINE_NEVER;
+    c->local_cut.keepalive_ms = DEADLINE_NEVER;
     c->blocked.next_check_ms = DEADLINE_NEVER;
     c->histories.request_ms = DEADLINE_NEVER;
     actions_init(&c->actions, sizeof(struct commit_action));
@@ -85,13 +85,13 @@ void commit_close(struct commit *c)
 {
     commit_phases_close(&c->lead);
     commit_blocked_close(c);
-    shuffle_waits_clear(&c->part.blocked);
+    shuffle_waits_clear(&c->local_cut.blocked);
     shuffle_waits_clear(&c->waiting);
     shuffle_waits_clear(&c->diagnosis.reported);
     commit_placement_clear(c);
     shuffle_members_close(&c->own);
     shuffle_names_clear(&c->named_sources);
-    shuffle_names_clear(&c->part.named_sources);
+    shuffle_names_clear(&c->local_cut.named_sources);
     shuffle_names_clear(&c->requested_names);
     commit_message_free_value(&c->acceptor.accepted);
     control_memory_close(&c->memory);
@@ -106,7 +106,7 @@ void commit_set_generation(struct commit *c, uint64_t generation)
     c->options.generation = generation;
     commit_self(c)->generation = generation;
     /* The other members may still commit the cut, so its outcome is unknown. */
-    commit_part_cancel(c, SHUFFLE_OUTCOME_UNKNOWN);
+    commit_local_cut_cancel(c, SHUFFLE_OUTCOME_UNKNOWN);
     commit_phases_close(&c->lead);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
@@ -247,14 +247,14 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     }
     commit_disk_tick(c, now_ms);
     update_published_facts(c, now_ms);
-    commit_part_report_disk(c, now_ms);
+    commit_local_cut_report_disk(c, now_ms);
     commit_history_tick(c, now_ms);
     commit_leader_tick(c, now_ms);
     commit_waiting_tick(c, now_ms);
     if (now_ms >= c->startup.request_ms) {
         ask_for_state(c, now_ms);
     }
-    commit_part_keep_alive(c, now_ms);
+    commit_local_cut_keep_alive(c, now_ms);
 }
 
 uint64_t commit_deadline_ms(const struct commit *c)
@@ -264,7 +264,7 @@ uint64_t commit_deadline_ms(const struct commit *c)
     }
     return deadline_earlier(
             deadline_earlier(commit_leader_deadline_ms(c), commit_disk_deadline_ms(c)),
-            c->part.keepalive_ms);
+            c->local_cut.keepalive_ms);
 }
 
 bool commit_delays_shutdown(const struct commit *c)
@@ -293,7 +293,7 @@ void commit_check(const struct commit *c)
 
     assert(c->acceptor.accepted.text == NULL || c->acceptor.accepted.epoch == head + 1);
     assert(commit_compare_terms(c->acceptor.accepted.term, c->acceptor.promised) <= 0);
-    assert(c->part.cut_id == 0 || c->part.epoch == head + 1);
+    assert(c->local_cut.cut_id == 0 || c->local_cut.epoch == head + 1);
     assert(c->cut_epoch <= head);
     assert((c->roster.history != 0) == (c->roster.voters_count > 0));
     assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.term_progress == COMMIT_ELECTED);

@@ -71,8 +71,8 @@ void commit_decided_confirm_placements(struct commit *c)
 void commit_decided_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value)
 {
     uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
-    struct commit_action action = commit_part_end(
-            c, c->part.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
+    struct commit_action action = commit_local_cut_end(
+            c, c->local_cut.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(value->epoch == commit_log_head(&c->log) + 1);
     commit_decided_confirm_placements(c);
@@ -153,7 +153,7 @@ static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
  * tell. */
 static bool is_starting_and_idle(const struct commit *c)
 {
-    return !c->startup.has_joined && c->part.cut_id == 0 &&
+    return !c->startup.has_joined && c->local_cut.cut_id == 0 &&
            (c->startup.may_be_stale || c->placements_count == 0);
 }
 
@@ -173,10 +173,11 @@ static void adopt_while_running(struct commit *c, uint64_t now_ms,
         const struct control_commit *state, uint64_t previous_head)
 {
     enum shuffle_outcome_code outcome =
-            c->part.cut_id == 0 ? SHUFFLE_OUTCOME_UNKNOWN
-                                : commit_log_find(&c->log, c->part.epoch, c->part.cut_id);
-    uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
-    struct commit_action action = commit_part_end(c, outcome);
+            c->local_cut.cut_id == 0
+                    ? SHUFFLE_OUTCOME_UNKNOWN
+                    : commit_log_find(&c->log, c->local_cut.epoch, c->local_cut.cut_id);
+    uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->local_cut.epoch : 0;
+    struct commit_action action = commit_local_cut_end(c, outcome);
 
     commit_decided_replace_placements(c, state);
     if (state->cut_epoch > previous_head && state->cut_epoch != own_cut_epoch &&

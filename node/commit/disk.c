@@ -72,7 +72,7 @@ static void answer_step(struct commit *c, uint64_t to, enum control_step step)
     if (step == CONTROL_PROMISE) {
         commit_message_send_state(c, to, step, 0, "");
     } else if (step == CONTROL_WRITTEN) {
-        commit_part_send_written(c);
+        commit_local_cut_send_written(c);
     } else if (c->acceptor.accepted.text != NULL) {
         commit_message_send(c, to, &accepted);
     }

@@ -104,7 +104,7 @@ static bool is_cut_unshared(
  * still running here or is only accepted, because other nodes may have decided it. */
 static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
 {
-    return is_cut_unshared(c, other, c->cut_epoch) || c->part.cut_id != 0 ||
+    return is_cut_unshared(c, other, c->cut_epoch) || c->local_cut.cut_id != 0 ||
            (c->acceptor.accepted.text != NULL &&
                    value_has_cut(c, bytes_text(c->acceptor.accepted.text)));
 }

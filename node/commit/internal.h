@@ -125,32 +125,32 @@ void commit_disk_answer_when_stored(
 /* Begins to write the state to disk, if it has changed and no write is running. */
 void commit_disk_begin_write(struct commit *c, uint64_t now_ms);
 
-/* --- part.c: this node's part in a cut --- */
+/* --- local_cut.c: this node's part in a cut --- */
 
 /* Begins this node's part in the cut of a PREPARE_CUT. The cut must be for the next epoch, and this
  * node must have promised its term. */
-void commit_part_begin(
+void commit_local_cut_begin(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare);
 
 /* Sends a keepalive if one is due, to tell the leader that this node is still writing its part. */
-void commit_part_keep_alive(struct commit *c, uint64_t now_ms);
+void commit_local_cut_keep_alive(struct commit *c, uint64_t now_ms);
 
 /* Sends WRITTEN to the leader, if this node's part of the running cut is complete. */
-void commit_part_send_written(struct commit *c);
+void commit_local_cut_send_written(struct commit *c);
 
 /* Ends this node's part in the cut, and returns the action that reports the outcome. The caller
  * emits it. */
-struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome);
+struct commit_action commit_local_cut_end(struct commit *c, enum shuffle_outcome_code outcome);
 
 /* Tells the leader when this node's sinks are held up by a failing disk, and when they no longer
  * are. */
-void commit_part_report_disk(struct commit *c, uint64_t now_ms);
+void commit_local_cut_report_disk(struct commit *c, uint64_t now_ms);
 
 /* Ends this node's part in the running cut, if there is one. */
-void commit_part_cancel(struct commit *c, enum shuffle_outcome_code outcome);
+void commit_local_cut_cancel(struct commit *c, enum shuffle_outcome_code outcome);
 
 /* Reports the stages that cannot be cut on this node. The message also serves as a keepalive. */
-void commit_part_send_blocked(struct commit *c, uint64_t to);
+void commit_local_cut_send_blocked(struct commit *c, uint64_t to);
 
 /* --- decided.c: the Paxos learner --- */
 
@@ -269,7 +269,7 @@ enum commit_audience {
 };
 
 /* Lists the participants of the next phase in `c->lead`, and clears their answers. */
-void commit_participants_list(struct commit *c, uint64_t now_ms, enum commit_audience audience);
+void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience);
 
 struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id);
 
@@ -453,7 +453,7 @@ const struct shuffle_name *commit_names_find(
 /* Returns whether the node of the name's source is live and has not restarted since. */
 bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name);
 
-/* Lists in `c->part.named_sources` the entries that this node's sources change in the running cut. */
+/* Lists in `c->local_cut.named_sources` the entries that this node's sources change in the running cut. */
 void commit_names_list_changes(struct commit *c, const struct shuffle_names *present);
 
 /* Collects, at the leader, the changed names that a WRITTEN reports. */

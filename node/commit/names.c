@@ -47,13 +47,13 @@ static void count_source(struct commit *c, struct shuffle_name name)
     if (known == NULL || known->records != name.records || known->position_at != name.position_at ||
             !bytes_equal(known->position, name.position) ||
             !shuffle_name_has_same_source(known, &name)) {
-        shuffle_names_set(&c->part.named_sources, &name);
+        shuffle_names_set(&c->local_cut.named_sources, &name);
     }
 }
 
 void commit_names_list_changes(struct commit *c, const struct shuffle_names *present)
 {
-    shuffle_names_clear(&c->part.named_sources);
+    shuffle_names_clear(&c->local_cut.named_sources);
     for (size_t i = 0; i < present->count; i++) {
         count_source(c, present->items[i]);
     }
@@ -63,7 +63,7 @@ void commit_names_list_changes(struct commit *c, const struct shuffle_names *pre
         if (name.node == c->options.id && name.generation == c->options.generation &&
                 shuffle_names_find(present, name.stage, name.name) == NULL) {
             name.node = 0; /* Its source has failed, so the name is released. */
-            shuffle_names_set(&c->part.named_sources, &name);
+            shuffle_names_set(&c->local_cut.named_sources, &name);
         }
     }
 }

@@ -104,7 +104,7 @@ bool commit_participants_can_skip_stages(const struct commit *c)
 
 /* --- participants --- */
 
-void commit_participants_list(struct commit *c, uint64_t now_ms, enum commit_audience audience)
+void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience)
 {
     struct commit_lead *lead = &c->lead;
 

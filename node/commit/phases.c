@@ -13,7 +13,7 @@ enum {
 static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_phase phase,
         enum commit_audience audience)
 {
-    commit_participants_list(c, now_ms, audience);
+    commit_participants_rebuild(c, now_ms, audience);
     c->lead.phase = phase;
     c->lead.phase_started_ms = now_ms;
     commit_blocked_schedule_check(c, now_ms);
@@ -263,7 +263,7 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
         commit_blocked_on_decided(c, now_ms);
         commit_placement_remove_lost(c, now_ms);
     }
-    commit_participants_list(c, now_ms, COMMIT_WITH_SILENT);
+    commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (c->lead.participants[i].id != c->options.id) {
             commit_message_send(c, c->lead.participants[i].id, &value);
@@ -319,7 +319,7 @@ void commit_phases_retransmit(struct commit *c, uint64_t now_ms)
         (void)commit_blocked_mark_silent(c, now_ms, false);
     }
     c->lead.participants = NULL;
-    commit_participants_list(c, now_ms, COMMIT_WITH_SILENT);
+    commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     for (size_t i = 0; i < count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_find_node(c, before[i].id);
 

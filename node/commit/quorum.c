@@ -31,8 +31,7 @@ size_t commit_quorum_count_votes(const struct commit *c)
         const struct commit_participant *participant =
                 commit_participants_find(&c->lead, voter->id);
 
-        if (participant != NULL && participant->has_answered &&
-                participant->disk == voter->incarnation) {
+        if (participant != NULL && participant->has_answered && participant->disk == voter->disk) {
             votes++;
         }
     }
@@ -88,7 +87,7 @@ bool commit_voter_is_present(const struct commit *c, const struct control_node *
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, voter->id);
 
     return entry != NULL && commit_participants_include(c, entry) &&
-           entry->facts.epochs.disk == voter->incarnation;
+           entry->facts.epochs.disk == voter->disk;
 }
 
 size_t commit_quorum_count_present(const struct commit *c)

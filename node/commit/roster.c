@@ -53,20 +53,20 @@ bool commit_roster_has_voter(const struct commit_roster *roster, uint64_t id, ui
 {
     const struct control_node *voter = commit_roster_find_voter(roster, id);
 
-    return voter != NULL && voter->incarnation == disk;
+    return voter != NULL && voter->disk == disk;
 }
 
 bool commit_roster_has_leaving(const struct commit_roster *roster, uint64_t id, uint64_t generation)
 {
     const struct control_node *node = find_node(roster->leaving, roster->leaving_count, id);
 
-    return node != NULL && node->incarnation == generation;
+    return node != NULL && node->generation == generation;
 }
 
 bool commit_roster_has_same_voters(const struct commit_roster *a, const struct commit_roster *b)
 {
     for (size_t i = 0; i < a->voters_count; i++) {
-        if (!commit_roster_has_voter(b, a->voters[i].id, a->voters[i].incarnation)) {
+        if (!commit_roster_has_voter(b, a->voters[i].id, a->voters[i].disk)) {
             return false;
         }
     }

@@ -289,8 +289,8 @@ struct commit_disk {
     struct commit_answer next_answer;
 };
 
-/* This node's part in the latest cut (part.c). */
-struct commit_part {
+/* This node's part in the latest cut (local_cut.c). */
+struct commit_local_cut {
     /* The id of the cut, or 0 if no cut is running here. */
     uint64_t cut_id;
     /* The epoch that the cut becomes if it is decided. */
@@ -381,7 +381,7 @@ struct commit {
 
     struct commit_acceptor acceptor;
     struct commit_disk disk;
-    struct commit_part part;
+    struct commit_local_cut local_cut;
     struct commit_startup startup;
     struct commit_histories histories;
     /* When this node sent the oldest request that the leader has not answered, or 0. */

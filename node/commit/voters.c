@@ -74,7 +74,8 @@ static struct candidates count_candidates(const struct commit *c)
 static void add_voter(struct commit_roster *next, const struct shuffle_member *facts)
 {
     assert(next->voters_count < CONTROL_VOTERS_MAX);
-    next->voters[next->voters_count++] = (struct control_node){facts->id, facts->epochs.disk};
+    next->voters[next->voters_count++] =
+            (struct control_node){.id = facts->id, .disk = facts->epochs.disk};
 }
 
 /* A single voter is the leader. A longer list keeps the current voters, and is filled up with the
@@ -151,7 +152,7 @@ static bool list_leaving(const struct commit *c, struct commit_roster *next)
 
         if (is_leaving(c, entry)) {
             next->leaving[next->leaving_count++] =
-                    (struct control_node){facts->id, facts->generation};
+                    (struct control_node){.id = facts->id, .generation = facts->generation};
             has_grown |= !commit_roster_has_leaving(&c->roster, facts->id, facts->generation);
         }
     }

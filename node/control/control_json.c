@@ -307,10 +307,10 @@ static const struct list_type {
                 CONTROL_STAGES_MAX, DISTINCT},
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
                 offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX, DISTINCT},
-        [VOTERS] = {sizeof(struct control_node), ID, ID, offsetof(struct control_node, incarnation),
+        [VOTERS] = {sizeof(struct control_node), ID, ID, offsetof(struct control_node, disk),
                 CONTROL_VOTERS_MAX, ASCENDING},
         [LEAVING] = {sizeof(struct control_node), ID, DIGITS,
-                offsetof(struct control_node, incarnation), CONTROL_LEAVING_MAX, ASCENDING},
+                offsetof(struct control_node, generation), CONTROL_LEAVING_MAX, ASCENDING},
         [NAMES] = {sizeof(struct shuffle_name), NONE, NAME, 0, CONTROL_NAMES_MAX, ANY_ORDER},
 };
 

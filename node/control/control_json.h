@@ -213,8 +213,11 @@ struct control_stage_epoch {
 /* A node in a roster (node/commit/roster.h). */
 struct control_node {
     uint64_t id;
-    /* The disk id of a voter, or the generation of a node that is leaving. */
-    uint64_t incarnation;
+    /* A voter has a disk id, and a node that is leaving has a generation. */
+    union {
+        uint64_t disk;
+        uint64_t generation;
+    };
 };
 
 /* A message of the commit protocol. All kinds of message share this struct. Two families of kinds

@@ -329,7 +329,7 @@ void shuffle_streams_begin_checkpoint_cut(
     uint64_t unlisted;
 
     assert(order->cut_id != 0); /* 0 is reserved to mean "no mark" */
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (shuffle_cut_is_current(cut, order->cut_id)) {
         return; /* The leader has repeated its Prepare. */
     }
@@ -373,7 +373,7 @@ void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uin
     const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_barriers_find_peer *listed;
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (!speaks_weft) {
         shuffle_laminar_on_barrier(st, link, peer, barrier);
         return;
@@ -394,7 +394,7 @@ void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_barriers_find_peer *listed = shuffle_barriers_find_peer(st, peer);
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (code == 0 || listed == NULL ||
             cut_id != (listed->speaks_weft ? cut->cut_id : cut->announced)) {
         return;
@@ -520,7 +520,7 @@ void shuffle_streams_apply_checkpoint_outcome(
     bool is_current = shuffle_cut_is_current(cut, outcome->cut_id);
     bool is_new = !is_current && shuffle_cut_find_finished(cut, outcome->cut_id) == NULL;
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     notify_clients(st, &wire, is_new);
     if (is_current) {
         end_cut(st, is_committed);

@@ -149,7 +149,7 @@ static void set_members(struct shuffle_commit *commit, const uint64_t *members, 
 void shuffle_streams_set_cut_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (st->commit->cut.phase == SHUFFLE_PHASE_NONE) {
         set_members(st->commit, members, count);
     }
@@ -196,7 +196,7 @@ void shuffle_streams_begin_commit_cut(
 {
     assert(order->cut_id != 0);
     assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (!order->can_skip_stages) {
         /* The leader or a member runs Weft 0.2, which does not support names. */
         shuffle_named_fail(st);
@@ -365,7 +365,7 @@ static void start_next_epoch(
 void shuffle_streams_apply_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     end_cut(st, outcome);
     if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
         /* This epoch served all nodes, so the interval until the next one starts now. */
@@ -377,7 +377,7 @@ void shuffle_streams_apply_commit_outcome(
 void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_cut_placement *placements, size_t count)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     start_next_epoch(st, placements, count);
 }
 

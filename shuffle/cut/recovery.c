@@ -106,7 +106,7 @@ void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms
         struct bytes stage, const struct shuffle_sink_id *sink)
 {
     if (sink->node == st->options.id && shuffle_placements_has_sink(st, stage, sink)) {
-        shuffle_streams_begin(st, now_ms);
+        shuffle_streams_enter(st, now_ms);
         shuffle_sink_evict(st, shuffle_stage_find(st, stage)->sink,
                 "was detached, because another node could not reach it");
     }
@@ -234,7 +234,7 @@ void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_m
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
             s != NULL; s = next_source) {
         next_source = shuffle_source_with_mode(s->next, &shuffle_exactly_once);
@@ -284,7 +284,7 @@ void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t no
 {
     struct shuffle_stored_placement **at = &st->placements;
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     while (*at != NULL) {
         struct shuffle_stored_placement *placement = *at;
 

@@ -169,7 +169,7 @@ static void check_placement(
     if (s->count == s->max || is_checked(s, stage, sinks)) {
         return;
     }
-    present = shuffle_open_send_present_sinks(s->st, stage, s->excluded);
+    present = shuffle_open_send_list_sinks(s->st, stage, s->excluded);
     if (!bytes_equal(present.packed, sinks->packed)) {
         s->stages[s->count++] = stage;
         if (has_unplaced_sink(s->st, sinks, &present)) {

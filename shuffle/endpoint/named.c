@@ -179,7 +179,7 @@ void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms
 {
     struct shuffle_source *next;
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         const struct shuffle_name own = name_of(st, s);
 

@@ -133,7 +133,7 @@ static void put_own_sink(const struct shuffle_streams *st, struct bytes name, st
     }
 }
 
-struct shuffle_wire_sinks shuffle_open_send_present_sinks(const struct shuffle_streams *st,
+struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_streams *st,
         struct bytes stage, const struct shuffle_excluded *excluded)
 {
     struct writer w = writer_of(st->scratch, (size_t)SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES);
@@ -211,8 +211,9 @@ static void find_own_latest(const struct shuffle_stage *stage,
     }
 }
 
-void shuffle_open_send_latest(const struct shuffle_streams *st, const struct shuffle_stage *stage,
-        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
+void shuffle_open_send_find_latest_placement(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, const struct shuffle_wire_sinks *present,
+        struct shuffle_wire_sinks *sinks)
 {
     struct bytes name = bytes_text(stage->name);
 
@@ -300,7 +301,7 @@ void shuffle_open_send_withdraw(
     source->opening.retry_ms = next_retry_ms(st);
 }
 
-void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_open_send_arm_deadline(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     out->connect_deadline_ms = st->now_ms + 3 * st->options.connect_timeout_ms;
     shuffle_streams_arm(st, out->connect_deadline_ms);
@@ -384,7 +385,7 @@ static void open_streams(struct shuffle_streams *st, struct shuffle_source *sour
             continue;
         }
         source->opening.unanswered++;
-        shuffle_open_send_deadline(st, out);
+        shuffle_open_send_arm_deadline(st, out);
         shuffle_outstream_open(st, out);
     }
 }
@@ -433,7 +434,7 @@ static void choose_placement(struct shuffle_streams *st, struct shuffle_source *
 {
     struct shuffle_wire_sinks sinks = {0};
 
-    shuffle_open_send_latest(st, source->stage, live, &sinks);
+    shuffle_open_send_find_latest_placement(st, source->stage, live, &sinks);
     open_first_streams(st, source, sinks.packed.size > 0 ? &sinks : live);
 }
 
@@ -481,7 +482,7 @@ static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source
 {
     const struct shuffle_excluded none = {0};
     struct shuffle_wire_sinks ignored =
-            shuffle_open_send_present_sinks(st, bytes_text(source->stage->name), &none);
+            shuffle_open_send_list_sinks(st, bytes_text(source->stage->name), &none);
     char nodes[SHUFFLE_MESSAGE_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
@@ -516,7 +517,7 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     }
     placed = shuffle_placements_in_force(st, stage);
     source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
-    live = placed != NULL ? *placed : shuffle_open_send_present_sinks(st, stage, &none);
+    live = placed != NULL ? *placed : shuffle_open_send_list_sinks(st, stage, &none);
     if (shuffle_wire_sinks_count(&live) < source->want) {
         if (placed == NULL || !notify_mixed_sinks(st, source)) {
             notify_missing_sinks(st, source, &live);
@@ -550,7 +551,7 @@ void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *
     shuffle_open_send_try(st, source);
 }
 
-void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source *source,
+void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks)
 {
     const struct shuffle_excluded none = {0};
@@ -561,7 +562,7 @@ void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source 
     }
     source->opening.asked_ms = 0;
     if (sinks == NULL) {
-        live = shuffle_open_send_present_sinks(st, bytes_text(source->stage->name), &none);
+        live = shuffle_open_send_list_sinks(st, bytes_text(source->stage->name), &none);
         if (shuffle_wire_sinks_count(&live) >= source->want) {
             choose_placement(st, source, &live);
         }
@@ -650,7 +651,7 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
     }
 }
 
-bool shuffle_open_send_answered(struct shuffle_streams *st, struct shuffle_outstream *out,
+bool shuffle_open_send_on_answer(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened)
 {
     if (opened->code != SHUFFLE_OPENED_OK) {
@@ -700,7 +701,7 @@ void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *s
 
 /* ---- connections ---- */
 
-void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_open_send_on_link_up(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->source->opening.connecting == out->sink.node) {
         out->source->opening.connecting = 0;
@@ -713,7 +714,7 @@ void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstr
 
 /* The client is told about the pending connection only if it takes longer than
  * SHUFFLE_CONNECTING_MS. */
-void shuffle_open_send_connecting(
+void shuffle_open_send_on_connecting(
         struct shuffle_streams *st, struct shuffle_outstream *out, const char *to)
 {
     struct shuffle_source *source = out->source;

@@ -36,7 +36,7 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
 
 /* Gives the source the node's answer to PLACE. If `sinks` is NULL, the source chooses a placement
  * itself. */
-void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source *source,
+void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks);
 
 /* Sends the client the reason why the source waits. An unchanged reason is repeated only every
@@ -46,14 +46,15 @@ void shuffle_open_send_notify(
 
 /* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
  * to SHUFFLE_SINKS_MAX. The result points into the scratch buffer. */
-struct shuffle_wire_sinks shuffle_open_send_present_sinks(const struct shuffle_streams *st,
+struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_streams *st,
         struct bytes stage, const struct shuffle_excluded *excluded);
 
 /* Replaces `sinks` with the newest placement that an established source of the stage uses, if that
  * is newer. Unless `present` is NULL, placements with a sink that is not in `present` are
  * ignored. */
-void shuffle_open_send_latest(const struct shuffle_streams *st, const struct shuffle_stage *stage,
-        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks);
+void shuffle_open_send_find_latest_placement(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, const struct shuffle_wire_sinks *present,
+        struct shuffle_wire_sinks *sinks);
 
 /* Gives the source a placement. Streams to sinks that remain continue, streams to sinks that were
  * dropped end with MARK DRAIN, and streams to new sinks are opened. */
@@ -62,7 +63,7 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
 
 /* Handles OPENED for a stream that has never been open. Returns false if the answer violates the
  * protocol. */
-bool shuffle_open_send_answered(struct shuffle_streams *st, struct shuffle_outstream *out,
+bool shuffle_open_send_on_answer(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened);
 
 /* Sends FAIL 1 to all sinks, and schedules the next attempt. The formatted text is the reason,
@@ -74,7 +75,7 @@ void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_sourc
 void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Sets the time by which the stream's node must be connected. */
-void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_open_send_arm_deadline(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Frees the streams and the placement. Sends nothing. */
 void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *source);
@@ -84,10 +85,10 @@ void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *
 void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage);
 
 /* Called when a link to the stream's node has come up. */
-void shuffle_open_send_link_up(struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_open_send_on_link_up(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Called when the node starts to connect to the stream's node. `to` is its name and address. */
-void shuffle_open_send_connecting(
+void shuffle_open_send_on_connecting(
         struct shuffle_streams *st, struct shuffle_outstream *out, const char *to);
 
 /* Lets the next reason for waiting be sent to the client without delay. */

@@ -131,7 +131,7 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
     if (sink->streams != NULL || sink->placement.is_removed) {
         return false;
     }
-    shuffle_open_send_latest(st, sink->stage, NULL, &latest);
+    shuffle_open_send_find_latest_placement(st, sink->stage, NULL, &latest);
     if (latest.packed.size == 0) {
         sink->placement.adopted_epoch = 0; /* no source uses that placement any more */
         return false;

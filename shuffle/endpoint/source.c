@@ -322,7 +322,7 @@ void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstre
                 (unsigned long long)out->sink.node);
         return;
     }
-    shuffle_open_send_deadline(st, out);
+    shuffle_open_send_arm_deadline(st, out);
     shuffle_outstream_open(st, out);
 }
 
@@ -530,7 +530,7 @@ bool shuffle_source_opened(struct shuffle_streams *st, struct shuffle_outstream 
         reopened(st, out, opened);
         return true;
     }
-    return shuffle_open_send_answered(st, out, opened);
+    return shuffle_open_send_on_answer(st, out, opened);
 }
 
 bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream *out,

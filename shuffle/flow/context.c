@@ -5,7 +5,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
 
-void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms)
+void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms)
 {
     st->now_ms = now_ms;
     shuffle_programs_make_all_due(st);

@@ -118,7 +118,7 @@ struct shuffle_streams {
 
 /* Starts a call from the node that may affect any source or sink: sets the clock, and makes all
  * programs due. */
-void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms);
+void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms);
 
 /* Requests another turn, in which all programs are due, before the node waits for input. */
 void shuffle_streams_request_turn(struct shuffle_streams *st);

@@ -296,7 +296,7 @@ static void drain_clients(struct shuffle_streams *st, bool is_grace_over)
 
 void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (st->drain_at_ms != 0) {
         return;
     }
@@ -310,7 +310,7 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
 
 void shuffle_streams_set_fenced(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     st->is_fenced = is_fenced;
     shuffle_streams_request_turn(st);
 }
@@ -319,7 +319,7 @@ void shuffle_streams_on_declared_dead(struct shuffle_streams *st, uint64_t now_m
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     st->is_fenced = false;
     (void)snprintf(
             reason, sizeof(reason), "node %llu %s", (unsigned long long)st->options.id, fate);

@@ -126,7 +126,7 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
     char text[SHUFFLE_MESSAGE_BYTES];
     const char *why = refusal_reason(st, attach, text);
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     assert(client != 0 && shuffle_source_find(st, client) == NULL &&
             shuffle_sink_find(st, client) == NULL);
     if (why != NULL) {
@@ -241,7 +241,7 @@ void shuffle_streams_on_client_closed(struct shuffle_streams *st, uint64_t now_m
     struct shuffle_sink *sink = shuffle_sink_find(st, client);
     const struct shuffle_program *program = shuffle_program_find(st, client);
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (program != NULL && program->worker != NULL) {
         shuffle_worker_gone(st, program->worker);
     }

@@ -45,14 +45,14 @@ void shuffle_streams_update_member(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_member *member)
 {
     assert(member->id != st->options.id);
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     shuffle_members_set(&st->members, member);
     st->must_recheck = true;
 }
 
 void shuffle_streams_remove_member(struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     shuffle_members_remove(&st->members, id);
     st->must_recheck = true;
 }
@@ -72,10 +72,10 @@ void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t no
 {
     const struct shuffle_stage *known = shuffle_stage_find(st, stage);
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = known == NULL ? NULL : known->sources; s != NULL;
             s = s->next_of_stage) {
-        shuffle_open_send_placed(st, s, sinks);
+        shuffle_open_send_on_placed(st, s, sinks);
     }
 }
 
@@ -85,7 +85,7 @@ static void streams_up(struct shuffle_streams *st, uint64_t peer)
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->sink.node == peer) {
-                shuffle_open_send_link_up(st, s->streams[i]);
+                shuffle_open_send_on_link_up(st, s->streams[i]);
             }
         }
     }
@@ -120,7 +120,7 @@ void shuffle_streams_on_link_up(
     struct shuffle_member_entry *entry;
 
     assert(link != 0 && link < SHUFFLE_LINK_SELF_BACK);
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (outgoing) {
         entry = shuffle_members_entry(&st->members, peer);
         if (entry->link != 0 && entry->link != link) {
@@ -140,7 +140,7 @@ void shuffle_streams_on_link_down(struct shuffle_streams *st, uint64_t now_ms, u
     struct shuffle_member_entry *entry = shuffle_members_link_down(&st->members, link);
     struct shuffle_instream *in = NULL;
 
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     if (entry == NULL) {
         shuffle_open_accept_cancel(st, link, 0);
         shuffle_laminar_on_link_down(st, link);
@@ -170,12 +170,12 @@ static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint6
 void shuffle_streams_on_connecting(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         struct shuffle_outstream *out = stream_to(s, peer);
 
         if (out != NULL) {
-            shuffle_open_send_connecting(st, out, to);
+            shuffle_open_send_on_connecting(st, out, to);
         }
     }
 }
@@ -183,7 +183,7 @@ void shuffle_streams_on_connecting(
 void shuffle_streams_on_unreachable(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text)
 {
-    shuffle_streams_begin(st, now_ms);
+    shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         struct shuffle_outstream *out = stream_to(s, peer);
 

@@ -80,7 +80,7 @@ static bool can_spare(struct world *w, const struct commit_roster *roster, uint6
     for (size_t i = 0; i < roster->voters_count; i++) {
         const struct control_node *voter = &roster->voters[i];
 
-        if (voter->id != node && a->nodes[voter->id].disk == voter->incarnation) {
+        if (voter->id != node && a->nodes[voter->id].disk == voter->disk) {
             intact++;
         }
     }

@@ -1087,9 +1087,9 @@ FIXTURE_TEST(state_carries_its_roster_and_disk_id)
     assert_int_equal(r.roster_epoch, 6);
     assert_int_equal(r.voters_count, 2);
     assert_int_equal(r.voters[1].id, 3);
-    assert_int_equal(r.voters[1].incarnation, 77);
+    assert_int_equal(r.voters[1].disk, 77);
     assert_int_equal(r.leaving_count, 1);
-    assert_int_equal(r.leaving[0].incarnation, 12);
+    assert_int_equal(r.leaving[0].generation, 12);
     assert_int_equal(r.disk, 5843);
 }
 

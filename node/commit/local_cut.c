@@ -10,23 +10,23 @@ enum {
 };
 
 /* The `cut_id` of the returned action is 0 if no cut was running. */
-struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
+struct commit_action commit_local_cut_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
     struct commit_action action = {
-            .type = c->part.cut_id != 0 ? COMMIT_OUTCOME : COMMIT_INSTALL_PLACEMENTS,
-            .cut_id = c->part.cut_id,
-            .epoch = c->part.epoch,
+            .type = c->local_cut.cut_id != 0 ? COMMIT_OUTCOME : COMMIT_INSTALL_PLACEMENTS,
+            .cut_id = c->local_cut.cut_id,
+            .epoch = c->local_cut.epoch,
             .outcome = outcome};
 
-    c->part.cut_id = 0;
-    c->part.keepalive_ms = DEADLINE_NEVER;
+    c->local_cut.cut_id = 0;
+    c->local_cut.keepalive_ms = DEADLINE_NEVER;
     return action;
 }
 
-void commit_part_cancel(struct commit *c, enum shuffle_outcome_code outcome)
+void commit_local_cut_cancel(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    if (c->part.cut_id != 0) {
-        commit_message_emit_action(c, commit_part_end(c, outcome));
+    if (c->local_cut.cut_id != 0) {
+        commit_message_emit_action(c, commit_local_cut_end(c, outcome));
     }
 }
 
@@ -44,42 +44,43 @@ static bool has_sinks(const struct commit *c, const struct control_commit *prepa
     return false;
 }
 
-void commit_part_begin(
+void commit_local_cut_begin(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare)
 {
     assert(prepare->epoch == commit_log_head(&c->log) + 1);
     assert(commit_compare_terms(commit_term_of(prepare), c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
-    commit_part_cancel(c, SHUFFLE_OUTCOME_ABORTED);
-    c->part.cut_id = commit_cut_id(prepare->proposer, prepare->generation, prepare->attempt);
-    c->part.is_written = false;
-    c->part.epoch = prepare->epoch;
-    c->part.attempt = prepare->attempt;
-    c->part.leader = from;
-    c->part.has_sinks = has_sinks(c, prepare);
-    c->part.can_skip_stages = prepare->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
-    c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
+    commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
+    c->local_cut.cut_id = commit_cut_id(prepare->proposer, prepare->generation, prepare->attempt);
+    c->local_cut.is_written = false;
+    c->local_cut.epoch = prepare->epoch;
+    c->local_cut.attempt = prepare->attempt;
+    c->local_cut.leader = from;
+    c->local_cut.has_sinks = has_sinks(c, prepare);
+    c->local_cut.can_skip_stages = prepare->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
+    c->local_cut.keepalive_ms =
+            c->local_cut.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
     commit_message_emit_action(c, (struct commit_action){.type = COMMIT_CUT, .message = prepare});
 }
 
-void commit_part_send_written(struct commit *c)
+void commit_local_cut_send_written(struct commit *c)
 {
     const struct control_commit written = {.step = CONTROL_WRITTEN,
             .round = c->acceptor.promised.round,
             .term_leader = c->acceptor.promised.leader,
-            .epoch = c->part.epoch,
-            .attempt = c->part.attempt,
-            .stream_checksum = c->part.stream_checksum,
-            .names = c->part.named_sources.items,
-            .names_count = c->part.named_sources.count};
+            .epoch = c->local_cut.epoch,
+            .attempt = c->local_cut.attempt,
+            .stream_checksum = c->local_cut.stream_checksum,
+            .names = c->local_cut.named_sources.items,
+            .names_count = c->local_cut.named_sources.count};
 
-    if (c->part.cut_id != 0 && c->part.is_written) {
-        c->part.keepalive_ms = DEADLINE_NEVER;
-        commit_message_send(c, c->part.leader, &written);
+    if (c->local_cut.cut_id != 0 && c->local_cut.is_written) {
+        c->local_cut.keepalive_ms = DEADLINE_NEVER;
+        commit_message_send(c, c->local_cut.leader, &written);
     }
 }
 
-void commit_part_send_blocked(struct commit *c, uint64_t to)
+void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
 {
     const struct shuffle_member *self = commit_self(c);
     struct shuffle_waits waits = {.items = NULL};
@@ -87,9 +88,9 @@ void commit_part_send_blocked(struct commit *c, uint64_t to)
             .round = c->acceptor.promised.round,
             .term_leader = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
-            .attempt = c->part.cut_id == 0 ? 0 : c->part.attempt};
+            .attempt = c->local_cut.cut_id == 0 ? 0 : c->local_cut.attempt};
 
-    shuffle_waits_set(&waits, c->part.blocked.items, c->part.blocked.count);
+    shuffle_waits_set(&waits, c->local_cut.blocked.items, c->local_cut.blocked.count);
     for (size_t i = 0; c->disk.is_failing && i < self->sinks_count; i++) {
         commit_waiting_add(&waits, self->sinks[i].stage,
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
@@ -107,16 +108,16 @@ void commit_part_send_blocked(struct commit *c, uint64_t to)
 void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
         uint64_t stream_checksum, const struct shuffle_names *names)
 {
-    if (cut_id == 0 || cut_id != c->part.cut_id) {
+    if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
         return;
     }
-    c->part.is_written = true;
-    c->part.stream_checksum = stream_checksum;
+    c->local_cut.is_written = true;
+    c->local_cut.stream_checksum = stream_checksum;
     commit_names_list_changes(c, names);
-    if (c->part.has_sinks && !commit_is_durable(c)) {
-        commit_disk_answer_when_stored(c, now_ms, c->part.leader, CONTROL_WRITTEN);
+    if (c->local_cut.has_sinks && !commit_is_durable(c)) {
+        commit_disk_answer_when_stored(c, now_ms, c->local_cut.leader, CONTROL_WRITTEN);
     } else {
-        commit_part_send_written(c);
+        commit_local_cut_send_written(c);
     }
     commit_tick(c, now_ms);
 }
@@ -124,14 +125,14 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
 void commit_on_cut_failed(
         struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct shuffle_waits *blocked)
 {
-    if (cut_id == 0 || cut_id != c->part.cut_id) {
+    if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
         return;
     }
-    c->part.keepalive_ms = DEADLINE_NEVER;
-    if (c->part.can_skip_stages) {
+    c->local_cut.keepalive_ms = DEADLINE_NEVER;
+    if (c->local_cut.can_skip_stages) {
         commit_report_blocked(c, now_ms, blocked);
     } else {
-        commit_message_send_state(c, c->part.leader, CONTROL_REFUSE, c->part.attempt,
+        commit_message_send_state(c, c->local_cut.leader, CONTROL_REFUSE, c->local_cut.attempt,
                 "a stage is not ready to commit");
         commit_tick(c, now_ms);
     }
@@ -139,39 +140,40 @@ void commit_on_cut_failed(
 
 void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
 {
-    uint64_t leader = c->part.cut_id != 0 ? c->part.leader : commit_participants_find_leader(c);
+    uint64_t leader =
+            c->local_cut.cut_id != 0 ? c->local_cut.leader : commit_participants_find_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
-    shuffle_waits_set(&c->part.blocked, blocked->items, blocked->count);
+    shuffle_waits_set(&c->local_cut.blocked, blocked->items, blocked->count);
     if (entry != NULL && compat_knows_blocked(&entry->facts)) {
-        commit_part_send_blocked(c, leader);
+        commit_local_cut_send_blocked(c, leader);
     }
     commit_tick(c, now_ms);
 }
 
 /* A node with sinks cannot send WRITTEN while its disk fails, so the leader has to skip their
  * stages. */
-void commit_part_report_disk(struct commit *c, uint64_t now_ms)
+void commit_local_cut_report_disk(struct commit *c, uint64_t now_ms)
 {
     bool is_blocked = c->disk.is_failing && commit_self(c)->sinks_count > 0;
     /* A failure is reported periodically for as long as it lasts, and a recovery only once. */
-    bool must_report_failure = is_blocked && now_ms >= c->part.disk_report_ms;
-    bool must_report_recovery = !is_blocked && c->part.disk_report_ms != 0;
+    bool must_report_failure = is_blocked && now_ms >= c->local_cut.disk_report_ms;
+    bool must_report_recovery = !is_blocked && c->local_cut.disk_report_ms != 0;
     uint64_t leader = commit_participants_find_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
     if (must_report_failure || must_report_recovery) {
-        c->part.disk_report_ms = is_blocked ? now_ms + DISK_REPORT_INTERVAL_MS : 0;
+        c->local_cut.disk_report_ms = is_blocked ? now_ms + DISK_REPORT_INTERVAL_MS : 0;
         if (entry != NULL && compat_knows_blocked(&entry->facts)) {
-            commit_part_send_blocked(c, leader);
+            commit_local_cut_send_blocked(c, leader);
         }
     }
 }
 
-void commit_part_keep_alive(struct commit *c, uint64_t now_ms)
+void commit_local_cut_keep_alive(struct commit *c, uint64_t now_ms)
 {
-    if (now_ms >= c->part.keepalive_ms) {
-        c->part.keepalive_ms = now_ms + COMMIT_KEEPALIVE_MS;
-        commit_part_send_blocked(c, c->part.leader);
+    if (now_ms >= c->local_cut.keepalive_ms) {
+        c->local_cut.keepalive_ms = now_ms + COMMIT_KEEPALIVE_MS;
+        commit_local_cut_send_blocked(c, c->local_cut.leader);
     }
 }
