@@ -648,12 +648,13 @@ static int perform_step(struct batch_sink *s)
     case LIFECYCLE_PROBE:
     case LIFECYCLE_CHECK_CUT:
     case LIFECYCLE_BEGIN_RUN:
+    case LIFECYCLE_CHECK_PARTITION:
     case LIFECYCLE_ENDED:
     case LIFECYCLE_UNSETTLED:
     case LIFECYCLE_TIMED_OUT:
         break;
     }
-    /* ask_node performs the first four of these steps, and batches have no deadlines. */
+    /* ask_node and the attached sink perform these steps, and batches have no deadlines. */
     abort();
 }
 

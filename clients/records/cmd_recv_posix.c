@@ -213,7 +213,8 @@ static int run_lifecycle(struct driver *d)
         case LIFECYCLE_PROBE:
         case LIFECYCLE_CHECK_CUT:
         case LIFECYCLE_BEGIN_RUN:
-            abort(); /* ask_node performs these steps. */
+        case LIFECYCLE_CHECK_PARTITION:
+            abort(); /* ask_node and attach perform these steps. */
         }
     }
     return code;

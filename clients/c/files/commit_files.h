@@ -69,6 +69,12 @@ enum commit_step_kind {
     COMMIT_ECHO, /* return the MARK to the node */
 };
 
+/* Partition `index` of `count`, counting from 0. `count` is 0 for a sink without a partition. */
+struct commit_partition {
+    uint32_t index;
+    uint32_t count;
+};
+
 /* An unfinished file, as its name describes it. */
 struct commit_file {
     char stage[SHUFFLE_STAGE_MAX + 1];

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <string.h>
 
 /* `recv` has run markers even with --follow, because it moves the markers of earlier releases. */
 struct lifecycle_options lifecycle_recv_options(void)
@@ -68,6 +69,14 @@ void lifecycle_node_absent(struct lifecycle *l, uint64_t now_ms, const char *rea
     wait_for(l, now_ms, LIFECYCLE_WAIT_NODE);
 }
 
+/* A permanent refusal is recognized by its advice. The word "partition" alone would also match the
+ * name of a stage or the path of a socket. */
+static bool is_permanent(const char *reason)
+{
+    return strstr(reason, "weft forget stage") != NULL ||
+           strstr(reason, "without --partition") != NULL;
+}
+
 /* The node may accept the sink later, when it has restarted or another program has exited. */
 void lifecycle_refused(struct lifecycle *l, uint64_t now_ms, const char *reason)
 {
@@ -76,7 +85,7 @@ void lifecycle_refused(struct lifecycle *l, uint64_t now_ms, const char *reason)
         l->refusal_deadline_ms = now_ms + LIFECYCLE_REFUSED_MS;
     }
     (void)error_set(&l->message, 0, "%s", reason);
-    if (now_ms >= l->refusal_deadline_ms) {
+    if (now_ms >= l->refusal_deadline_ms || is_permanent(reason)) {
         l->step = LIFECYCLE_FAILED;
     } else {
         wait_for(l, now_ms, LIFECYCLE_WAIT_NODE);
@@ -185,7 +194,12 @@ void lifecycle_node_answered(struct lifecycle *l, const struct outcome_node *nod
     l->node = *node;
     commit_files_init(l->settle.own_files, l->settle.stage, node->id, random);
     settle_request_pass(&l->settle);
-    if (node->has_decided) {
+    if (l->options.partition.count != 0 && !node->has_partitions) {
+        (void)error_set(&l->message, 0,
+                "node %" PRIu64 " does not support partitions; upgrade it to this version of Weft",
+                node->id);
+        l->step = LIFECYCLE_FAILED;
+    } else if (node->has_decided) {
         l->step = LIFECYCLE_READ_DIRECTORY;
     } else {
         accept_history(l); /* There is no epoch to compare with. */
@@ -219,6 +233,49 @@ void lifecycle_outcome_answered(struct lifecycle *l, uint64_t now_ms, enum outco
         check_cut(l, now_ms, outcome);
     } else {
         wait_for_history(l, now_ms); /* The next LIFECYCLE_ASK_NODE shows the probe's effect. */
+    }
+}
+
+/* --- the partition check --- */
+
+void lifecycle_granted(struct lifecycle *l, uint64_t epoch)
+{
+    assert(l->step == LIFECYCLE_ATTACH && l->options.partition.count != 0);
+    l->partition_epoch = epoch;
+    settle_request_pass(&l->settle);
+    l->step = LIFECYCLE_CHECK_PARTITION;
+}
+
+static void reject_directory(struct lifecycle *l, uint64_t latest)
+{
+    struct commit_partition partition = l->options.partition;
+    int stage_size = (int)l->settle.stage.size;
+    const char *stage = (const char *)l->settle.stage.data;
+
+    (void)error_set(&l->message, 0,
+            "%.150s is at epoch %" PRIu64 ", but partition %" PRIu32 "/%" PRIu32
+            " last received records in epoch %" PRIu64
+            "; use the directory that received them, or accept its loss with: weft forget "
+            "partition %.*s %" PRIu32,
+            l->settle.path, latest, partition.index, partition.count, l->partition_epoch,
+            stage_size, stage, partition.index);
+    l->step = LIFECYCLE_FAILED;
+}
+
+/* Rule: a sink keeps its partition only if its directory has the partition's last epoch. The node
+ * knows the outcomes of all earlier files by now, but may have been too slow to report one. */
+void lifecycle_partition_checked(struct lifecycle *l, uint64_t now_ms, uint64_t latest)
+{
+    assert(l->step == LIFECYCLE_CHECK_PARTITION && l->settle.step == SETTLE_IDLE);
+    if (latest >= l->partition_epoch) {
+        l->has_held_partition = true;
+        l->step = LIFECYCLE_ATTACH;
+    } else if (l->settle.due_ms != UINT64_MAX) {
+        (void)error_set(&l->message, 0,
+                "waiting for the node to report the outcome of epoch %" PRIu64, l->partition_epoch);
+        wait_for_history(l, now_ms);
+    } else {
+        reject_directory(l, latest);
     }
 }
 

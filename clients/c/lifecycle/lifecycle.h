@@ -26,7 +26,15 @@
  * send that epoch or decide it. A cluster that decides new epochs below the directory's has lost
  * its history, whereas one without a majority decides none, and the sink keeps waiting. A probe
  * may also be answered with the state of another lagging node, so a rejection takes
- * LIFECYCLE_PROBES answered probes, with pauses in which the nodes exchange what they know. */
+ * LIFECYCLE_PROBES answered probes, with pauses in which the nodes exchange what they know.
+ *
+ * The partition check. When the cluster grants a partition to an attached sink, it reports the last
+ * epoch that committed records to that partition. A directory that lacks this epoch is new or is an
+ * outdated copy, and the sink must disconnect before it returns any mark:
+ *
+ *     ATTACH ── granted ──► CHECK_PARTITION ──► ATTACH    the directory has the epoch
+ *                                           ──► WAIT      an unsettled file may have the epoch
+ *                                           ──► FAILED    otherwise */
 #pragma once
 
 #include "clients/c/lifecycle/settle.h"
@@ -52,8 +60,13 @@ enum lifecycle_step {
     /* Perform a pass of `settle`, and call lifecycle_settled. */
     LIFECYCLE_SETTLE,
     /* Attach the sink and write its records, with further passes whenever they are due. Then call
-     * lifecycle_input_ended, lifecycle_detached, lifecycle_node_absent or lifecycle_refused. */
+     * lifecycle_input_ended, lifecycle_detached, lifecycle_node_absent or lifecycle_refused.
+     * A sink with a partition calls lifecycle_granted when it receives the frame WORKER. */
     LIFECYCLE_ATTACH,
+    /* While the sink stays attached and handles no frames, perform a pass of `settle`, read the
+     * directory's marker, and call lifecycle_partition_checked. Disconnect the sink unless the next
+     * step is LIFECYCLE_ATTACH, which continues on the same connection. */
+    LIFECYCLE_CHECK_PARTITION,
     /* Wait until `wake_ms` for the reason in `wait` and `message`, and call lifecycle_woken. */
     LIFECYCLE_WAIT,
     /* Wait until `wake_ms`, perform a pass of `settle`, and call lifecycle_settled. */
@@ -67,7 +80,7 @@ enum lifecycle_step {
     LIFECYCLE_UNSETTLED,
     /* The deadline has passed during the history check. `message` says what was awaited. */
     LIFECYCLE_TIMED_OUT,
-    /* The cluster is rejected, or the node keeps refusing the sink. `message` says why. */
+    /* The cluster or the directory is rejected, or the node refuses the sink. `message` says why. */
     LIFECYCLE_FAILED,
 };
 
@@ -101,6 +114,8 @@ struct lifecycle_options {
     uint64_t pause_ms;
     /* How long the last files may take after the end of the input; UINT64_MAX for no limit. */
     uint64_t settle_last_ms;
+    /* The partition that the sink claims, if any. The driver sets it. */
+    struct commit_partition partition;
 };
 
 /* The options of `weft recv --commit-to`. */
@@ -134,6 +149,10 @@ struct lifecycle {
     struct outcome_node node; /* The latest answer to LIFECYCLE_ASK_NODE. */
     struct lifecycle_probes probes;
     enum lifecycle_run run;
+    /* The last epoch that committed records to the partition, according to the latest grant. */
+    uint64_t partition_epoch;
+    /* The sink has passed the partition check at least once. */
+    bool has_held_partition;
     /* The time at which continued refusals become an error, or UINT64_MAX if there are none. */
     uint64_t refusal_deadline_ms;
     /* The time after which no further LIFECYCLE_SETTLE_LAST begins. */
@@ -151,7 +170,8 @@ void lifecycle_node_answered(struct lifecycle *l, const struct outcome_node *nod
 /* No node is listening. The sink waits for one without a limit. */
 void lifecycle_node_absent(struct lifecycle *l, uint64_t now_ms, const char *reason);
 
-/* The node did not answer, did not accept the sink, or has dropped it. */
+/* The node did not answer, did not accept the sink, or has dropped it. A refusal that concerns
+ * the stage's partitions is permanent, and fails the sink at once. */
 void lifecycle_refused(struct lifecycle *l, uint64_t now_ms, const char *reason);
 
 /* The attached sink has received an event, so earlier refusals no longer count. */
@@ -161,6 +181,12 @@ void lifecycle_accepted(struct lifecycle *l);
  * of a committed file. */
 void lifecycle_directory_read(
         struct lifecycle *l, uint64_t now_ms, const struct commit_file *marker, uint64_t highest);
+
+/* The cluster has granted the sink's partition, to which `epoch` was the last to commit records. */
+void lifecycle_granted(struct lifecycle *l, uint64_t epoch);
+
+/* `latest` is the highest epoch of the directory's marker and of its committed files. */
+void lifecycle_partition_checked(struct lifecycle *l, uint64_t now_ms, uint64_t latest);
 
 void lifecycle_outcome_answered(struct lifecycle *l, uint64_t now_ms, enum outcome outcome);
 void lifecycle_run_begun(struct lifecycle *l, uint64_t now_ms, enum lifecycle_run run);

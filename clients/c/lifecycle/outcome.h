@@ -25,6 +25,8 @@ struct outcome_node {
     uint64_t decided;
     /* The node lets several programs share a committing sink. */
     bool can_share;
+    /* The node accepts sinks that claim a partition. */
+    bool has_partitions;
 };
 
 /* Reads the answer to a request about `epoch`. Malformed JSON yields OUTCOME_PENDING. */

@@ -402,6 +402,7 @@ static bool perform_step(struct world *w, struct world_recv *r)
     case LIFECYCLE_UNSETTLED:
         end(w, r, "a file is still unfinished");
         break;
+    case LIFECYCLE_CHECK_PARTITION:
     case LIFECYCLE_TIMED_OUT:
     case LIFECYCLE_FAILED:
         end(w, r, l->message.text);

@@ -29,6 +29,7 @@ struct replay {
     struct commit_file marker;
     struct unfinished files[FILES_MAX];
     size_t files_count;
+    bool is_granted; /* The attached sink has been granted its partition. */
 };
 
 /* --- reading a script --- */
@@ -93,6 +94,9 @@ static void read_given(struct replay *r)
 
     if (starts_with(given, "processed ")) {
         r->life.settle.readable = number_at(given, 1);
+    } else if (starts_with(given, "partition ")) {
+        r->life.options.partition = (struct commit_partition){
+                (uint32_t)number_at(given, 1), (uint32_t)number_at(given, 2)};
     } else if (starts_with(given, "timeout ")) {
         r->life.deadline_ms = START_MS + number_at(given, 1);
     } else if (starts_with(given, "marker ")) {
@@ -112,10 +116,11 @@ static void read_given(struct replay *r)
 
 static void begin_script(struct replay *r)
 {
-    struct lifecycle_options options =
-            starts_with(r->line, "script recv ")
-                    ? lifecycle_recv_options()
-                    : lifecycle_batch_options(starts_with(r->line, "script endless ") ? 0 : 1);
+    bool is_endless =
+            starts_with(r->line, "script endless ") || starts_with(r->line, "script partition ");
+    struct lifecycle_options options = starts_with(r->line, "script recv ")
+                                               ? lifecycle_recv_options()
+                                               : lifecycle_batch_options(is_endless ? 0 : 1);
 
     memcpy(r->title, r->line, sizeof(r->title));
     if (!starts_with(r->line, "script ")) {
@@ -167,7 +172,11 @@ static bool run_pass(struct replay *r)
     for (;;) {
         switch (s->step) {
         case SETTLE_IDLE:
-            lifecycle_settled(&r->life, r->now_ms);
+            if (r->life.step == LIFECYCLE_CHECK_PARTITION) {
+                lifecycle_partition_checked(&r->life, r->now_ms, r->marker.epoch);
+            } else {
+                lifecycle_settled(&r->life, r->now_ms);
+            }
             return true;
         case SETTLE_LIST:
             for (size_t i = 0; i < r->files_count; i++) {
@@ -188,6 +197,9 @@ static bool run_pass(struct replay *r)
         case SETTLE_REMOVE:
             expect(r, "%s %" PRIu64 " %" PRIu64, s->step == SETTLE_PUBLISH ? "publish" : "remove",
                     s->file.epoch, s->file.node);
+            if (s->step == SETTLE_PUBLISH && s->file.epoch > r->marker.epoch) {
+                r->marker = s->file;
+            }
             visited_file(r)->name[0] = '\0';
             settle_performed(s, r->now_ms);
             break;
@@ -202,12 +214,14 @@ static void ask_node(struct replay *r)
 {
     struct outcome_node node = {.id = 1};
 
+    r->is_granted = false;
     expect(r, "ask node");
     if (event_is(r, "absent")) {
         lifecycle_node_absent(&r->life, r->now_ms, r->event);
     } else if (event_is(r, "refused")) {
         lifecycle_refused(&r->life, r->now_ms, r->event);
     } else {
+        node.has_partitions = strstr(r->event, "without partitions") == NULL;
         node.has_decided = !event_is(r, "no disk");
         node.decided = node.has_decided ? number_at(r->event, 1) : 0;
         lifecycle_node_answered(&r->life, &node, 1);
@@ -217,11 +231,14 @@ static void ask_node(struct replay *r)
 /* Returns false if the program has closed the sink. */
 static bool attach(struct replay *r)
 {
-    expect(r, "attach");
-    if (!event_is(r, "refused")) {
+    expect(r, r->is_granted ? "receive" : "attach");
+    r->is_granted = starts_with(r->event, "granted ");
+    if (!starts_with(r->event, "refused")) {
         lifecycle_accepted(&r->life);
     }
-    if (event_is(r, "refused") || event_is(r, "dropped")) {
+    if (r->is_granted) {
+        lifecycle_granted(&r->life, number_at(r->event, 1));
+    } else if (starts_with(r->event, "refused") || event_is(r, "dropped")) {
         lifecycle_refused(&r->life, r->now_ms, r->event);
     } else if (event_is(r, "detached")) {
         lifecycle_detached(&r->life);
@@ -258,6 +275,7 @@ static bool perform_step(struct replay *r)
                                           : LIFECYCLE_RUN_OPEN);
         return true;
     case LIFECYCLE_SETTLE:
+    case LIFECYCLE_CHECK_PARTITION:
         return run_pass(r);
     case LIFECYCLE_ATTACH:
         return attach(r);

@@ -146,7 +146,7 @@ class Replay(unittest.TestCase):
 
     def test_the_client_takes_the_steps_of_every_script(self):
         scripts = read_scripts()
-        self.assertEqual({script[0] for script in scripts}, {*SOURCES, "c-batches", "recv"})
+        self.assertEqual({script[0] for script in scripts}, {*SOURCES, "partition", "c-batches", "recv"})
         for driver, name, lines in scripts:
             if driver in SOURCES:
                 with self.subTest(name):
