@@ -171,8 +171,8 @@ static void greet(
     uint32_t client = worker->program.client;
 
     if (sink->mode->numbers_workers) {
-        shuffle_notify(
-                st, client, SHUFFLE_TAG_WORKER, &(struct shuffle_wire_worker){worker->number});
+        shuffle_notify(st, client, SHUFFLE_TAG_WORKER,
+                &(struct shuffle_wire_worker){.number = worker->number});
     }
     if (sink->workers->count == 1) {
         return; /* the sink is new, and has reported nothing yet */

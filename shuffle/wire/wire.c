@@ -84,14 +84,33 @@ void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t f
     writer_u64le(w, first);
 }
 
+/* Parses the prefix I/N: into `parts`, and returns the rest of the name. */
+static struct bytes parse_partition(struct bytes name, struct shuffle_attach_parts *parts)
+{
+    struct bytes index_digits = bytes_cut(&name, '/');
+    struct bytes count_digits = bytes_cut(&name, ':');
+    uint64_t index;
+    uint64_t count;
+
+    if (bytes_to_u64(index_digits, &index) && bytes_to_u64(count_digits, &count) && index < count &&
+            count <= SHUFFLE_PARTITIONS_MAX) {
+        parts->partition = (uint32_t)index;
+        parts->partitions = (uint32_t)count;
+    }
+    return name;
+}
+
 struct shuffle_attach_parts shuffle_attach_parts(const struct shuffle_wire_attach *attach)
 {
     struct shuffle_attach_parts parts = {.since = attach->name};
     struct bytes rest = attach->name;
     size_t size;
 
-    if (attach->role != SHUFFLE_ROLE_WORKER) {
+    if (!shuffle_role_is_worker(attach->role)) {
         return parts;
+    }
+    if (attach->role == SHUFFLE_ROLE_PARTITION) {
+        rest = parse_partition(rest, &parts);
     }
     parts.since = bytes_cut(&rest, '.');
     size = rest.size;
@@ -229,6 +248,7 @@ enum field {
     CODE, /* a U8 within bounds */
     OPTIONAL_U8, /* a U8 that is omitted if it and the following field are both 0 */
     OPTIONAL_U32, /* a U32 that is omitted if it is 0 */
+    OPTIONAL_U64, /* a U64 that is omitted if it is 0 */
     STRING, /* a length in one byte, and that many bytes */
     BYTES, /* the rest of the payload */
     TEXT, /* the rest of the payload, in UTF-8 */
@@ -290,7 +310,7 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_CALL] = {AT(U32, call, id), AT(BYTES, call, json)},
         [SHUFFLE_TAG_RESULT] = {AT(U32, result, id), AT(U8, result, exit),
                 CODE_AT(result, last, false, true), AT(BYTES, result, json)},
-        [SHUFFLE_TAG_ATTACH] = {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE, SHUFFLE_ROLE_WORKER),
+        [SHUFFLE_TAG_ATTACH] = {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE, SHUFFLE_ROLE_PARTITION),
                 AT(U8, attach, format), AT(U32, attach, want), AT(STRING, attach, stage),
                 AT(BYTES, attach, name)},
         [SHUFFLE_TAG_STATE] = {CODE_AT(state, code, SHUFFLE_STATE_ATTACHED, SHUFFLE_STATE_REFUSED),
@@ -299,7 +319,7 @@ static const struct item layouts[][10] = {
                 CODE_AT(outcome, code, SHUFFLE_OUTCOME_COMMITTED, SHUFFLE_OUTCOME_UNKNOWN),
                 AT(TEXT, outcome, text)},
         [SHUFFLE_TAG_HEADER] = {AT(BYTES, header, text)},
-        [SHUFFLE_TAG_WORKER] = {AT(U32, worker, number), REST},
+        [SHUFFLE_TAG_WORKER] = {AT(U32, worker, number), AT(OPTIONAL_U64, worker, epoch), REST},
         [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
 };
 
@@ -332,6 +352,11 @@ void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
         case OPTIONAL_U32:
             if (has_optional_u32(i, frame)) {
                 writer_u32le(w, *(const uint32_t *)value);
+            }
+            break;
+        case OPTIONAL_U64:
+            if (*(const uint64_t *)value != 0) {
+                writer_u64le(w, *(const uint64_t *)value);
             }
             break;
         case U16:
@@ -376,6 +401,9 @@ static bool get_item(struct reader *r, const struct item *item, void *value)
         break;
     case OPTIONAL_U32:
         *(uint32_t *)value = r->rest.size < sizeof(uint32_t) ? 0 : reader_u32le(r);
+        break;
+    case OPTIONAL_U64:
+        *(uint64_t *)value = r->rest.size < sizeof(uint64_t) ? 0 : reader_u64le(r);
         break;
     case U16:
         *(uint16_t *)value = reader_u16le(r);

@@ -56,6 +56,7 @@ enum {
     /* Allowance above `max_frame` for the headers around a VNODE_DATA body. */
     SHUFFLE_MAX_FRAME_EXTRA = 64,
     SHUFFLE_SINKS_MAX = 4096, /* the most sinks in one placement */
+    SHUFFLE_PARTITIONS_MAX = 256, /* the most fixed partitions of one stage */
     SHUFFLE_STAGE_MAX = 64, /* the longest stage name, in bytes */
     /* Hexadecimal digits of the source names that pipes and `send --from` generate. */
     SHUFFLE_GENERATED_NAME_BYTES = 32,
@@ -307,11 +308,18 @@ enum shuffle_role {
     SHUFFLE_ROLE_SINK = 2,
     SHUFFLE_ROLE_COMMITTING_SINK = 3, /* an exactly-once sink */
     SHUFFLE_ROLE_WORKER = 4, /* an exactly-once sink that may share its stage on the node */
+    SHUFFLE_ROLE_PARTITION = 5, /* a worker that receives the keys of one fixed partition */
 };
+
+/* True for the exactly-once sinks that may share their stage on the node. */
+static inline bool shuffle_role_is_worker(uint8_t role)
+{
+    return role == SHUFFLE_ROLE_WORKER || role == SHUFFLE_ROLE_PARTITION;
+}
 
 static inline bool shuffle_role_commits(uint8_t role)
 {
-    return role == SHUFFLE_ROLE_COMMITTING_SINK || role == SHUFFLE_ROLE_WORKER;
+    return role == SHUFFLE_ROLE_COMMITTING_SINK || shuffle_role_is_worker(role);
 }
 
 struct shuffle_wire_attach {
@@ -328,8 +336,12 @@ struct shuffle_wire_attach {
 };
 
 /* The decimal numbers that an exactly-once sink encodes in the name field of ATTACH. The syntax
- * is [SINCE.][NUMBER][+ENDED] for SHUFFLE_ROLE_WORKER, and [SINCE] otherwise. */
+ * is [SINCE.][NUMBER][+ENDED] for SHUFFLE_ROLE_WORKER, the same preceded by I/N: for
+ * SHUFFLE_ROLE_PARTITION, and [SINCE] otherwise. */
 struct shuffle_attach_parts {
+    /* I and N. Both are 0 for other roles, and unless 0 <= I < N <= SHUFFLE_PARTITIONS_MAX. */
+    uint32_t partition;
+    uint32_t partitions;
     /* Named sources that ended after this epoch count towards the end of the sink's input. */
     struct bytes since;
     struct bytes number; /* the worker's previous number */
@@ -387,6 +399,9 @@ struct shuffle_wire_header {
 
 struct shuffle_wire_worker {
     uint32_t number; /* starts at 1 */
+    /* The last epoch that committed records to the worker's partition. It is 0, and omitted from
+     * the frame, if there is no such epoch or the worker has no partition. */
+    uint64_t epoch;
 };
 
 /* A place in the input of a named source, in a form that only its program understands.

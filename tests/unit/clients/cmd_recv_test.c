@@ -476,7 +476,7 @@ TEST(a_sink_that_was_left_out_attaches_again)
 
 TEST(one_of_several_sinks_keeps_its_number)
 {
-    static const struct shuffle_wire_worker number = {2};
+    static const struct shuffle_wire_worker number = {.number = 2};
     struct story s;
 
     begin(&s);

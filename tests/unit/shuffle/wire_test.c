@@ -134,6 +134,10 @@ static const struct golden goldens[] = {
                 FRAME(attach, SHUFFLE_ROLE_WORKER, SHUFFLE_FORMAT_WHOLE, 2, TEXT("words"),
                         TEXT("3")),
                 12, TAIL_FREE},
+        {"ATTACH of a partition", "00000016 42 05 01 02000000 05776f726473 322f333a 31372e2b31",
+                FRAME(attach, SHUFFLE_ROLE_PARTITION, SHUFFLE_FORMAT_WHOLE, 2, TEXT("words"),
+                        TEXT("2/3:17.+1")),
+                12, TAIL_FREE},
         {"STATE", "00000007 43 01 7761697473", FRAME(state, SHUFFLE_STATE_WAITING, TEXT("waits")),
                 1, TAIL_FREE},
         {"OUTCOME", "00000016 44 1100000000000000 2a00000000000000 02 6c617465",
@@ -145,7 +149,9 @@ static const struct golden goldens[] = {
                         .flags = SHUFFLE_FLAG_COMMIT, .header = TEXT("id,city")),
                 36, TAIL_FREE},
         {"HEADER", "00000008 45 69642c63697479", FRAME(header, TEXT("id,city")), 0, TAIL_FREE},
-        {"WORKER", "00000005 46 03000000", FRAME(worker, 3), 4, TAIL_GROWS},
+        {"WORKER", "00000005 46 03000000", FRAME(worker, .number = 3), 4, TAIL_GROWS},
+        {"WORKER of a partition", "0000000d 46 03000000 2a00000000000000",
+                FRAME(worker, .number = 3, .epoch = 42), 4, TAIL_GROWS},
         {"POSITION", "0000000c 47 1104000000000000 00ff37",
                 FRAME(position, 1041, TEXT("\x00\xff\x37")), 8, TAIL_FREE},
         {"POSITION that is empty", "00000009 47 0000000000000000", FRAME(position, 0, TEXT("")), 8,
@@ -240,6 +246,30 @@ TEST(every_frame_is_read_and_each_truncation_refused)
             assert_int_equal(
                     decode(frame[4], bytes_of(payload, size)) >= 0, size >= goldens[i].least_bytes);
         }
+    }
+}
+
+static struct shuffle_attach_parts parts_of(uint8_t role, const char *name)
+{
+    return shuffle_attach_parts(
+            &(struct shuffle_wire_attach){.role = role, .name = bytes_text(name)});
+}
+
+TEST(a_partition_precedes_the_name_of_a_worker)
+{
+    static const char *const invalid[] = {
+            "", "2/3", "3/3:", "0/0:", "0/257:", "/3:", "2/:", "-1/3:", "2:3/", "0/4294967297:"};
+    struct shuffle_attach_parts parts = parts_of(SHUFFLE_ROLE_PARTITION, "2/3:17.+1");
+
+    assert_int_equal(parts.partition, 2);
+    assert_int_equal(parts.partitions, 3);
+    assert_true(bytes_equal_text(parts.since, "17"));
+    assert_int_equal(parts.number.size, 0);
+    assert_true(bytes_equal_text(parts.ended, "1"));
+    assert_int_equal(parts_of(SHUFFLE_ROLE_PARTITION, "255/256:").partitions, 256);
+    assert_int_equal(parts_of(SHUFFLE_ROLE_WORKER, "2/3:").partitions, 0);
+    for (size_t i = 0; i < COUNT_OF(invalid); i++) {
+        assert_int_equal(parts_of(SHUFFLE_ROLE_PARTITION, invalid[i]).partitions, 0);
     }
 }
 
@@ -350,7 +380,7 @@ TEST(impossible_values_are_rejected)
                     "01000000 0900000000000000 01 01 20 0000000000000000 "
                     "0100 0900000000000000 00a8da769b010000 0100000000000000",
                     SHUFFLE_TAG_OPEN},
-            {"ATTACH in a fifth role", "05 01 00000000 0161", SHUFFLE_TAG_ATTACH},
+            {"ATTACH in a sixth role", "06 01 00000000 0161", SHUFFLE_TAG_ATTACH},
             {"STATE with code 3", "03", SHUFFLE_TAG_STATE},
             {"RESULT that is last twice", "03000000 00 02", SHUFFLE_TAG_RESULT},
             {"OUTCOME with code 4", "1100000000000000 2a00000000000000 04", SHUFFLE_TAG_OUTCOME},
