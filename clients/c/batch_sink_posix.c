@@ -1,15 +1,16 @@
 #include "clients/c/batch_sink_posix.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/protocol/fields.h"
 #include "clients/c/outcome_posix.h"
@@ -31,6 +32,8 @@ enum {
 enum {
     CLOSED = 1, /* The program has closed the sink. */
 };
+
+static const char READING[] = "reading the batch directory";
 
 /* --- progress reports for the program --- */
 
@@ -118,13 +121,20 @@ static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
 
 /* --- the directory --- */
 
-/* Waits for the lock, because the previous program may still be exiting. */
+/* Waits for the lock, because the previous program may still be exiting. The worker of a partition
+ * is a standby, and waits without a limit. */
 static int lock_directory(struct batch_sink *s)
 {
+    bool is_standby = s->dir.partition.count != 0;
     uint64_t deadline_ms = client_now_ms() + LOCK_MS;
+    struct error why;
+    int rc;
 
-    while (flock(s->dir.fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        if (client_remaining_ms(deadline_ms) == 0) {
+    (void)error_set(&why, 0, SINK_DIR_AWAITED, s->path);
+    while ((rc = sink_dir_claim(&s->dir, &s->error)) == SINK_HELD) {
+        if (is_standby) {
+            set_reason(s, why.text);
+        } else if (client_remaining_ms(deadline_ms) == 0) {
             return error_set(&s->error, ERR_DENIED,
                     "another program is reading the batches in %.300s; each program needs its own "
                     "directory",
@@ -134,7 +144,33 @@ static int lock_directory(struct batch_sink *s)
             return CLOSED;
         }
     }
-    return 0; /* some network file systems cannot lock a directory */
+    return rc == SINK_LOCKED ? 0 : rc;
+}
+
+/* Waits until the program has set `after` with batch_sink_resume. */
+static int wait_for_program(struct batch_sink *s)
+{
+    struct pollfd fds[] = {{s->close_fd, POLLIN, 0}, {s->resume_fd, POLLIN, 0}};
+
+    set_state(s, BATCH_SINK_LOCKED);
+    while (poll(fds, 2, -1) <= 0) {
+    }
+    if (fds[0].revents != 0) {
+        return CLOSED;
+    }
+    set_reason(s, READING); /* Taking the mutex also makes `after` visible to this thread. */
+    return 0;
+}
+
+void batch_sink_resume(struct batch_sink *s, uint64_t after)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    assert(s->progress.state == BATCH_SINK_LOCKED);
+    s->after = after;
+    s->progress.ready = after;
+    s->progress.state = BATCH_SINK_RUNNING;
+    (void)pthread_mutex_unlock(&s->mutex);
+    notify_eventfd(s->resume_fd);
 }
 
 /* Removes the batches that were already processed, and finds the batches that are ready. */
@@ -173,6 +209,9 @@ static int prepare(struct batch_sink *s)
 
     if (rc == 0) {
         rc = lock_directory(s);
+    }
+    if (rc == 0 && s->dir.partition.count != 0) {
+        rc = wait_for_program(s);
     }
     return rc == 0 ? remove_processed_batches(s) : rc;
 }
@@ -300,6 +339,18 @@ static void explain_attached(struct batch_sink *s)
     }
 }
 
+/* Returns a value other than 0 if the sink must disconnect. */
+static int on_granted(struct batch_sink *s, uint64_t epoch)
+{
+    int rc = committer_check_partition(&s->committer, epoch, &s->error);
+
+    if (rc != 0 || s->committer.lifecycle.step != LIFECYCLE_ATTACH) {
+        return ERR_DENIED;
+    }
+    update_ready(s);
+    return 0;
+}
+
 static int on_batch_event(void *context, const struct weft_event *event)
 {
     struct batch_sink *s = context;
@@ -321,6 +372,8 @@ static int on_batch_event(void *context, const struct weft_event *event)
         return 0;
     case WEFT_HEADER:
         return *event->text == '\0' ? clear_header(s) : set_header(s, event->text);
+    case WEFT_NUMBER:
+        return s->dir.partition.count != 0 ? on_granted(s, event->epoch) : 0;
     default:
         return settle_sink(s, event);
     }
@@ -474,7 +527,10 @@ static int on_lost(struct batch_sink *s)
     }
     (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
     detach_batch_sink(s);
-    lifecycle_refused(&s->committer.lifecycle, client_now_ms(), why.text);
+    /* The partition check has already chosen the next step if it disconnected the sink. */
+    if (s->committer.lifecycle.step == LIFECYCLE_ATTACH) {
+        lifecycle_refused(&s->committer.lifecycle, client_now_ms(), why.text);
+    }
     return 0;
 }
 
@@ -590,7 +646,8 @@ static struct weft_sink *open_sink(const struct batch_sink *s)
                     .sources = s->sources,
                     .format = WEFT_WHOLE,
                     .since = can_share ? run_file_epoch(&s->committer.run) : WEFT_NO_EPOCH,
-                    .ended = s->ended_sources});
+                    .ended = s->ended_sources,
+                    .partition = s->dir.partition});
 }
 
 /* Attaches a sink, and writes its records until it is lost or the input has ended. */
@@ -667,6 +724,7 @@ static void *run_sink_thread(void *context)
         rc = perform_step(s);
     }
     commit_files_release(&s->files);
+    committer_abandon_claim(&s->committer);
     if (rc < 0) {
         set_reason(s, s->error.text);
     }
@@ -686,9 +744,9 @@ static char *copy(const char *text, bool *is_copied)
 
 static void close_files(struct batch_sink *s)
 {
-    const int fds[] = {s->progress_fd, s->close_fd, s->status.fd};
+    const int fds[] = {s->progress_fd, s->close_fd, s->resume_fd, s->status.fd};
 
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < COUNT_OF(fds); i++) {
         if (fds[i] >= 0) {
             (void)close(fds[i]);
         }
@@ -707,9 +765,10 @@ static void free_sink(struct batch_sink *s)
     free(s);
 }
 
-struct batch_sink *batch_sink_open(
-        const char *socket, const char *stage, uint32_t sources, const char *path, uint64_t after)
+struct batch_sink *batch_sink_open(const char *socket, const char *stage, uint32_t sources,
+        const char *path, struct commit_partition partition, uint64_t after)
 {
+    struct lifecycle_options options = lifecycle_batch_options(sources);
     struct batch_sink *s = calloc(1, sizeof(*s));
     bool is_copied = true;
 
@@ -727,13 +786,15 @@ struct batch_sink *batch_sink_open(
     s->node_fd = -1;
     s->progress_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     s->close_fd = eventfd(0, EFD_CLOEXEC);
+    s->resume_fd = eventfd(0, EFD_CLOEXEC);
     sink_dir_init(&s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
     commit_files_bind(&s->files, &s->dir);
     s->files.blank_bytes = BATCH_HEAD_BYTES;
-    committer_init(&s->committer, lifecycle_batch_options(sources), s->socket, &s->files);
-    (void)error_set(&s->progress.reason, 0, "reading the batch directory");
+    options.partition = partition;
+    committer_init(&s->committer, options, s->socket, &s->files);
+    (void)error_set(&s->progress.reason, 0, "%s", READING);
     (void)pthread_mutex_init(&s->mutex, NULL);
-    if (!is_copied || s->progress_fd < 0 || s->close_fd < 0 ||
+    if (!is_copied || s->progress_fd < 0 || s->close_fd < 0 || s->resume_fd < 0 ||
             !thread_start(&s->thread, run_sink_thread, s)) {
         free_sink(s);
         return NULL;

@@ -17,6 +17,10 @@
  * program has no batch to remove, and while it awaits an outcome, which may end a source. It also
  * detaches when the disk is full, and then retries with growing pauses as well.
  *
+ * Partitions. The sink of a partition waits for the directory's lock without a limit. The program
+ * that held the lock may have processed more batches meanwhile, so the thread then pauses in
+ * BATCH_SINK_LOCKED until the program has looked up `after`.
+ *
  * Memory: one frame of the sink, and the header of CSV records. */
 #pragma once
 
@@ -28,6 +32,7 @@
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,
+    BATCH_SINK_LOCKED, /* The thread holds the lock, and waits for batch_sink_resume. */
     BATCH_SINK_ENDED, /* The input has ended, and all batches are written. */
     BATCH_SINK_FAILED,
 };
@@ -80,12 +85,16 @@ struct batch_sink {
     struct batch_progress progress;
     int progress_fd; /* An eventfd that becomes readable when `progress` changes. */
     int close_fd; /* An eventfd that becomes readable when the thread must exit. */
+    int resume_fd; /* An eventfd that becomes readable when batch_sink_resume has set `after`. */
 };
 
 /* Starts the thread. The strings are copied, and `socket` may be NULL. Returns NULL if memory, file
- * descriptors or threads are exhausted. */
-struct batch_sink *batch_sink_open(
-        const char *socket, const char *stage, uint32_t sources, const char *path, uint64_t after);
+ * descriptors or threads are exhausted. With a partition, `after` must be 0. */
+struct batch_sink *batch_sink_open(const char *socket, const char *stage, uint32_t sources,
+        const char *path, struct commit_partition partition, uint64_t after);
+
+/* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
+void batch_sink_resume(struct batch_sink *s, uint64_t after);
 
 /* Stops the thread and closes its sink. In a forked child, it only closes the inherited
  * descriptors, because the thread may have left the memory in an inconsistent state. */

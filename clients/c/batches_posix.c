@@ -15,6 +15,8 @@ struct weft_batches {
     struct batch_files files;
     pid_t process; /* the process that opened the batches */
     int timeout_ms;
+    weft_after_function *read_after; /* NULL if the program stores no number */
+    void *context; /* The argument of `read_after`. */
     uint64_t current_number; /* The number of the latest batch returned, or at first `after`. */
     uint64_t lost; /* the number of lost sources */
     bool keeps_run; /* See batches_keep_run. */
@@ -24,8 +26,9 @@ struct weft_batches {
 
 /* --- life cycle --- */
 
-struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
-        const char *directory, uint64_t after)
+/* `partition` is NULL for a sink without one. */
+static struct weft_batches *open_batches(const char *path, const char *stage, uint32_t sources,
+        const char *directory, const struct commit_partition *partition, uint64_t after)
 {
     struct weft_batches *b = calloc(1, sizeof(*b));
 
@@ -42,10 +45,39 @@ struct weft_batches *weft_batches_open(const char *path, const char *stage, uint
                 "dashes or underscores");
         return b;
     }
-    b->sink = batch_sink_open(path, stage, sources, directory, after);
+    if (partition != NULL &&
+            (partition->index >= partition->count || partition->count > SHUFFLE_PARTITIONS_MAX)) {
+        (void)error_set(&b->error, 0,
+                "there is no partition %" PRIu32 "/%" PRIu32
+                "; a stage has 1 to %d partitions, which are counted from 0",
+                partition->index, partition->count, SHUFFLE_PARTITIONS_MAX);
+        return b;
+    }
+    b->sink = batch_sink_open(path, stage, sources, directory,
+            partition != NULL ? *partition : (struct commit_partition){0}, after);
     if (b->sink == NULL) {
         (void)error_set(
                 &b->error, 0, "cannot start the sink: out of memory, file descriptors or threads");
+    }
+    return b;
+}
+
+struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
+        const char *directory, uint64_t after)
+{
+    return open_batches(path, stage, sources, directory, NULL, after);
+}
+
+struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
+        weft_after_function *read_after, void *context)
+{
+    struct weft_batches *b = open_batches(
+            path, stage, sources, directory, &(struct commit_partition){partition, partitions}, 0);
+
+    if (b != NULL) {
+        b->read_after = read_after;
+        b->context = context;
     }
     return b;
 }
@@ -117,6 +149,21 @@ struct weft_poll weft_batches_poll(const struct weft_batches *b)
             .fd = b == NULL || b->sink == NULL ? -1 : b->sink->progress_fd, .events = POLLIN};
 }
 
+/* Asks the program for the last batch that it has processed, now that no other program can process
+ * one. Returns WEFT_AGAIN, or WEFT_ERROR if the program's function has failed. */
+static int resume_sink(struct weft_batches *b)
+{
+    uint64_t after = 0;
+
+    if (b->read_after != NULL && b->read_after(b->context, &after) != 0) {
+        return error_set(&b->error, WEFT_ERROR,
+                "the program could not read the number of the last batch that it has processed");
+    }
+    b->current_number = after;
+    batch_sink_resume(b->sink, after);
+    return error_set(&b->error, WEFT_AGAIN, "waiting for the first batch");
+}
+
 /* Reports why there is no further batch. Returns WEFT_AGAIN if there may be one later. */
 static int report_no_batch(struct weft_batches *b, const struct batch_progress *progress)
 {
@@ -124,6 +171,8 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     case BATCH_SINK_RUNNING:
         b->error = progress->reason;
         return WEFT_AGAIN;
+    case BATCH_SINK_LOCKED:
+        return resume_sink(b);
     case BATCH_SINK_FAILED:
         b->error = progress->reason;
         return WEFT_ERROR;

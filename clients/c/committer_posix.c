@@ -17,6 +17,7 @@ void committer_init(struct committer *c, struct lifecycle_options options, const
     lifecycle_init(
             &c->lifecycle, options, own_files->dir->path, own_files->dir->stage, &own_files->files);
     commit_files_bind(&c->earlier_files, own_files->dir);
+    own_files->dir->partition = options.partition;
     run_file_init(&c->run, own_files->dir);
 }
 
@@ -59,7 +60,8 @@ int committer_check_history(struct committer *c, struct error *err)
 int committer_begin_run(struct committer *c, struct client *client, struct error *err)
 {
     struct lifecycle *l = &c->lifecycle;
-    int rc = run_file_begin(&c->run, l->options.is_single_reader, client, &l->node, err);
+    bool is_exclusive = l->options.is_single_reader || l->options.partition.count != 0;
+    int rc = run_file_begin(&c->run, is_exclusive, client, &l->node, err);
 
     if (rc < 0) {
         return rc;
@@ -184,6 +186,24 @@ int committer_settle(struct committer *c, struct error *err)
 
 /* --- events of the attached sink --- */
 
+int committer_check_partition(struct committer *c, uint64_t epoch, struct error *err)
+{
+    struct sink_dir *dir = c->own_files->dir;
+    struct commit_file marker;
+    int rc;
+
+    lifecycle_granted(&c->lifecycle, epoch);
+    rc = committer_settle(c, err);
+    if (rc == 0) {
+        rc = sink_dir_read_latest(dir, &marker, err);
+    }
+    if (rc == 0) {
+        lifecycle_partition_checked(&c->lifecycle, client_now_ms(),
+                dir->latest.epoch > dir->highest_epoch ? dir->latest.epoch : dir->highest_epoch);
+    }
+    return rc;
+}
+
 int committer_on_event(struct committer *c, const struct weft_event *event, struct error *err)
 {
     int rc;
@@ -198,4 +218,14 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
         return 0;
     }
     return rc == 0 ? commit_files_perform(c->own_files, err) : rc;
+}
+
+/* --- stopping --- */
+
+void committer_abandon_claim(struct committer *c)
+{
+    if (!c->lifecycle.has_held_partition && sink_dir_unclaim_unused(c->own_files->dir) &&
+            !c->run.is_resumed) {
+        (void)run_file_end(&c->run, NULL);
+    }
 }

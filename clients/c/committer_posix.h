@@ -39,5 +39,13 @@ int committer_begin_run(struct committer *c, struct client *client, struct error
 /* Performs a pass over the files of earlier runs, if one is due. */
 int committer_settle(struct committer *c, struct error *err);
 
+/* Performs LIFECYCLE_CHECK_PARTITION for the `epoch` of the event WEFT_NUMBER. The caller must
+ * disconnect the sink after an error, or if the step is not LIFECYCLE_ATTACH again. */
+int committer_check_partition(struct committer *c, uint64_t epoch, struct error *err);
+
 /* Applies a mark or an outcome to the sink's own files, and ignores other events. */
 int committer_on_event(struct committer *c, const struct weft_event *event, struct error *err);
+
+/* Call this when the sink stops. If it never obtained its partition, this removes its markers from
+ * an otherwise unused directory, so that a corrected command can use the directory. */
+void committer_abandon_claim(struct committer *c);

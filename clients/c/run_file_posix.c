@@ -126,7 +126,7 @@ static bool knows_latest(struct run_file *r, struct client *client, uint64_t *de
            fields_digits(answer.json, "decided", decided) && *decided >= r->next;
 }
 
-int run_file_begin(struct run_file *r, bool is_single_reader, struct client *client,
+int run_file_begin(struct run_file *r, bool is_exclusive, struct client *client,
         const struct outcome_node *node, struct error *err)
 {
     uint64_t decided = node->decided;
@@ -136,7 +136,7 @@ int run_file_begin(struct run_file *r, bool is_single_reader, struct client *cli
     if (!r->is_counting || r->marker.fd >= 0) {
         return 0;
     }
-    rc = resume_run(r, is_single_reader ? 0 : node->id, err);
+    rc = resume_run(r, is_exclusive ? 0 : node->id, err);
     if (rc != 0 || r->is_resumed) {
         return rc;
     }

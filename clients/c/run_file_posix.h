@@ -65,14 +65,14 @@ void run_file_init(struct run_file *r, struct sink_dir *dir);
 int run_file_migrate(struct run_file *r, uint64_t node, struct error *err);
 
 /* Begins a run, or resumes the run of a program that has exited. That program must have used the
- * same node, unless the directory belongs to a single program (`is_single_reader`). `node` has
+ * same node, unless the directory belongs to a single program (`is_exclusive`). `node` has
  * answered on the connection `client`. Call this before each attach; a run that has already begun
  * is kept.
  *
  * Returns 1 if the node may lack the latest epochs, as after joining; the caller then tries again
  * soon. After RUN_LATEST_MS the sink attaches without a marker, and sources that ended earlier are
  * not counted. */
-int run_file_begin(struct run_file *r, bool is_single_reader, struct client *client,
+int run_file_begin(struct run_file *r, bool is_exclusive, struct client *client,
         const struct outcome_node *node, struct error *err);
 
 /* Returns the value for `since` in struct sink_options. */

@@ -23,7 +23,7 @@ enum {
     SINK_WINDOW_BYTES = 1 << 20,
     SINK_GRANT_BYTES = SINK_WINDOW_BYTES / 4,
     NUMBER_BYTES = 22, /* 20 digits, a separator and a NUL */
-    NAME_BYTES = 3 * NUMBER_BYTES,
+    NAME_BYTES = 5 * NUMBER_BYTES,
 };
 
 struct weft_sink {
@@ -135,13 +135,18 @@ static struct shuffle_records batch_of(const struct weft_sink *s, struct bytes r
             records, (uint8_t)s->format, s->format == WEFT_LAMINAR ? SIZE_MAX : SHUFFLE_RECORD_MAX);
 }
 
-/* The name of a shared sink is [SINCE.][NUMBER][+ENDED]. */
+/* The name of a shared sink is [I/N:][SINCE.][NUMBER][+ENDED]. */
 static void write_shared_name(const struct sink_options *o, char name[static NAME_BYTES])
 {
+    char partition[2 * NUMBER_BYTES] = "";
     char since[NUMBER_BYTES] = "";
     char number[NUMBER_BYTES] = "";
     char ended[NUMBER_BYTES] = "";
 
+    if (o->partition.count != 0) {
+        (void)snprintf(partition, sizeof(partition), "%" PRIu32 "/%" PRIu32 ":", o->partition.index,
+                o->partition.count);
+    }
     if (o->since != WEFT_NO_EPOCH) {
         (void)snprintf(since, sizeof(since), "%" PRIu64 ".", o->since);
     }
@@ -151,7 +156,7 @@ static void write_shared_name(const struct sink_options *o, char name[static NAM
     if (o->ended != 0) {
         (void)snprintf(ended, sizeof(ended), "+%" PRIu32, o->ended);
     }
-    (void)snprintf(name, NAME_BYTES, "%s%s%s", since, number, ended);
+    (void)snprintf(name, NAME_BYTES, "%s%s%s%s", partition, since, number, ended);
 }
 
 /* An ATTACH frame carries the options of each role in its name. The result borrows `name`. */
@@ -175,7 +180,7 @@ static struct shuffle_wire_attach attach_of(
         }
         break;
     case SINK_SHARED:
-        attach.role = SHUFFLE_ROLE_WORKER;
+        attach.role = o->partition.count != 0 ? SHUFFLE_ROLE_PARTITION : SHUFFLE_ROLE_WORKER;
         write_shared_name(o, name);
         break;
     }
@@ -411,7 +416,8 @@ static void on_number(struct weft_sink *s, struct bytes payload)
 
     if (shuffle_wire_decode(SHUFFLE_TAG_WORKER, payload, &worker)) {
         (void)stream_notify(&s->stream,
-                &(struct weft_event){.type = WEFT_NUMBER, .records = worker.number},
+                &(struct weft_event){
+                        .type = WEFT_NUMBER, .epoch = worker.epoch, .records = worker.number},
                 bytes_of(NULL, 0));
     }
 }

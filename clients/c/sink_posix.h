@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "clients/c/files/commit_files.h"
 #include "clients/c/weft.h"
 
 enum sink_kind {
@@ -29,6 +30,8 @@ struct sink_options {
     uint32_t number;
     /* SINK_SHARED: the number of unnamed sources that had ended when the sink detached. */
     uint32_t ended;
+    /* SINK_SHARED: the partition that the sink claims, if any. */
+    struct commit_partition partition;
 };
 
 /* Attaches a sink on the connected socket `fd`, which the sink then owns. If `fd` is -1, the sink

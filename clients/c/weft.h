@@ -247,6 +247,23 @@ struct weft_batches;
 struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
         const char *directory, uint64_t after);
 
+/* Stores the number of the last batch that the program has processed, or 0, in `after`. Returns 0,
+ * or another value if it cannot, which makes the call of weft_batches_next fail. */
+typedef int weft_after_function(void *context, uint64_t *after);
+
+/* Like weft_batches_open, but the program always receives the same keys, on whichever node it runs:
+ * those whose XXH3-64 modulo `partitions` is `partition`. A stage has 1 to 256 partitions, and waits
+ * while one of them has no program. Each partition has its own directory, which must move with the
+ * program. weft_batches_next fails if the directory lacks the partition's latest commit.
+ *
+ * A second program for the partition waits, and takes over when the first one stops. It cannot know
+ * `after` until then, so weft_batches_next calls `read_after` once the directory is locked, on the
+ * caller's thread, and only then attaches the sink. If `read_after` is NULL, `after` is 0, and the
+ * batch that a program was processing when it stopped is delivered again. */
+struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
+        weft_after_function *read_after, void *context);
+
 /* Stops the thread. The latest batch stays in the directory. */
 void weft_batches_close(struct weft_batches *batches);
 
@@ -255,7 +272,8 @@ const char *weft_batches_error(const struct weft_batches *batches);
 void weft_batches_set_timeout(struct weft_batches *batches, int timeout_ms);
 
 /* Limits the size of the directory. At the limit, or on a full disk, the sink detaches until there
- * is room: other sinks get its keys, or the sources wait. One batch may exceed the limit. */
+ * is room: other sinks get its keys, or the sources wait, as they always do for a partition. One
+ * batch may exceed the limit. */
 void weft_batches_set_max_bytes(struct weft_batches *batches, uint64_t max_bytes);
 
 #define WEFT_BATCHES_MAX_BYTES ((uint64_t)4 << 30) /* the default */

@@ -485,6 +485,41 @@ static int check_suffix(const struct cli *cli, struct error *err)
     return 0;
 }
 
+bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t *count)
+{
+    struct bytes text = bytes_text(value->given ? value->text : "");
+    uint64_t i;
+    uint64_t n;
+
+    if (!bytes_to_u64(bytes_cut(&text, '/'), &i) || !bytes_to_u64(text, &n) || i >= n ||
+            n > SHUFFLE_PARTITIONS_MAX) {
+        return false;
+    }
+    *index = (uint32_t)i;
+    *count = (uint32_t)n;
+    return true;
+}
+
+static int check_partition(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *partition = &cli->flag[CLI_PARTITION];
+    uint32_t index;
+    uint32_t count;
+
+    if (partition->given && !cli_read_partition(partition, &index, &count)) {
+        return error_set(err, ERR_INVALID,
+                "--partition is \"%.100s\", but must be I/N, where N is from 1 to %d and I is from "
+                "0 to N-1; three workers use 0/3, 1/3 and 2/3",
+                partition->text, SHUFFLE_PARTITIONS_MAX);
+    }
+    if (partition->given && cli->verb == CLI_RECV && !cli->flag[CLI_COMMIT_TO].given) {
+        return error_set(err, ERR_INVALID,
+                "--partition needs exactly-once delivery; add --commit-to DIR, with a separate "
+                "directory for each partition");
+    }
+    return 0;
+}
+
 static int check_node_ids(const struct cli *cli, struct error *err)
 {
     struct request r = {.nodes_count = 0};
@@ -565,7 +600,8 @@ static int check_values(const struct cli *cli, struct error *err)
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
 {
     static int (*const checks[])(const struct cli *, struct error *) = {check_arguments,
-            check_rules, check_names, check_values, check_exit_codes, check_suffix, check_node_ids};
+            check_rules, check_names, check_values, check_exit_codes, check_suffix, check_partition,
+            check_node_ids};
     struct parse p = {cli, argv + 1, argc < 1 ? 0 : argc - 1, 0, 0, err};
     int rc;
 

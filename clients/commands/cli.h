@@ -90,6 +90,7 @@ enum cli_flag_id {
     CLI_MARKS,
     CLI_COMMIT_TO,
     CLI_SUFFIX,
+    CLI_PARTITION,
     CLI_NAME,
     CLI_FROM,
     CLI_INCLUDE,
@@ -175,6 +176,10 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
 
 /* True if the value of a CLI_FIELD is a list of numbers. */
 bool cli_is_number_list(const struct cli_value *value);
+
+/* Parses the value I/N of --partition. Returns false, and stores nothing, if it is absent or
+ * invalid. */
+bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t *count);
 
 /* True if this exit code of a pipe's program means success: it is 0, or listed in --ok-exit. */
 bool cli_is_ok_exit(const struct cli *cli, uint8_t code);

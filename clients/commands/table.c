@@ -75,6 +75,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "receive records exactly once, into files in DIR"},
     [CLI_SUFFIX] = {0, "suffix", "TEXT", CLI_TEXT, 0, 0,
         "with --commit-to, append an extension such as .csv to the file names"},
+    [CLI_PARTITION] = {0, "partition", "I/N", CLI_TEXT, 0, 0,
+        "always receive the same keys: partition I of N, counted from 0, where N is at most 256"},
     [CLI_NAME] = {0, "name", "NAME", CLI_TEXT, 0, 0,
         "name this source, so that it can resume after a failure without sending duplicates"},
     [CLI_FROM] = {0, "from", "DIR", CLI_TEXT, 0, 0,
@@ -188,7 +190,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "printf 'red\\ngreen\\nred\\n' | weft send words"},
     [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |
-            BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS),
+            BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS) | BIT(CLI_PARTITION),
         "receive this node's share of a stage's records",
         "This command is a sink of STAGE. It prints the records whose keys are assigned to this "
         "node, and exits when its sources (see weft send) have finished. The exit code is 1 if "
@@ -197,13 +199,18 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "By default, delivery is at-most-once: records can be lost if a process crashes. With "
         "--commit-to it is exactly-once: each record appears in exactly one file. Files are "
         "named DIR/STAGE-EPOCH-NODE, where EPOCH is the number of the commit. After a crash, "
-        "run the command again with the same DIR.",
+        "run the command again with the same DIR.\n\n"
+        "Keys move to other sinks whenever a sink starts or stops. To prevent that, add "
+        "--partition to --commit-to: a worker started with --partition 2/3 always receives the "
+        "same third of the keys, on whichever node it runs, and the stage waits while it is "
+        "away. Each partition needs its own DIR, which must move with its worker. A second "
+        "worker for the same partition waits, and takes over when the first one stops.",
         "weft recv words | sort | uniq -c"},
     [CLI_PIPE] = {"pipe", "STAGE STAGE --dir DIR [FLAG…] -- PROGRAM [ARGUMENT…]", 3, MANY, CLI_NO_TIMEOUT,
         BIT(CLI_DIR) | BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) |
             BIT(CLI_DELIMITER) | BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_JSON) |
             BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) | BIT(CLI_MAX_BYTES) | BIT(CLI_OK_EXIT) |
-            BIT(CLI_MAX_FAILURES),
+            BIT(CLI_MAX_FAILURES) | BIT(CLI_PARTITION),
         "process records with a program, from one stage to another",
         "Runs PROGRAM whenever records of the first stage are waiting on this node, with those "
         "records on standard input. Its output is sent to the second stage, which must be read "
@@ -214,6 +221,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "effects of PROGRAM can repeat.\n\n"
         "Pending input and output are stored in the directory given by --dir, which is "
         "required. After a crash, run the command again with the same directory.\n\n"
+        "With --partition, the pipe always receives the same keys of the first stage, as "
+        "described in weft recv --help.\n\n"
         "The example reads lines of the form order,customer,amount and writes partial sums. The "
         "customer is the key of the output, so all sums for one customer reach the same sink, "
         "which can add them up.",

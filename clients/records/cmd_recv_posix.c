@@ -9,6 +9,7 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/settings_posix.h"
+#include "clients/records/standby_posix.h"
 
 enum {
     ANSWER_MS = 2000,
@@ -159,7 +160,7 @@ static int attach(struct driver *d)
 {
     struct committer *c = &d->committer;
     int result = connect_and_receive(d->cli, &d->options);
-    int code = result & ~(RECV_LEFT_OUT | RECV_INPUT_ENDED);
+    int code = result & ~(RECV_LEFT_OUT | RECV_INPUT_ENDED | RECV_CHECK_FAILED);
 
     if ((result & RECV_LEFT_OUT) != 0) {
         commit_files_release(c->own_files);
@@ -168,6 +169,10 @@ static int attach(struct driver *d)
         lifecycle_detached(&c->lifecycle);
     } else if ((result & RECV_INPUT_ENDED) != 0) {
         lifecycle_input_ended(&c->lifecycle, client_now_ms(), code != CLI_EXIT_DONE);
+    } else if ((result & RECV_CHECK_FAILED) != 0) {
+        if (c->lifecycle.step == LIFECYCLE_FAILED && settle_has_lost(&c->lifecycle.settle)) {
+            cmd_notice("%s", c->left.text); /* This file may be the commit that is missing. */
+        }
     } else {
         assert(code != CLI_EXIT_DONE); /* A sink with files ends in no other way. */
         return code;
@@ -176,13 +181,32 @@ static int attach(struct driver *d)
     return CLI_EXIT_DONE;
 }
 
+/* The worker of a partition waits here, as a standby, while another worker uses the directory. */
+static int claim_directory(struct driver *d)
+{
+    struct sink_dir *dir = d->committer.own_files->dir;
+    struct standby standby;
+    struct error err;
+    int rc;
+
+    standby_init(&standby, d->cli, dir->path, d->options.deadline_ms);
+    while ((rc = sink_dir_claim(dir, &err)) == SINK_HELD) {
+        if (!standby_pause(&standby)) {
+            return CLI_EXIT_TIMED_OUT;
+        }
+    }
+    standby_end(&standby);
+    return rc == SINK_LOCKED ? CLI_EXIT_DONE : fail_with(&err);
+}
+
 static int run_lifecycle(struct driver *d)
 {
     struct lifecycle *l = &d->committer.lifecycle;
     struct error err;
-    int code = CLI_EXIT_DONE;
+    int code;
 
     begin_attempt(d, d->options.deadline_ms);
+    code = claim_directory(d);
     while (code == CLI_EXIT_DONE) {
         switch (l->step) {
         case LIFECYCLE_ASK_NODE:
@@ -226,7 +250,7 @@ static int leave_directory(struct sink_dir *dir, int code)
 {
     struct error err;
 
-    if (sink_dir_has_open_files(dir) && sink_dir_follow(dir, &err) != 0) {
+    if (sink_dir_must_follow(dir) && sink_dir_follow(dir, &err) != 0) {
         code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
     }
     if (dir->rotation.text[0] != '\0') {
@@ -239,6 +263,7 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
 {
     const struct cli_value *suffix = &cli->flag[CLI_SUFFIX];
     struct driver d = {.cli = cli, .options = *options};
+    struct lifecycle_options life = lifecycle_recv_options();
     struct commit_directory files;
     char socket[CONF_SOCKET_BYTES];
     struct sink_dir dir;
@@ -251,11 +276,14 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
     sink_dir_init(&dir, cli->flag[CLI_COMMIT_TO].text, bytes_text(options->stage),
             suffix->given ? suffix->text : "");
     commit_files_bind(&files, &dir);
-    committer_init(&d.committer, lifecycle_recv_options(), socket, &files);
+    life.partition = standby_partition(cli);
+    committer_init(&d.committer, life, socket, &files);
     d.options.committer = &d.committer;
     code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_lifecycle(&d))
                                           : cmd_fail(CLI_EXIT_NO, "%s", err.text);
-    if (code == CLI_EXIT_DONE) {
+    committer_abandon_claim(&d.committer);
+    /* A partition keeps its marker in a file, because not every copy preserves attributes. */
+    if (code == CLI_EXIT_DONE && life.partition.count == 0) {
         sink_dir_hide_latest(&dir);
     }
     sink_dir_close(&dir);

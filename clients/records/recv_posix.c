@@ -33,7 +33,7 @@ struct recv {
     bool has_other_columns; /* a source had another header */
     char *header; /* the latest CSV header, or NULL */
     bool is_attached; /* the node has answered */
-    int flags; /* RECV_LEFT_OUT, RECV_INPUT_ENDED */
+    int flags; /* The flags in the result of recv_run. */
     uint64_t deadline_ms;
     uint64_t rotation_due_ms; /* the next check of the output directory */
     uint64_t stalled_since_ms; /* the time since which the output has not been read, or 0 */
@@ -137,7 +137,7 @@ static void follow_rotation(struct recv *r)
     uint64_t now_ms = client_now_ms();
     struct error err;
 
-    if (now_ms >= r->rotation_due_ms && sink_dir_has_open_files(dir)) {
+    if (now_ms >= r->rotation_due_ms && sink_dir_must_follow(dir)) {
         r->rotation_due_ms = now_ms + RECV_ROTATION_MS;
         if (sink_dir_follow(dir, &err) != 0) {
             fail_now(r, bytes_text(err.text));
@@ -275,6 +275,23 @@ static void on_left_out(struct recv *r, const char *text)
     r->state = ENDED;
 }
 
+static void on_number(struct recv *r, const struct weft_event *event)
+{
+    struct committer *c = r->options->committer;
+    struct error err;
+
+    settle_set_worker(settle_of(r), event->records);
+    if (c->lifecycle.options.partition.count == 0) {
+        return;
+    }
+    if (committer_check_partition(c, event->epoch, &err) != 0) {
+        fail_now(r, bytes_text(err.text));
+    } else if (c->lifecycle.step != LIFECYCLE_ATTACH) {
+        r->flags |= RECV_CHECK_FAILED;
+        r->state = ENDED;
+    }
+}
+
 /* Fails the sink if the command has ended. */
 static int on_sink_event(void *context, const struct weft_event *event)
 {
@@ -312,7 +329,7 @@ static int on_sink_event(void *context, const struct weft_event *event)
         on_header(r, event->text);
         break;
     case WEFT_NUMBER:
-        settle_set_worker(settle_of(r), event->records);
+        on_number(r, event);
         break;
     case WEFT_REPORT:
     case WEFT_CONFIRMED:
@@ -458,8 +475,7 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
     if (r->files != NULL && settle_of(r)->due_ms < until_ms) {
         until_ms = settle_of(r)->due_ms;
     }
-    if (r->files != NULL && sink_dir_has_open_files(r->files->dir) &&
-            r->rotation_due_ms < until_ms) {
+    if (r->files != NULL && sink_dir_must_follow(r->files->dir) && r->rotation_due_ms < until_ms) {
         until_ms = r->rotation_due_ms;
     }
     if (r->stalled_since_ms != 0 && !r->progress.is_reported &&
@@ -594,6 +610,7 @@ static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 
     if (c != NULL && c->lifecycle.node.can_share) {
         sink.kind = SINK_SHARED;
+        sink.partition = c->lifecycle.options.partition;
     } else if (options->workers > 1) {
         sink.kind = SINK_FIXED_WORKER;
     } else if (c != NULL) {

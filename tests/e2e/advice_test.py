@@ -58,6 +58,11 @@ SETTINGS = (
 # Advice whose words are put together from parts, or that other tests follow.
 ELSEWHERE = (
     "open another one after the fork",  # client.c of c_test.py
+    "start the worker with that partition, or choose another directory",  # partitions_test.py
+    "choose a new directory for partition",  # partitions_test.py
+    "use the directory that received them",  # partitions_test.py
+    "add --commit-to DIR, with a separate directory",  # partitions_test.py
+    "does not support partitions; upgrade it",  # partitions_test.py
     "bind to %s:%u",  # SETTINGS
     "choose another directory with --dir",  # dev_test.py
     "use that cluster, or stop it first",  # dev_test.py

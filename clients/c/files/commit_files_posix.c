@@ -120,12 +120,18 @@ static int leave_segment(struct commit_directory *d, struct error *err)
     return rc;
 }
 
-/* The directory sync that follows this step also covers the marker. */
+/* The directory sync that follows this step also covers the marker. A partition's marker is also
+ * advanced beforehand, because a reader may move the file away as soon as it is published, and a
+ * crash at that moment would leave no evidence of the commit. */
 static int publish_segment(
         struct commit_directory *d, const struct commit_step *step, struct error *err)
 {
-    int rc = sink_dir_publish(d->dir, &d->marked, step->to, err);
+    int rc;
 
+    if (d->dir->is_claimed) {
+        sink_dir_note_latest(d->dir, &step->file);
+    }
+    rc = sink_dir_publish(d->dir, &d->marked, step->to, err);
     if (rc == 0) {
         sink_dir_note_latest(d->dir, &step->file);
     }

@@ -176,25 +176,12 @@ int sink_dir_publish(
 
 /* --- the latest commit --- */
 
-static int marker_directory(const struct sink_dir *dir)
+void sink_dir_note_latest(struct sink_dir *dir, const struct commit_file *file)
 {
-    return is_output(dir) ? dir->hidden_fd : dir->fd;
-}
-
-void sink_dir_note_latest(const struct sink_dir *dir, const struct commit_file *file)
-{
+    if (file->epoch > dir->latest.epoch) {
+        dir->latest = *file;
+    }
     epoch_marker_advance(marker_directory(dir), EPOCH_MARKER_LATEST, file);
-}
-
-enum {
-    ATTRIBUTE_BYTES = sizeof(SINK_DIR_ATTRIBUTE) + SHUFFLE_STAGE_MAX,
-};
-
-static const char *name_attribute(const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES])
-{
-    (void)snprintf(name, ATTRIBUTE_BYTES, SINK_DIR_ATTRIBUTE "%.*s", (int)dir->stage.size,
-            (const char *)dir->stage.data);
-    return name;
 }
 
 void sink_dir_hide_latest(const struct sink_dir *dir)
@@ -206,7 +193,7 @@ void sink_dir_hide_latest(const struct sink_dir *dir)
     while (epoch_marker_read(dir->hidden_fd, dir->stage, EPOCH_MARKER_LATEST, &marker) &&
             marker.epoch != 0) {
         epoch_marker_name(&marker, EPOCH_MARKER_LATEST, name);
-        (void)fsetxattr(dir->fd, name_attribute(dir, attribute), name, strlen(name), 0);
+        (void)fsetxattr(dir->fd, sink_dir_name_attribute(dir, attribute), name, strlen(name), 0);
         if (unlinkat(dir->hidden_fd, name, 0) != 0 && !is_missing(errno)) {
             return;
         }
@@ -215,8 +202,6 @@ void sink_dir_hide_latest(const struct sink_dir *dir)
 
 int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struct error *err)
 {
-    char attribute[ATTRIBUTE_BYTES];
-    char name[EPOCH_MARKER_NAME_BYTES] = "";
     struct commit_file hidden;
 
     if (sink_dir_follow(dir, err) != 0) {
@@ -225,10 +210,11 @@ int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struc
     if (!epoch_marker_read(marker_directory(dir), dir->stage, EPOCH_MARKER_LATEST, marker)) {
         return sink_dir_fail(dir, "list", is_output(dir) ? SINK_DIR_HIDDEN : "", err);
     }
-    if (marker->epoch == 0 &&
-            fgetxattr(dir->fd, name_attribute(dir, attribute), name, sizeof(name) - 1) > 0 &&
-            commit_files_parse_suffixed(&hidden, dir->stage, name, EPOCH_MARKER_LATEST)) {
+    if (marker->epoch == 0 && sink_dir_read_attribute(dir, &hidden)) {
         *marker = hidden;
+    }
+    if (marker->epoch > dir->latest.epoch) {
+        dir->latest = *marker;
     }
     return 0;
 }

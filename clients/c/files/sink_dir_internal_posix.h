@@ -1,6 +1,7 @@
-/* Functions that the three parts of sink_dir_posix.h share. Calls go in one direction:
+/* Functions that the four parts of sink_dir_posix.h share. Calls go in one direction:
  *
- *     sink_dir_files_posix.c ──► sink_dir_rotation_posix.c ──► sink_dir_posix.c */
+ *     sink_dir_files_posix.c ──► sink_dir_rotation_posix.c ──► sink_dir_partition_posix.c
+ *                                                                  └──► sink_dir_posix.c */
 #pragma once
 
 #include <errno.h>
@@ -14,6 +15,8 @@
 enum {
     /* How often an operation is tried while other processes remove what it needs. */
     ATTEMPTS_MAX = 16,
+    FILE_MODE = 0666, /* before the umask is applied */
+    ATTRIBUTE_BYTES = sizeof(SINK_DIR_ATTRIBUTE) + SHUFFLE_STAGE_MAX,
 };
 
 static inline bool is_output(const struct sink_dir *dir)
@@ -24,6 +27,11 @@ static inline bool is_output(const struct sink_dir *dir)
 static inline int parent_of(const struct sink_dir *dir, const struct sink_file *file)
 {
     return is_output(dir) && !file->is_legacy ? dir->hidden_fd : dir->fd;
+}
+
+static inline int marker_directory(const struct sink_dir *dir)
+{
+    return is_output(dir) ? dir->hidden_fd : dir->fd;
 }
 
 /* NFS reports a file or directory that another host has removed as ESTALE. */
@@ -70,6 +78,18 @@ void sink_dir_name_file(struct sink_file *file, const char *name, bool is_legacy
 /* Opens and locks a file whose name is set. Returns enum sink_lock, or ERR_IO. */
 int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
         struct error *err);
+
+/* Returns the name of the extended attribute that stores the marker of the latest commit. */
+const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES]);
+
+/* Reads that attribute. Returns false if there is none. */
+bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *marker);
+
+/* Recreates the markers of a claimed partition in a subdirectory that has been replaced. */
+int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);
+
+/* Checks the directory that has replaced a rotated one, and claims it like its predecessor. */
+int sink_dir_move_claim(struct sink_dir *dir, struct error *err);
 
 /* Follows a rotation, and restores the file if it has been deleted. */
 int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error *err);

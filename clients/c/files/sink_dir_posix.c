@@ -4,14 +4,15 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/xattr.h>
 
 #include "base/files/entries_posix.h"
 #include "base/files/owner_posix.h"
+#include "clients/c/files/epoch_marker_posix.h"
 #include "clients/c/files/sink_dir_internal_posix.h"
 
 enum {
-    FILE_MODE = 0666, /* before the umask is applied */
-    DIRECTORY_MODE = 0777,
+    DIRECTORY_MODE = 0777, /* before the umask is applied */
 };
 
 /* --- messages --- */
@@ -81,6 +82,25 @@ int sink_dir_list(const struct sink_dir *dir,
     return rc == 0 && is_output(dir)
                    ? sink_dir_list_entries(dir, dir->hidden_fd, visit, context, err)
                    : rc;
+}
+
+/* --- the extended attribute --- */
+
+const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES])
+{
+    (void)snprintf(name, ATTRIBUTE_BYTES, SINK_DIR_ATTRIBUTE "%.*s", (int)dir->stage.size,
+            (const char *)dir->stage.data);
+    return name;
+}
+
+bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *marker)
+{
+    char attribute[ATTRIBUTE_BYTES];
+    char name[EPOCH_MARKER_NAME_BYTES] = "";
+
+    return fgetxattr(dir->fd, sink_dir_name_attribute(dir, attribute), name, sizeof(name) - 1) >
+                   0 &&
+           commit_files_parse_suffixed(marker, dir->stage, name, EPOCH_MARKER_LATEST);
 }
 
 /* --- opening the directory --- */
@@ -200,14 +220,14 @@ void sink_dir_close(struct sink_dir *dir)
     sink_dir_close_directories(dir);
 }
 
-bool sink_dir_has_open_files(const struct sink_dir *dir)
+bool sink_dir_must_follow(const struct sink_dir *dir)
 {
     for (size_t i = 0; i < dir->tracked_count; i++) {
         if (dir->tracked[i]->fd >= 0) {
             return true;
         }
     }
-    return false;
+    return dir->is_claimed;
 }
 
 /* A published file must be durable under its new name before its old name is durably gone. */

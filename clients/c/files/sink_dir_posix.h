@@ -23,6 +23,11 @@
  * the unfinished files of the stage there. Committed files and their marker stay behind. A
  * locked file that was deleted, or is on another file system, is copied from its descriptor.
  *
+ * Partitions. The directory of a partition has the marker .STAGE.I-of-N.partition beside the marker
+ * of the latest commit, and its worker holds an flock on the directory itself. The latest commit is
+ * the worker's proof that it has all records of the partition, so both markers and the lock move
+ * along in a rotation.
+ *
  * Unless stated otherwise, functions return 0, or ERR_IO with a message that names the file and
  * the cause. */
 #pragma once
@@ -31,6 +36,9 @@
 
 #define SINK_DIR_HIDDEN ".weft"
 #define SINK_DIR_ATTRIBUTE "user.weft." /* followed by the stage */
+
+/* The format of the reason why a standby waits. Its argument is the directory. */
+#define SINK_DIR_AWAITED "waiting for the worker that is using %.300s to stop"
 
 enum {
     SINK_DIR_SUFFIX_MAX = 32,
@@ -56,6 +64,10 @@ struct sink_dir {
     /* The highest epoch of the committed files that were there when it was opened. */
     uint64_t highest_epoch;
     bool needs_sync; /* `fd` has a committed file whose name is not durable yet. */
+    struct commit_partition partition; /* The caller sets it before sink_dir_claim. */
+    bool is_awaited; /* The latest sink_dir_claim found the directory locked. */
+    bool is_claimed; /* This process has locked the directory and marked it for `partition`. */
+    struct commit_file latest; /* The highest marker of a commit that was read or written. */
     /* The files that move along when the directory is rotated. */
     struct sink_file *tracked[SINK_DIR_TRACKED_MAX];
     size_t tracked_count;
@@ -81,8 +93,8 @@ void sink_dir_close(struct sink_dir *dir);
  * If the path is missing, waits a moment for the user to supply a directory before creating one. */
 int sink_dir_follow(struct sink_dir *dir, struct error *err);
 
-/* True if a tracked file is open. */
-bool sink_dir_has_open_files(const struct sink_dir *dir);
+/* True if something would have to move in a rotation: an open file, or a partition's markers. */
+bool sink_dir_must_follow(const struct sink_dir *dir);
 
 /* Makes the names of new, renamed and published files durable. */
 int sink_dir_sync(struct sink_dir *dir, struct error *err);
@@ -124,6 +136,20 @@ int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct e
 /* Closes the file, if it is open, and thereby unlocks it. */
 void sink_dir_release(struct sink_file *file);
 
+/* --- partitions --- */
+
+/* Returns ERR_INVALID if the directory is marked for a partition other than `dir->partition`, or if
+ * the sink has a partition and the directory has received commits without one. */
+int sink_dir_check_partition(const struct sink_dir *dir, struct error *err);
+
+/* Checks the open directory, locks it, and marks it for the sink's partition, if there is one. An
+ * output directory without a partition is not locked, because several sinks may share it. Returns
+ * SINK_LOCKED, an error, or SINK_HELD, after which the caller may try again. */
+int sink_dir_claim(struct sink_dir *dir, struct error *err);
+
+/* Removes the partition's marker and returns true, unless the directory has received commits. */
+bool sink_dir_unclaim_unused(struct sink_dir *dir);
+
 /* --- committed files --- */
 
 /* Fails if a committed file called `name` exists, with any suffix or none. */
@@ -133,8 +159,8 @@ int sink_dir_check_unused(const struct sink_dir *dir, const char *name, struct e
 int sink_dir_publish(
         struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err);
 
-/* Records that `file` has been published, in the marker of the latest commit. */
-void sink_dir_note_latest(const struct sink_dir *dir, const struct commit_file *file);
+/* Records that `file` is committed, in the marker of the latest commit. */
+void sink_dir_note_latest(struct sink_dir *dir, const struct commit_file *file);
 
 /* Moves the marker of the latest commit into an extended attribute, because an output directory
  * must contain only committed files after a clean exit. On a file system without extended

@@ -227,11 +227,13 @@ static int rotate(struct sink_dir *dir, struct error *err)
     dir->fd = -1;
     dir->hidden_fd = -1;
     rc = sink_dir_open(dir, &cause);
+    rc = rc == 0 ? sink_dir_move_claim(dir, &cause) : rc;
     rc = rc == 0 ? move_unfinished(dir, &old, &cause) : rc;
     if (rc == 0) {
         note_rotation(dir, old.fd);
     } else {
         (void)fail_rotation(old.fd, cause.text, err);
+        dir->is_claimed = false;
         sink_dir_close(dir);
     }
     sink_dir_close_directories(&old);
@@ -248,7 +250,8 @@ int sink_dir_follow(struct sink_dir *dir, struct error *err)
             return ERR_IO;
         }
         if (refers_to(dir->fd, SINK_DIR_HIDDEN, AT_SYMLINK_NOFOLLOW, dir->hidden_fd) ||
-                sink_dir_open_hidden(dir, err) == 0) {
+                (sink_dir_open_hidden(dir, err) == 0 &&
+                        sink_dir_restore_partition(dir, err) == 0)) {
             return 0;
         }
         if (!is_missing(errno)) {

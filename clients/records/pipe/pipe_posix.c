@@ -24,6 +24,7 @@
 #include "clients/protocol/client_posix.h"
 #include "clients/records/pipe/runner_posix.h"
 #include "clients/records/send_posix.h"
+#include "clients/records/standby_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,
@@ -233,8 +234,13 @@ static int start_thread(struct pipe *p)
     uint32_t sources = flag[CLI_FOLLOW].given    ? 0
                        : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
                                                  : 1;
+    struct commit_partition partition = standby_partition(p->cli);
+    const char *stage = p->cli->arguments[0];
 
-    p->batches = weft_batches_open(p->socket, p->cli->arguments[0], sources, p->in, 0);
+    p->batches = partition.count == 0
+                         ? weft_batches_open(p->socket, stage, sources, p->in, 0)
+                         : weft_batches_open_partition(p->socket, stage, sources, p->in,
+                                   partition.index, partition.count, NULL, NULL);
     batches_keep_run(p->batches);
     weft_batches_set_timeout(p->batches, 0);
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
@@ -297,9 +303,47 @@ static int send_output(struct pipe *p)
     return set_aside_report(&p->set_aside) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_NO;
 }
 
+/* Rejects the directory of another partition. The batches would do so too, but only after the pipe
+ * had begun to send the output that is waiting there. */
+static int check_partition(const struct pipe *p)
+{
+    struct sink_dir dir;
+    struct error err;
+    int rc;
+
+    sink_dir_init(&dir, p->in, bytes_text(p->cli->arguments[0]), NULL);
+    dir.partition = standby_partition(p->cli);
+    rc = sink_dir_open(&dir, &err);
+    if (rc == 0) {
+        rc = sink_dir_check_partition(&dir, &err);
+    }
+    sink_dir_close(&dir);
+    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+}
+
+/* The pipe of a partition waits here, as a standby, while another pipe uses the directory. */
+static int lock_directory(const struct pipe *p)
+{
+    struct standby standby;
+
+    standby_init(&standby, p->cli, p->path, cmd_deadline_ms(p->cli));
+    while (flock(p->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        if (!p->cli->flag[CLI_PARTITION].given) {
+            return cmd_fail(CLI_EXIT_NO, "another pipe is using %s; each pipe needs its own --dir",
+                    p->path);
+        }
+        if (!standby_pause(&standby)) {
+            return CLI_EXIT_TIMED_OUT;
+        }
+    }
+    standby_end(&standby);
+    return CLI_EXIT_DONE;
+}
+
 static int open_directory(struct pipe *p)
 {
     struct error err;
+    int code;
 
     (void)snprintf(p->in, sizeof(p->in), "%s/in", p->path);
     (void)snprintf(p->out, sizeof(p->out), "%s/out", p->path);
@@ -313,9 +357,12 @@ static int open_directory(struct pipe *p)
     if (access(p->path, W_OK) != 0 || (mkdir(p->in, DIRECTORY_MODE) != 0 && errno != EEXIST)) {
         return fail_in_directory(p, "create files in", "");
     }
-    if (flock(p->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        return cmd_fail(
-                CLI_EXIT_NO, "another pipe is using %s; each pipe needs its own --dir", p->path);
+    code = check_partition(p);
+    if (code == CLI_EXIT_DONE) {
+        code = lock_directory(p);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
     p->set_aside = (struct set_aside){.path = p->path, .fd = p->fd, .stage = p->cli->arguments[0]};
     return spool_open(&p->spool, p->out, NULL, &err) == 0 ? CLI_EXIT_DONE

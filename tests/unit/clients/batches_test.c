@@ -256,3 +256,129 @@ TEST_WITH(wrong_arguments_are_reported, begin, end)
     assert_int_equal(weft_batches_next(NULL, &number), WEFT_ERROR);
     weft_batches_close(NULL);
 }
+
+/* --- partitions --- */
+
+/* The number that a program has stored in its database. */
+struct stored {
+    uint64_t after;
+    int reads;
+    bool is_broken;
+};
+
+static int read_after(void *context, uint64_t *after)
+{
+    struct stored *stored = context;
+
+    stored->reads++;
+    *after = stored->after;
+    return stored->is_broken ? -1 : 0;
+}
+
+static struct weft_batches *open_partition(uint32_t index, uint32_t count, struct stored *stored)
+{
+    struct weft_batches *batches = weft_batches_open_partition("/nonexistent/s", "words", 1,
+            directory, index, count, stored == NULL ? NULL : read_after, stored);
+
+    weft_batches_set_timeout(batches, 5000);
+    return batches;
+}
+
+/* Closes the batches after their first call has failed with this message. */
+static void expect_failure(struct weft_batches *batches, const char *message)
+{
+    uint64_t number;
+
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
+    assert_non_null(strstr(weft_batches_error(batches), message));
+    weft_batches_close(batches);
+}
+
+/* Calls weft_batches_next until the batches wait for this reason. */
+static void expect_wait(struct weft_batches *batches, const char *reason)
+{
+    uint64_t number;
+
+    weft_batches_set_timeout(batches, 10);
+    for (int i = 0; strstr(weft_batches_error(batches), reason) == NULL; i++) {
+        assert_true(i < 1000);
+        assert_int_equal(weft_batches_next(batches, &number), WEFT_AGAIN);
+    }
+    weft_batches_set_timeout(batches, 5000);
+}
+
+TEST_WITH(standby_reads_its_number_only_after_it_has_the_lock, begin, end)
+{
+    struct stored stored = {.after = 0};
+    struct weft_batches *first;
+    struct weft_batches *standby;
+    uint64_t number;
+
+    put(".words.2-of-3.partition", BYTES(""));
+    put("words-000000000001-1", BYTES(HEAD "\1\0\0\0a"));
+    put("words-000000000002-1", BYTES(HEAD "\1\0\0\0b"));
+    first = open_partition(2, 3, &stored);
+    assert_int_equal(weft_batches_next(first, &number), WEFT_OK);
+    assert_int_equal(number, 1);
+    standby = open_partition(2, 3, &stored);
+    expect_wait(standby, "waiting for the worker that is using");
+    assert_int_equal(stored.reads, 1);
+
+    stored.after = 1;
+    weft_batches_close(first);
+    assert_int_equal(weft_batches_next(standby, &number), WEFT_OK);
+    assert_int_equal(number, 2);
+    assert_int_equal(stored.reads, 2);
+    expect_record(standby, "b");
+    weft_batches_close(standby);
+}
+
+TEST_WITH(no_batch_is_delivered_while_the_number_cannot_be_read, begin, end)
+{
+    struct stored stored = {.is_broken = true};
+    struct weft_batches *batches;
+    uint64_t number;
+
+    put(".words.0-of-1.partition", BYTES(""));
+    put("words-000000000001-1", BYTES(HEAD));
+    batches = open_partition(0, 1, &stored);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
+    stored.is_broken = false;
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_OK);
+    weft_batches_close(batches);
+}
+
+TEST_WITH(directory_of_another_partition_is_refused, begin, end)
+{
+    put(".words.2-of-3.partition", BYTES(""));
+    expect_failure(open_partition(1, 3, NULL), "belongs to partition 2/3 of stage words");
+    expect_failure(open_partition(2, 4, NULL), "belongs to partition 2/3 of stage words");
+    expect_failure(open_batches(0), "belongs to partition 2/3 of stage words");
+    assert_true(exists(".words.2-of-3.partition"));
+}
+
+TEST_WITH(directory_with_commits_cannot_become_a_partition, begin, end)
+{
+    put(".words-000000000004-1.0.removed", BYTES(""));
+    expect_failure(open_partition(0, 2, NULL), "choose a new directory for partition 0/2");
+    assert_false(exists(".words.0-of-2.partition"));
+}
+
+TEST_WITH(unused_directory_loses_its_marker_again, begin, end)
+{
+    struct weft_batches *batches;
+
+    put(".words.1.0-of-2.partition", BYTES("")); /* This marker is of the stage "words.1". */
+    batches = open_partition(255, 256, NULL);
+    expect_wait(batches, "/nonexistent/s");
+    assert_true(exists(".words.255-of-256.partition"));
+    weft_batches_close(batches);
+    assert_false(exists(".words.255-of-256.partition"));
+}
+
+TEST_WITH(partition_out_of_range_is_reported, begin, end)
+{
+    expect_failure(open_partition(3, 3, NULL), "there is no partition 3/3");
+    expect_failure(open_partition(0, 0, NULL), "there is no partition 0/0");
+    expect_failure(open_partition(0, 257, NULL), "there is no partition 0/257");
+}

@@ -53,6 +53,8 @@ static const struct accepted accepted[] = {
         {"weft --wait=3 members", CLI_MEMBERS, 0, CLI_WAIT, 3},
         {"weft recv a --commit-to d --suffix .a_-.567890123456789012345678901", CLI_RECV, 1,
                 CLI_SUFFIX, 0},
+        {"weft recv a --commit-to d --partition 0/1", CLI_RECV, 1, CLI_PARTITION, 0},
+        {"weft pipe a b --dir d --partition 255/256 cat", CLI_PIPE, 3, CLI_PARTITION, 0},
         {"weft -o json info", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -ojson", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -qo json", CLI_INFO, 0, CLI_OUTPUT, 1},
@@ -470,4 +472,20 @@ TEST(given_flags_are_printed_with_shell_quoting)
     assert_non_null(fgets(text, sizeof(text), out));
     assert_string_equal(text, " --set a=1 --set 'b=it'\\''s' --follow");
     (void)fclose(out);
+}
+
+TEST(invalid_partition_is_a_usage_error)
+{
+    static const char *const values[] = {
+            "3/3", "1", "0/0", "0/257", "/3", "1/", "-1/3", "1/3/5", "a/b", "0/4294967297", ""};
+    char text[LINE_BYTES];
+    struct line line;
+
+    for (size_t i = 0; i < COUNT_OF(values); i++) {
+        (void)snprintf(text, sizeof(text), "weft recv a --commit-to d --partition=%s", values[i]);
+        assert_int_equal(parse(&line, text), ERR_INVALID);
+        assert_non_null(strstr(line.err.text, "three workers use 0/3, 1/3 and 2/3"));
+    }
+    assert_int_equal(parse(&line, "weft recv a --partition 0/3"), ERR_INVALID);
+    assert_non_null(strstr(line.err.text, "add --commit-to DIR"));
 }
