@@ -79,7 +79,6 @@ int request_add_node(struct request *r, struct bytes text, struct error *err)
 /* Text that is not UTF-8 is replaced by an invalid string, so that the node rejects the request. */
 static void add_text(struct writer *w, const char *name, struct bytes text)
 {
-    text = bytes_trim_partial_utf8(text);
     json_write(w, name);
     if (bytes_is_utf8(text)) {
         json_write_text(w, text);

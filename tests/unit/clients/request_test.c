@@ -35,6 +35,17 @@ TEST(every_command_is_understood)
     }
 }
 
+TEST(text_that_is_not_utf8_is_rejected_instead_of_truncated)
+{
+    char *json = request_format(&(struct request){.command = REQUEST_FORGET_SOURCE,
+            .stage = bytes_text("orders"),
+            .name = bytes_text("import\xe9")});
+    struct request r;
+
+    assert_int_equal(request_parse(&r, bytes_text(json), NULL), ERR_INVALID);
+    free(json);
+}
+
 TEST(formatted_requests_are_parsed)
 {
     const struct request written = {
