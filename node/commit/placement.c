@@ -77,8 +77,8 @@ void commit_placement_set(
             placement = add_placement(c, placements[i].stage);
         }
         free_placement(placement);
-        placement->sinks =
-                (struct shuffle_wire_sinks){placements[i].sinks.epoch, bytes_of(copy, packed.size)};
+        placement->sinks = (struct shuffle_wire_sinks){
+                .epoch = placements[i].sinks.epoch, .packed = bytes_of(copy, packed.size)};
     }
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }

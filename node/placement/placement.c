@@ -48,8 +48,8 @@ void placement_emit(struct placement *p, enum placement_action_type type, uint64
     action.message.stage = copy_bytes(p, message->stage);
     if (message->placements_count > 0) {
         action.place = (struct shuffle_cut_placement){.stage = action.message.stage,
-                .sinks = {message->placements[0].sinks.epoch,
-                        copy_bytes(p, message->placements[0].sinks.packed)}};
+                .sinks = {.epoch = message->placements[0].sinks.epoch,
+                        .packed = copy_bytes(p, message->placements[0].sinks.packed)}};
     }
     *(struct placement_action *)actions_push(&p->actions) = action;
 }

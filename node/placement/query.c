@@ -126,8 +126,8 @@ static void note_in_force(struct placement_query *query, const struct shuffle_wi
     if (query->in_force_count < PLACEMENT_IN_FORCE_MAX) {
         copy = xmalloc(sinks->packed.size);
         memcpy(copy, sinks->packed.data, sinks->packed.size);
-        query->in_force[query->in_force_count++] =
-                (struct placement_in_force){{sinks->epoch, bytes_of(copy, sinks->packed.size)}, 1};
+        query->in_force[query->in_force_count++] = (struct placement_in_force){
+                {.epoch = sinks->epoch, .packed = bytes_of(copy, sinks->packed.size)}, 1};
     }
 }
 
@@ -223,7 +223,8 @@ static void restrict_to_in_force(const struct placement *p,
         }
     }
     if (!is_ending || w.size == 0) {
-        *present = (struct shuffle_wire_sinks){in_force->epoch, writer_bytes(&w)};
+        *present =
+                (struct shuffle_wire_sinks){.epoch = in_force->epoch, .packed = writer_bytes(&w)};
     }
 }
 

@@ -82,8 +82,8 @@ static void some_place(struct fuzz *f, struct control_announcement *a)
     struct shuffle_sink_id sink = {any_id(f), fuzz_number(&f->r), 1};
 
     shuffle_wire_put_sink(&w, &sink);
-    f->place = (struct shuffle_cut_placement){
-            .stage = disturb_stage(f->choices), .sinks = {near(f, a->epoch), writer_bytes(&w)}};
+    f->place = (struct shuffle_cut_placement){.stage = disturb_stage(f->choices),
+            .sinks = {.epoch = near(f, a->epoch), .packed = writer_bytes(&w)}};
     a->placements = &f->place;
     a->placements_count = 1;
 }

@@ -196,7 +196,7 @@ static const char *announcement(struct fuzz *f)
     a.generation = generation_of(f, a.leader);
     a.checkpoint_id = checkpoint_attempt_id(a.leader, a.generation, a.epoch);
     shuffle_wire_put_sink(&w, &sink);
-    place.sinks = (struct shuffle_wire_sinks){a.epoch, writer_bytes(&w)};
+    place.sinks = (struct shuffle_wire_sinks){.epoch = a.epoch, .packed = writer_bytes(&w)};
     return control_write_announcement(&a, f->text, sizeof(f->text)) == 0 ? f->text : "";
 }
 
@@ -372,7 +372,7 @@ static struct bytes open_of(struct fuzz *f, struct writer *w)
     if (fuzz_is(&f->r)) {
         shuffle_wire_put_sink(&sinks, &theirs);
     }
-    open.sinks = (struct shuffle_wire_sinks){0, writer_bytes(&sinks)};
+    open.sinks = (struct shuffle_wire_sinks){.epoch = 0, .packed = writer_bytes(&sinks)};
     open.placement_id = shuffle_placement_id(256, &open.sinks);
     shuffle_wire_encode(w, SHUFFLE_TAG_OPEN, &open);
     return writer_bytes(w);

@@ -167,7 +167,7 @@ static void end_cut(struct fixture *f, struct bytes bytes)
             shuffle_wire_put_sink(&w, &sinks[i]);
         }
     }
-    place.sinks = (struct shuffle_wire_sinks){outcome.epoch, writer_bytes(&w)};
+    place.sinks = (struct shuffle_wire_sinks){.epoch = outcome.epoch, .packed = writer_bytes(&w)};
     outcome.placements_count = w.size > 0;
     shuffle_streams_apply_checkpoint_outcome(&f->st, f->now_ms, &outcome);
 }

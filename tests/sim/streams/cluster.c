@@ -267,7 +267,8 @@ bool cluster_run_cut(const struct tap_attempt *a, uint64_t ms)
 void cluster_decide(const struct tap_attempt *a, uint64_t node, enum shuffle_outcome_code code)
 {
     struct shuffle_cut_placement place = {
-            .sinks = {a->epoch, bytes_of(a->sinks, a->sinks_count * SHUFFLE_SINK_BYTES)}};
+            .sinks = {.epoch = a->epoch,
+                    .packed = bytes_of(a->sinks, a->sinks_count * SHUFFLE_SINK_BYTES)}};
     struct shuffle_cut_outcome outcome = {.cut_id = a->checkpoint,
             .epoch = a->epoch,
             .code = code,

@@ -104,7 +104,7 @@ static struct shuffle_wire_sinks pack(
             shuffle_wire_put_sink(w, &(struct shuffle_sink_id){id, 1000, numbers[id - 1]});
         }
     }
-    return (struct shuffle_wire_sinks){epoch, writer_bytes(w)};
+    return (struct shuffle_wire_sinks){.epoch = epoch, .packed = writer_bytes(w)};
 }
 
 static void report(struct fixture *f, uint64_t id, const struct placement_action *action)

@@ -28,7 +28,7 @@ static void set_sinks(struct fixture *f, const uint64_t *nodes, size_t count)
         shuffle_wire_put_sink(&w, &sink);
     }
     assert_false(w.failed);
-    f->sinks = (struct shuffle_wire_sinks){0, writer_bytes(&w)};
+    f->sinks = (struct shuffle_wire_sinks){.epoch = 0, .packed = writer_bytes(&w)};
 }
 
 static void place(struct fixture *f, const uint64_t *nodes, size_t count)

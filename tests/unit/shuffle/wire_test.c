@@ -59,7 +59,7 @@ static const struct golden goldens[] = {
                 "0100 0900000000000000 00a8da769b010000 0100000000000000",
                 FRAME(open, .stream = 1, .source = {7, GENERATION, 1}, .placement_id = 9,
                         .format = SHUFFLE_FORMAT_WHOLE, .stage = TEXT("words"),
-                        .sinks = {0, SINK_9}),
+                        .sinks = {.epoch = 0, .packed = SINK_9}),
                 73, TAIL_EXACT},
         {"OPENED", "00000016 31 01000000 00 0000000000000000 0000040000000000",
                 FRAME(opened, .stream = 1, .code = SHUFFLE_OPENED_OK, .limit = 256 << 10), 21,
@@ -69,7 +69,7 @@ static const struct golden goldens[] = {
                 "0500000000000000 0100 0900000000000000 00a8da769b010000 "
                 "0100000000000000",
                 FRAME(opened, .stream = 1, .code = SHUFFLE_OPENED_OTHER_PLACEMENT,
-                        .sinks = {5, SINK_9}),
+                        .sinks = {.epoch = 5, .packed = SINK_9}),
                 55, TAIL_EXACT},
         {"DATA",
                 "0000001c 32 01000000 0000000000000000 03000000 746865 "
@@ -275,7 +275,7 @@ TEST(a_partition_precedes_the_name_of_a_worker)
 
 TEST(a_sink_has_24_bytes)
 {
-    static const struct shuffle_wire_sinks sinks = {0, SINK_9};
+    static const struct shuffle_wire_sinks sinks = {.epoch = 0, .packed = SINK_9};
     const struct shuffle_sink_id id = {9, GENERATION, 1};
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));

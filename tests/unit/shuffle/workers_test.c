@@ -278,7 +278,7 @@ static void place(struct fixture *f)
     struct shuffle_cut_placement placement = {.stage = bytes_text("words")};
 
     shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
-    placement.sinks = (struct shuffle_wire_sinks){++f->cut, writer_bytes(&w)};
+    placement.sinks = (struct shuffle_wire_sinks){.epoch = ++f->cut, .packed = writer_bytes(&w)};
     shuffle_streams_install_placements(&f->st, f->now_ms, &placement, 1);
     turn(f);
 }
