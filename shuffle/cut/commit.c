@@ -32,6 +32,7 @@
 #include "shuffle/state/names.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/state/waits.h"
+#include "shuffle/endpoint/claims.h"
 
 void shuffle_commit_close(struct shuffle_commit *commit)
 {
@@ -40,6 +41,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
     shuffle_waits_clear(&commit->blocked);
 
     shuffle_names_clear(&commit->named_sources);
+    shuffle_partitions_clear(&commit->written_partitions);
     free(commit->members);
 }
 
@@ -182,6 +184,7 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
             order->can_skip_stages ? order->sink_timeout_ms : shuffle_commit_wait_max_ms(st);
     commit->can_skip_stages = order->can_skip_stages;
     commit->stream_checksum = 0;
+    shuffle_partitions_clear(&commit->written_partitions);
     shuffle_waits_set(
             &commit->cut.skipped_stages, order->skipped_stages, order->skipped_stages_count);
     shuffle_waits_set(
@@ -240,6 +243,7 @@ bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuff
         return false;
     }
     sink->commit.cut_records = sink->output.delivered_records;
+    shuffle_claims_on_mark(st, sink, &st->commit->written_partitions);
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.cut_id == st->commit->cut.cut_id) {
             st->commit->stream_checksum -= hash_mark(&in->source, &id, in->mark.records_before);
@@ -306,6 +310,7 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
 
     if (is_committed) {
         sink->commit.committed_records = sink->commit.cut_records;
+        shuffle_claims_on_commit(sink);
     }
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (!is_committed || in->mark.cut_id != outcome->cut_id) {

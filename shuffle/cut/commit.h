@@ -39,6 +39,7 @@
 
 #include "shuffle/cut/cuts.h"
 #include "shuffle/state/names.h"
+#include "shuffle/state/partitions.h"
 
 enum {
     SHUFFLE_COMMIT_MS = 1000, /* the interval between epochs while records flow */
@@ -66,6 +67,9 @@ struct shuffle_commit {
     uint64_t reported_ms; /* when `blocked` was last reported */
     /* The names of local sources, each with its record count at the cut. */
     struct shuffle_names named_sources;
+    /* The fixed partitions with records in the cut. A partition is added when its worker is sent
+     * the MARK, because the cut can still commit if its sink echoes and then leaves. */
+    struct shuffle_partitions written_partitions;
     bool must_check_rollback; /* a sink may have to be rolled back because of a lost source */
 };
 

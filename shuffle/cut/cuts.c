@@ -18,6 +18,7 @@
 #include "shuffle/state/marks.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/endpoint/claims.h"
 
 /* ---- state ---- */
 
@@ -266,14 +267,15 @@ static void set_marked_and_unpark(struct shuffle_streams *st, struct shuffle_sin
 
 /* A client that already has MARK DRAIN is sent no other mark. For an at-most-once sink, its DONE
  * counts as the echo. An exactly-once sink has nothing to echo, because all its records are
- * committed. */
+ * committed. Neither has a sink whose workers are all waiting for their partitions. */
 void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *cut)
 {
     assert(shuffle_cut_is_running(cut));
     cut->phase = SHUFFLE_PHASE_WRITING;
     for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode); sink != NULL;
             sink = shuffle_sink_with_mode(sink->next, cut->mode)) {
-        if (sink->state != SHUFFLE_SINK_END_SENT && shuffle_cut_includes(cut, sink->stage)) {
+        if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_claims_are_pending(sink) &&
+                shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
         } else if (!sink->mode->ends_with_commit) {
             set_marked_and_unpark(st, sink);

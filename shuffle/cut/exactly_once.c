@@ -124,8 +124,9 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
     bool is_moving =
             shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves_stage(cut(st), sink->stage);
 
-    return sink->placement.id != open->placement_id || is_moving ? SHUFFLE_OPENED_FULL
-                                                                 : SHUFFLE_OPENED_OK;
+    return sink->placement.packed == NULL || sink->placement.id != open->placement_id || is_moving
+                   ? SHUFFLE_OPENED_FULL
+                   : SHUFFLE_OPENED_OK;
 }
 
 /* A new stream needs no implicit mark, because its source marks it. */

@@ -23,6 +23,7 @@
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/state/waits.h"
+#include "shuffle/endpoint/claims.h"
 
 /* ---- lost sources ---- */
 
@@ -121,6 +122,22 @@ static bool must_resend(const struct shuffle_outstream *out, const struct shuffl
            (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records);
 }
 
+/* True if the placement lacks the owners of fixed partitions, which a node of an earlier release
+ * drops. The source must not follow it, because its keys would move. */
+static bool lacks_owners(const struct shuffle_streams *st, const struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    if (sinks->owners.size > 0) {
+        return false;
+    }
+    for (size_t i = 0; source->placement.has_partitions && i < source->placement.sinks_count; i++) {
+        if (shuffle_wire_has_sink(sinks, &source->streams[i]->sink)) {
+            return true;
+        }
+    }
+    return shuffle_partitions_of(&st->partitions, bytes_text(source->stage->name)) != NULL;
+}
+
 /* Switches a source to a new placement. Streams to dropped sinks end, and their uncommitted records
  * are queued ahead of any others that are waiting to be resent, because those are newer. */
 static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
@@ -135,7 +152,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
         }
         return;
     }
-    if (source->placement.epoch >= sinks->epoch) {
+    if (source->placement.epoch >= sinks->epoch || lacks_owners(st, source, sinks)) {
         return;
     }
 
@@ -183,11 +200,13 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
 {
     bool is_placed = shuffle_sink_is_in(st, sink, sinks);
 
-    if (is_placed) {
+    if (is_placed && !shuffle_claims_match(st, sink, sinks)) {
+        shuffle_sink_evict(st, sink, "was detached, because its placement has other partitions");
+    } else if (is_placed) {
         shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
-               shuffle_sink_is_fully_committed(sink)) {
+               shuffle_claims_of(sink) == NULL && shuffle_sink_is_fully_committed(sink)) {
         shuffle_sink_retire(sink);
     } else if (sink->placement.packed != NULL) {
         shuffle_sink_evict(st, sink, "was detached, because its keys have moved to other sinks");

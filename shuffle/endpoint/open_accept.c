@@ -17,6 +17,7 @@
 #include "shuffle/state/members.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/endpoint/claims.h"
 
 /* ---- deferred OPENs ---- */
 
@@ -159,6 +160,18 @@ static bool accepts_format(const struct shuffle_sink *sink, uint8_t format)
                    (format == SHUFFLE_FORMAT_KEYED || format == SHUFFLE_FORMAT_HASHED));
 }
 
+/* The id of a placement with fixed partitions covers owners that OPEN does not carry. It is checked
+ * when the stream is admitted, against the id of the sink's own placement. A source that does not
+ * know the owners, such as one of an earlier release, cannot compute that id. */
+static bool is_id_plausible(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
+{
+    bool is_id_without_owners =
+            shuffle_placement_id(st->options.vnodes, &open->sinks) == open->placement_id;
+
+    return is_id_without_owners == (shuffle_claims_of(sink) == NULL);
+}
+
 /* Returns the stage's sink if it accepts streams and the placement in the OPEN includes it.
  * Otherwise returns NULL. */
 static struct shuffle_sink *find_target_sink(
@@ -169,7 +182,7 @@ static struct shuffle_sink *find_target_sink(
 
     if (sink == NULL || sink->state != SHUFFLE_SINK_RUNNING ||
             sink->format == SHUFFLE_FORMAT_LAMINAR || st->drain_at_ms != 0 ||
-            shuffle_placement_id(st->options.vnodes, &open->sinks) != open->placement_id) {
+            !is_id_plausible(st, sink, open)) {
         return NULL;
     }
     return shuffle_sink_is_in(st, sink, &open->sinks) ? stage->sink : NULL;

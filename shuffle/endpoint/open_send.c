@@ -236,8 +236,8 @@ static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_s
     memcpy(copy, sinks->packed.data, sinks->packed.size);
     free(source->opening.hint);
     source->opening.hint = copy;
-    source->opening.hint_sinks =
-            (struct shuffle_wire_sinks){sinks->epoch, bytes_of(copy, sinks->packed.size)};
+    source->opening.hint_sinks = (struct shuffle_wire_sinks){
+            .epoch = sinks->epoch, .packed = bytes_of(copy, sinks->packed.size)};
 }
 
 /* ---- opening ---- */
@@ -497,6 +497,25 @@ static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source
     return true;
 }
 
+/* A source of a stage with fixed partitions waits for all of them, however many sinks it wants, and
+ * never falls back to at-most-once sinks. */
+static void open_partitions(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *placed)
+{
+    char text[SHUFFLE_WAIT_BYTES];
+
+    if (placed != NULL) {
+        open_first_streams(st, source, placed);
+        return;
+    }
+    source->opening.asked_ms = 0;
+    if (shuffle_stage_why_waiting(st, source->stage, text) == NULL) {
+        (void)snprintf(text, sizeof(text),
+                "waiting for the cluster to place the partitions of stage %s", source->stage->name);
+    }
+    shuffle_open_send_notify(st, source, text);
+}
+
 void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_excluded none = {0};
@@ -517,6 +536,10 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     }
     placed = shuffle_placements_in_force(st, stage);
     source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
+    if (shuffle_partitions_of(&st->partitions, stage) != NULL) {
+        open_partitions(st, source, placed);
+        return;
+    }
     live = placed != NULL ? *placed : shuffle_open_send_list_sinks(st, stage, &none);
     if (shuffle_wire_sinks_count(&live) < source->want) {
         if (placed == NULL || !notify_mixed_sinks(st, source)) {
@@ -557,7 +580,8 @@ void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_sour
     const struct shuffle_excluded none = {0};
     struct shuffle_wire_sinks live;
 
-    if (source->state != SHUFFLE_SOURCE_WAITING || source->opening.asked_ms == 0) {
+    if (source->state != SHUFFLE_SOURCE_WAITING || source->opening.asked_ms == 0 ||
+            shuffle_partitions_of(&st->partitions, bytes_text(source->stage->name)) != NULL) {
         return;
     }
     source->opening.asked_ms = 0;

@@ -22,14 +22,20 @@ void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut
 {
     struct shuffle_stored_placement **at = &st->placements;
     size_t size = p->sinks.packed.size;
-    struct shuffle_stored_placement *placement = xcalloc(1, sizeof(*placement) + size);
+    struct bytes owners = p->sinks.owners;
+    struct shuffle_stored_placement *placement =
+            xcalloc(1, sizeof(*placement) + size + owners.size);
+    struct writer w = writer_of((uint8_t *)(placement + 1), size + owners.size);
 
     while (*at != NULL && !bytes_equal_text(p->stage, (*at)->stage)) {
         at = &(*at)->next;
     }
     memcpy(placement->stage, p->stage.data, p->stage.size);
-    memcpy(placement + 1, p->sinks.packed.data, size);
-    placement->sinks = (struct shuffle_wire_sinks){p->sinks.epoch, bytes_of(placement + 1, size)};
+    writer_put(&w, p->sinks.packed);
+    writer_put(&w, owners);
+    placement->sinks = (struct shuffle_wire_sinks){.epoch = p->sinks.epoch,
+            .packed = bytes_of(w.data, size),
+            .owners = bytes_of(w.data + size, owners.size)};
     if (*at != NULL) {
         placement->next = (*at)->next;
         free(*at);
@@ -74,8 +80,17 @@ const struct shuffle_wire_sinks *shuffle_placements_in_force(
         const struct shuffle_streams *st, struct bytes stage)
 {
     const struct shuffle_stored_placement *placement = shuffle_placements_find(st, stage);
+    const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, stage);
 
-    for (size_t i = 0; placement != NULL && i < shuffle_wire_sinks_count(&placement->sinks); i++) {
+    if (placement == NULL) {
+        return NULL;
+    }
+    if (all != NULL || placement->sinks.owners.size > 0) {
+        return all != NULL && shuffle_partitions_are_placed(all, &placement->sinks)
+                       ? &placement->sinks
+                       : NULL;
+    }
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&placement->sinks); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(&placement->sinks, i);
 
         if (shuffle_placements_has_sink(st, stage, &id)) {

@@ -23,6 +23,9 @@ bool shuffle_placements_has_sink(
         const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id);
 
 /* Returns the sinks of the stage's placement if at least one of them still exists. Otherwise
- * returns NULL, and the stage may be used with at-most-once sinks. */
+ * returns NULL, and the stage may be used with at-most-once sinks.
+ *
+ * A stage with fixed partitions is different: its placement is in force only while each partition
+ * is held by the sink that the placement sends it to. */
 const struct shuffle_wire_sinks *shuffle_placements_in_force(
         const struct shuffle_streams *st, struct bytes stage);

@@ -14,6 +14,7 @@
 #include "shuffle/flow/window.h"
 #include "shuffle/state/members.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/endpoint/claims.h"
 
 enum {
     PART_SPARE_BYTES = 1024, /* spare room, in case a worker's part is above the average */
@@ -179,6 +180,37 @@ void shuffle_shares_begin(struct shuffle_streams *st, struct shuffle_sink *sink)
     add_to_span(sink->workers, sink->output.delivered_records, 0);
 }
 
+void shuffle_shares_add_partition(struct shuffle_streams *st, struct shuffle_worker *worker)
+{
+    struct shuffle_sink *sink = worker->sink;
+    struct shuffle_workers *all = sink->workers;
+
+    assert(!worker->is_active && all->slots[worker->claim.index] == NULL);
+    worker->is_active = true;
+    worker->slots_count = 1;
+    all->slots[worker->claim.index] = worker;
+    all->active[all->active_count++] = worker;
+    send_header(st, all, worker);
+    shuffle_sink_set_limits(
+            sink, credit_limit(all, sink->output.delivered_bytes), record_max(sink));
+}
+
+void shuffle_shares_remove_partition(struct shuffle_worker *worker)
+{
+    struct shuffle_workers *all = worker->sink->workers;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < all->active_count; i++) {
+        if (all->active[i] != worker) {
+            all->active[kept++] = all->active[i];
+        }
+    }
+    all->active_count = kept;
+    all->slots[worker->claim.index] = NULL;
+    worker->is_active = false;
+    worker->slots_count = 0;
+}
+
 /* True if the waiting records were stored with their keys. */
 static bool have_keys(const struct shuffle_sink *sink)
 {
@@ -199,7 +231,8 @@ static size_t shares_due(const struct shuffle_sink *sink)
 /* True if keys move as soon as the sink is at rest. */
 static bool is_move_due(const struct shuffle_sink *sink)
 {
-    return sink->workers != NULL && sink->workers->active_count != shares_due(sink) &&
+    return sink->workers != NULL && sink->workers->claims == NULL &&
+           sink->workers->active_count != shares_due(sink) &&
            (shares_due(sink) == 1 || have_keys(sink));
 }
 
@@ -258,27 +291,27 @@ static struct shuffle_worker *owner_of(const struct shuffle_workers *all, uint64
     return all->slots[hash >> (64 - SHUFFLE_WORKER_SLOT_BITS)];
 }
 
-/* Adds a hashed record to its worker's part. A CSV header carries a vnode in place of a hash. Every
- * at-most-once worker receives it as a record, whereas exactly-once workers already have it from
- * HEADER. */
-static void add_hashed(struct shuffle_streams *st, const struct shuffle_instream *in,
-        const struct shuffle_record *record, size_t share_bytes)
+/* True if a hashed record is a CSV header, which carries a vnode in place of a hash. The vnode is
+ * from the source's first placement, which may have had fixed partitions even if the present one
+ * has none, or the other way round. */
+static bool is_header(const struct shuffle_streams *st, const struct shuffle_instream *in,
+        const struct shuffle_record *record, uint64_t hash)
 {
-    const struct shuffle_workers *all = in->sink->workers;
-    struct reader key = reader_of(record->key);
-    uint64_t hash = reader_u64le(&key);
-    bool is_header =
-            hash < st->options.vnodes &&
-            (!in->sink->mode->sends_header_separately ||
-                    (in->header != NULL &&
-                            bytes_equal(record->body, bytes_of(in->header, in->header_bytes))));
+    if (!in->sink->mode->sends_header_separately) {
+        return hash < st->options.vnodes;
+    }
+    return (hash < st->options.vnodes || hash < SHUFFLE_PARTITIONS_MAX) && in->header != NULL &&
+           bytes_equal(record->body, bytes_of(in->header, in->header_bytes));
+}
 
-    if (!is_header) {
-        add_record(st, owner_of(all, hash), record->body, share_bytes);
-    } else if (!in->sink->mode->sends_header_separately) {
-        for (size_t i = 0; i < all->active_count; i++) {
-            add_record(st, all->active[i], record->body, share_bytes);
-        }
+/* Every at-most-once worker receives a CSV header as a record, whereas exactly-once workers already
+ * have it from HEADER. */
+static void add_header(struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct bytes header, size_t share_bytes)
+{
+    for (size_t i = 0; !sink->mode->sends_header_separately && i < sink->workers->active_count;
+            i++) {
+        add_record(st, sink->workers->active[i], header, share_bytes);
     }
 }
 
@@ -286,20 +319,34 @@ static void divide(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const struct block *block)
 {
     const struct shuffle_workers *all = sink->workers;
-    uint8_t format = shuffle_window_first_format(in);
-    struct shuffle_records records =
-            shuffle_records_of(block_bytes(block), format, SHUFFLE_RECORD_MAX);
+    struct shuffle_records records = shuffle_records_of(
+            block_bytes(block), shuffle_window_first_format(in), SHUFFLE_RECORD_MAX);
+    const bool is_hashed = records.format == SHUFFLE_FORMAT_HASHED;
     size_t share_bytes = block->size / all->active_count + PART_SPARE_BYTES;
     struct shuffle_record record;
 
-    while (shuffle_records_next(&records, &record)) {
-        if (format == SHUFFLE_FORMAT_HASHED) {
-            add_hashed(st, in, &record, share_bytes);
+    for (size_t i = 0; shuffle_records_next(&records, &record); i++) {
+        struct reader key = reader_of(record.key);
+        uint64_t hash = is_hashed ? reader_u64le(&key) : 0;
+
+        if (is_hashed && is_header(st, in, &record, hash)) {
+            add_header(st, sink, record.body, share_bytes);
+        } else if (all->claims != NULL) {
+            add_record(st, all->slots[all->claims->routes[i]], record.body, share_bytes);
         } else {
-            add_record(st, owner_of(all, hash_xxh3(record.key)), record.body, share_bytes);
+            add_record(st, owner_of(all, is_hashed ? hash : hash_xxh3(record.key)), record.body,
+                    share_bytes);
         }
     }
     assert(!records.failed);
+}
+
+/* True if the stream's first block can be passed to the first active worker as it is. */
+static bool is_undivided(const struct shuffle_workers *all, const struct shuffle_instream *in)
+{
+    return all->claims != NULL ? shuffle_claims_is_undivided(in)
+                               : all->active_count == 1 &&
+                                         shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE;
 }
 
 size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -309,7 +356,7 @@ size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *s
     uint64_t end = sink->output.delivered_records + block->records;
     size_t bytes = 0;
 
-    if (all->active_count == 1 && shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE) {
+    if (is_undivided(all, in)) {
         all->active[0]->part = block;
     } else {
         divide(st, sink, in, block);

@@ -19,7 +19,9 @@
  *                 in order. The sink delivers nothing until then.
  *
  * Earlier releases remove the hashes of CSV and JSON keys from at-most-once streams. While any
- * stream may lack them, the first worker receives all records. */
+ * stream may lack them, the first worker receives all records.
+ *
+ * With fixed partitions, each partition is one slot, and slots never move (claims.h). */
 #pragma once
 
 #include "shuffle/endpoint/sink.h"
@@ -29,6 +31,12 @@ void shuffle_shares_begin(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* Divides the keys between the first `count` workers. */
 void shuffle_shares_assign(struct shuffle_streams *st, struct shuffle_sink *sink, size_t count);
+
+/* Gives the worker the keys of its fixed partition. */
+void shuffle_shares_add_partition(struct shuffle_streams *st, struct shuffle_worker *worker);
+
+/* Makes the worker of a fixed partition inactive. No other worker receives its keys. */
+void shuffle_shares_remove_partition(struct shuffle_worker *worker);
 
 /* True if no record or mark is in flight. */
 bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink);
@@ -41,7 +49,7 @@ void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_shares_hold(const struct shuffle_sink *sink);
 
 /* Divides the block between the workers, and takes it over. Returns the number of bytes that they
- * were sent. Call it before the records are counted as delivered. */
+ * were sent. Call it before the records are counted as delivered. With fixed partitions, shuffle_claims_route must have accepted the records. */
 size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, struct block *block);
 

@@ -20,12 +20,12 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/endpoint/claims.h"
 
 enum {
     /* Delay before the client is told that sources are running without the sink. Usually a
      * checkpoint gives the sink its share sooner. */
     LATE_NOTIFY_MS = 2000,
-    REATTACH_MS = 60000, /* an evicted sink continues its run if it attaches within this time */
 };
 
 /* Asks the node to publish its list of sinks again. The sink of `laminar` is never published. */
@@ -90,9 +90,8 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
         shuffle_workers_share(st, sink);
     }
     shuffle_workers_add(st, sink, client, attach);
-    sink->status.next_ms = 0; /* the new worker has not been told why the sink waits */
     start_if_gathered(st, sink);
-    shuffle_sink_update(st, sink);
+    shuffle_sink_repeat_reason(st, sink);
 }
 
 /* Returns how many sources had already ended in the run of a sink that attaches again after it was
@@ -102,7 +101,7 @@ static uint64_t ended_before(const struct shuffle_streams *st, struct shuffle_st
 {
     bool is_same = shuffle_role_commits(attach->role) && stage->evicted_ms != 0 &&
                    attach->want == stage->evicted_want &&
-                   st->now_ms < stage->evicted_ms + REATTACH_MS;
+                   st->now_ms < stage->evicted_ms + SHUFFLE_REATTACH_MS;
     uint64_t reported = 0;
 
     stage->evicted_ms = 0;
@@ -115,7 +114,7 @@ void shuffle_sink_attach(
 {
     struct shuffle_stage *stage = shuffle_stage_of(st, attach->stage);
     bool commits = shuffle_role_commits(attach->role);
-    bool is_shared = attach->role == SHUFFLE_ROLE_WORKER || shuffle_attach_workers(attach) > 1;
+    bool is_shared = shuffle_role_is_worker(attach->role) || shuffle_attach_workers(attach) > 1;
     struct shuffle_sink *sink = stage->sink;
 
     if (sink != NULL) {
@@ -135,7 +134,9 @@ void shuffle_sink_attach(
     sink->want = attach->want;
     sink->format = attach->format;
     sink->mode = commits ? st->exactly_once : st->at_most_once;
-    shuffle_sink_count_ended(sink, ended_before(st, stage, attach));
+    if (attach->role != SHUFFLE_ROLE_PARTITION) {
+        shuffle_sink_count_ended(sink, ended_before(st, stage, attach));
+    }
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
     st->sinks = sink;
@@ -155,7 +156,7 @@ static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sin
     if (sink->mode->is_placed_by_epochs) {
         return sink->status.had_source && !shuffle_stage_is_long_stalled(st, sink->stage)
                        ? NULL
-                       : shuffle_stage_why_no_epochs(st, sink->stage, text);
+                       : shuffle_stage_why_waiting(st, sink->stage, text);
     }
     if (shuffle_workers_why_waiting(st, sink, text)) {
         return text;
@@ -196,6 +197,12 @@ void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
+void shuffle_sink_repeat_reason(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    sink->status.next_ms = 0;
+    shuffle_sink_update(st, sink);
+}
+
 void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     struct shuffle_sink *sink = in->sink;
@@ -216,7 +223,7 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
 static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     assert(sink->streams == NULL);
-    if (sink->state == SHUFFLE_SINK_RUNNING) {
+    if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_claims_of(sink) != NULL) {
         publish_sinks(st, sink);
     }
     st->must_recheck = true;
@@ -280,13 +287,13 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    assert(sink->mode->retains_records);
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
             (unsigned long long)st->options.id, why);
-    sink->stage->evicted_ended =
-            sink->ended.count - (sink->ended.counts_names ? sink->ended.named_count : 0);
-    sink->stage->evicted_want = sink->want;
-    sink->stage->evicted_ms = st->now_ms + 1;
+    if (sink->mode->retains_records && shuffle_claims_of(sink) == NULL) {
+        sink->stage->evicted_ended = shuffle_sink_ended_in_streams(sink);
+        sink->stage->evicted_want = sink->want;
+        sink->stage->evicted_ms = st->now_ms + 1;
+    }
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
@@ -305,6 +312,15 @@ void shuffle_sink_declared_dead(
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
+/* No epoch moves the keys of a fixed partition, so the sink of a node that is leaving cannot wait
+ * for its streams to end. It stays only for local sources, and for the outcome of a cut. */
+static bool may_release_partitions(const struct shuffle_sink *sink)
+{
+    return shuffle_claims_of(sink) != NULL && !shuffle_sink_is_run_over(sink) &&
+           sink->stage->sources_count == 0 && sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
+           sink->cut.outcomes.count == 0;
+}
+
 void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_grace_over)
 {
     bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
@@ -312,7 +328,7 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
                    sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
                    shuffle_sink_is_fully_committed(sink);
 
-    if (is_grace_over || is_idle) {
+    if (is_grace_over || is_idle || may_release_partitions(sink)) {
         fail_for_leaving(st, sink);
     }
 }

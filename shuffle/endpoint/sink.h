@@ -41,8 +41,8 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
 void shuffle_sink_set_placement(
         struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id);
 
-/* Evicts and frees an exactly-once sink. Its sources resend its uncommitted records, and its
- * program attaches again. `why` completes the sentence "the sink of words on node 2 …". */
+/* Evicts and frees a sink. If it is exactly-once, its sources resend its uncommitted records, and
+ * its program attaches again. `why` completes the sentence "the sink of words on node 2 …". */
 void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
 
 /* Rolls an exactly-once sink back to the last commit by evicting it, because it has uncommitted
@@ -112,6 +112,9 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink);
 /* Tells the client whether and why the sink is waiting. Call it when the members have changed or
  * time has passed. */
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Like shuffle_sink_update, but repeats the reason at once, for a worker that has not heard it. */
+void shuffle_sink_repeat_reason(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called while the node is leaving. Fails the sink if it is idle, or if `is_grace_over` is set. */
 void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_grace_over);

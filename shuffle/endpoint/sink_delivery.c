@@ -9,6 +9,7 @@
 #include "shuffle/flow/sink_streams.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/endpoint/claims.h"
 
 /* ---- delivery ---- */
 
@@ -79,7 +80,7 @@ static bool deliver(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     uint64_t credit = credit_of(sink);
-    uint64_t unparked = in->park_at - in->delivered_records;
+    uint64_t records_max = in->park_at - in->delivered_records;
     struct block *block = in->waiting.head;
     size_t bytes;
     size_t handed_bytes;
@@ -91,8 +92,11 @@ static bool deliver(
     if (is_large(block) && sink->output.acked_records == sink->output.delivered_records) {
         credit = block->size;
     }
-    if (block->size > credit || block->records > unparked) {
-        block = split_block(st, in, block, credit, unparked);
+    if (shuffle_claims_of(sink) != NULL) {
+        records_max = shuffle_claims_route(in, records_max, credit);
+    }
+    if (block->size > credit || block->records > records_max) {
+        block = split_block(st, in, block, credit, records_max);
         if (block == NULL) {
             return false;
         }

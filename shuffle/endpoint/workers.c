@@ -21,6 +21,7 @@
 #include "shuffle/state/marks.h"
 #include "shuffle/state/members.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/endpoint/claims.h"
 
 /* ---- attaching ---- */
 
@@ -45,8 +46,7 @@ static struct shuffle_worker *new_worker(
     return worker;
 }
 
-/* Frees the worker. If it had a share of the keys, the caller must divide them again. */
-static void free_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
+void shuffle_worker_free(struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_workers *all = worker->sink->workers;
 
@@ -83,8 +83,9 @@ void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink
     if (sink->workers == NULL) {
         return;
     }
+    shuffle_claims_close(st, sink);
     while (sink->workers->first != NULL) {
-        free_worker(st, sink->workers->first);
+        shuffle_worker_free(st, sink->workers->first);
     }
     free(sink->workers->header);
     free(sink->workers);
@@ -129,7 +130,8 @@ const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
                 "the other sinks of %s on node %llu expect a different number of sources; use the "
                 "same for all",
                 stage, node);
-    } else if (sink->workers != NULL && sink->workers->count == count_max(sink)) {
+    } else if (sink->workers != NULL && sink->workers->claims == NULL &&
+               sink->workers->count == count_max(sink)) {
         (void)snprintf(text, text_bytes, "node %llu is at its limit of %zu sinks of %s", node,
                 count_max(sink), stage);
     } else {
@@ -164,6 +166,16 @@ static uint32_t choose_number(const struct shuffle_workers *all, struct bytes fo
     return number;
 }
 
+void shuffle_workers_repeat_status(struct shuffle_streams *st, const struct shuffle_worker *worker)
+{
+    uint32_t client = worker->program.client;
+
+    shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
+    if (worker->sink->status.had_source) {
+        shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "the first source has come");
+    }
+}
+
 /* Sends a new worker its number, and repeats what the sink has already told the others. */
 static void greet(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_worker *worker)
@@ -177,19 +189,14 @@ static void greet(
     if (sink->workers->count == 1) {
         return; /* the sink is new, and has reported nothing yet */
     }
-    shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
-    if (sink->status.had_source) {
-        shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "the first source has come");
-    }
+    shuffle_workers_repeat_status(st, worker);
     if (sink->state == SHUFFLE_SINK_END_SENT) {
         shuffle_notify(st, client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 
-/* Makes all streams of the sink store the keys of their records, so that the records can be divided
- * between workers. */
-static void keep_keys(struct shuffle_sink *sink)
+void shuffle_workers_keep_keys(struct shuffle_sink *sink)
 {
     sink->workers->needs_keys = true;
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
@@ -201,14 +208,19 @@ void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, 
         const struct shuffle_wire_attach *attach)
 {
     struct shuffle_workers *all = sink->workers;
-    const struct shuffle_worker *worker =
-            new_worker(st, sink, client, choose_number(all, shuffle_attach_parts(attach).number));
+    struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
+    const struct shuffle_worker *worker;
 
     all->expected = (size_t)shuffle_attach_workers(attach);
+    if (attach->role == SHUFFLE_ROLE_PARTITION) {
+        shuffle_claims_add(st, new_worker(st, sink, client, parts.partition + 1), attach);
+        return;
+    }
+    worker = new_worker(st, sink, client, choose_number(all, parts.number));
     if (all->active_count == 0) {
         shuffle_shares_begin(st, sink);
     } else if (!all->needs_keys) {
-        keep_keys(sink);
+        shuffle_workers_keep_keys(sink);
     }
     greet(st, sink, worker);
     shuffle_programs_wake_sink(st, sink);
@@ -267,6 +279,7 @@ static void notify_mark(struct shuffle_streams *st, struct shuffle_worker *worke
     own.records_before = worker->delivered_records;
     if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
         shuffle_pending_echoes_add(&worker->echoes, &own);
+        worker->has_had_mark = true;
     }
     shuffle_notify(st, worker->program.client, SHUFFLE_TAG_MARK, &own);
 }
@@ -303,6 +316,20 @@ static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
     }
 }
 
+/* A worker that waits for its partition hears only of the sink's failure. A worker that became
+ * active during a cut must not be sent that cut's outcome. */
+static bool is_recipient(
+        const struct shuffle_worker *worker, enum shuffle_tag tag, const void *frame)
+{
+    const struct shuffle_sink *sink = worker->sink;
+    bool has_claim = sink->workers->claims != NULL;
+
+    if (worker->is_active) {
+        return !has_claim || tag != SHUFFLE_TAG_OUTCOME || worker->has_had_mark;
+    }
+    return !is_for_active(sink, tag, frame) && (!has_claim || tag == SHUFFLE_TAG_FAIL);
+}
+
 void shuffle_workers_notify(
         struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame)
 {
@@ -314,7 +341,7 @@ void shuffle_workers_notify(
         keep_header(all, header->text);
     }
     for (struct shuffle_worker *w = all->first; w != NULL; w = w->next) {
-        if (!w->is_active && is_for_active(sink, tag, frame)) {
+        if (!is_recipient(w, tag, frame)) {
             continue;
         }
         if (tag == SHUFFLE_TAG_MARK) {
@@ -399,8 +426,7 @@ static bool handle_echo(struct shuffle_streams *st, struct shuffle_worker *worke
     return true;
 }
 
-/* Ends the sink after its last worker has left. */
-static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_workers_end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_wire_done done = {.taken = sink->output.delivered_records};
 
@@ -417,7 +443,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
     bool has_unacked = worker->acked_records < worker->delivered_records;
     bool is_fixed = expected_workers(sink) > 1 && sink->state != SHUFFLE_SINK_END_SENT;
 
-    free_worker(st, worker);
+    shuffle_worker_free(st, worker);
     if (!sink->mode->retains_records && (has_unacked || is_fixed)) {
         shuffle_sink_fail_streams(st, sink, is_fixed);
     }
@@ -425,7 +451,7 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
         shuffle_sink_gather(st, sink);
     }
     if (sink->workers->first == NULL) {
-        end_sink(st, sink);
+        shuffle_workers_end_sink(st, sink);
         return;
     }
     shuffle_shares_assign(st, sink, shares > 0 ? shares : 1);
@@ -437,13 +463,20 @@ static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *wor
 static bool handle_done(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_done *frame)
 {
-    if (worker->sink->state != SHUFFLE_SINK_END_SENT || frame->taken != worker->delivered_records) {
+    bool has_claim = worker->sink->workers->claims != NULL;
+
+    if (worker->sink->state != SHUFFLE_SINK_END_SENT || frame->taken != worker->delivered_records ||
+            (has_claim && !worker->is_active)) {
         return false;
     }
     shuffle_notify_close(st, worker->program.client);
     worker->acked_records = frame->taken;
     worker->sink->workers->done_count++;
-    remove_worker(st, worker);
+    if (has_claim) {
+        shuffle_claims_remove(st, worker, true);
+    } else {
+        remove_worker(st, worker);
+    }
     return true;
 }
 
@@ -473,8 +506,12 @@ void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *work
 {
     struct shuffle_sink *sink = worker->sink;
 
+    if (sink->workers->claims != NULL) {
+        shuffle_claims_remove(st, worker, false);
+        return;
+    }
     if (!sink->mode->worker_lost(st, worker)) {
-        free_worker(st, worker);
+        shuffle_worker_free(st, worker);
         shuffle_sink_evict(st, sink, "was detached, because one of its workers exited");
         return;
     }
@@ -495,8 +532,10 @@ void shuffle_workers_check(const struct shuffle_sink *sink)
         assert(w->acked_records <= w->delivered_records);
         assert(w->is_active || w->acked_records == w->delivered_records);
         assert(w->is_active == (w->slots_count > 0));
+        assert(all->claims == NULL || w->is_active == (all->slots[w->claim.index] == w));
         active += w->is_active ? 1 : 0;
     }
-    assert(active == all->active_count && active > 0);
+    assert(active == all->active_count);
+    assert(active > 0 || (all->claims != NULL && sink->streams == NULL));
     assert(all->acked_records <= sink->output.delivered_records);
 }

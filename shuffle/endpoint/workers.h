@@ -18,7 +18,9 @@
  *
  * At-most-once workers may declare a fixed number, so that no key moves while a source is
  * running. The sink then accepts records only while all of them are attached. It refuses
- * additional workers, and fails its open streams when one leaves. */
+ * additional workers, and fails its open streams when one leaves.
+ *
+ * Workers with fixed partitions never take over each other's keys. claims.h has their rules. */
 #pragma once
 
 #include "shuffle/endpoint/sink.h"
@@ -32,12 +34,28 @@ enum {
     SHUFFLE_WORKER_SPANS = 64,
 };
 
+/* The state of a worker with a fixed partition. */
+struct shuffle_worker_claim {
+    uint32_t index; /* of the partition */
+    uint64_t attached_ms;
+    /* What the worker reported about its run in ATTACH; see struct shuffle_attach_parts. */
+    bool has_since;
+    uint64_t since;
+    uint64_t ended;
+    uint64_t reason_hash; /* identifies the reason for waiting that the worker was last sent */
+    uint64_t next_status_ms; /* when that reason is repeated */
+    uint64_t cut_records; /* delivered before the latest cut */
+    uint64_t committed_records;
+};
+
 struct shuffle_worker {
     struct shuffle_worker *next; /* the next worker of the same sink */
     struct shuffle_program program;
     struct shuffle_sink *sink;
-    uint32_t number; /* unique within the sink, starting at 1 */
+    uint32_t number; /* unique among the sink's active workers, starting at 1 */
     bool is_active; /* it has a share of the keys */
+    bool has_had_mark; /* it has been sent a MARK, and so expects outcomes */
+    struct shuffle_worker_claim claim; /* valid only if the sink has fixed partitions */
     size_t slots_count;
     uint64_t delivered_records;
     uint64_t delivered_bytes;
@@ -60,12 +78,14 @@ struct shuffle_workers {
     struct shuffle_worker *first;
     size_t count;
     size_t expected; /* the fixed number of workers, or 1 if any number may attach */
-    /* The workers that have a share of the keys. They are the first ones in the list. */
+    struct shuffle_claims *claims; /* NULL unless the workers have fixed partitions */
+    /* The workers that have a share of the keys. Without fixed partitions, they are the first ones
+     * in the list. */
     struct shuffle_worker *active[SHUFFLE_WORKERS_MAX];
     size_t active_count;
     struct shuffle_worker *slots[SHUFFLE_WORKER_SLOTS];
     size_t done_count; /* workers that have finished at the end of the input */
-    bool needs_keys; /* the sink has had more than one worker at some time */
+    bool needs_keys; /* the sink has had more than one worker, or partition, at some time */
     uint8_t *header; /* the CSV header for workers that join later, or NULL */
     size_t header_bytes;
     uint64_t acked_records; /* the sink's records in fully acknowledged spans */
@@ -88,9 +108,22 @@ const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
         size_t text_bytes);
 
-/* Adds a worker, under its previous number if that is free. The first worker is active at once. */
+/* Adds a worker, under its previous number if that is free. The first worker is active at once, unless it must claim a partition. */
 void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
         const struct shuffle_wire_attach *attach);
+
+/* Makes all streams of the sink store the keys of their records from now on, so that the records
+ * can be divided between workers. */
+void shuffle_workers_keep_keys(struct shuffle_sink *sink);
+
+/* Repeats the STATE frames that the sink has already sent to its other workers. */
+void shuffle_workers_repeat_status(struct shuffle_streams *st, const struct shuffle_worker *worker);
+
+/* Frees the worker. If it had a share of the keys, the caller must divide them again. */
+void shuffle_worker_free(struct shuffle_streams *st, struct shuffle_worker *worker);
+
+/* Ends and frees the sink after its last worker has left. */
+void shuffle_workers_end_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Returns how many more workers must attach before the sink accepts records. */
 size_t shuffle_workers_missing(const struct shuffle_sink *sink);

@@ -26,7 +26,7 @@ static inline bool shuffle_compat_can_share(
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
     if (sink->mode->numbers_workers) {
-        return sink->workers != NULL && attach->role == SHUFFLE_ROLE_WORKER;
+        return sink->workers != NULL && shuffle_role_is_worker(attach->role);
     }
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }

@@ -12,6 +12,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/waits.h"
+#include "shuffle/state/partitions.h"
 
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
@@ -81,6 +82,7 @@ struct shuffle_streams {
     uint64_t last_sink_number;
     struct shuffle_waits waits; /* stages that are stalled, with the reason */
     struct shuffle_waits without_epochs; /* exactly-once stages that get no epochs at present */
+    struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
 
     /* Streams. */
     uint32_t last_stream_number; /* the number of the newest outgoing stream */

@@ -27,7 +27,7 @@ void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources)
 
 void shuffle_sink_count_names_since(struct shuffle_sink *sink, uint64_t epoch)
 {
-    if (!sink->ended.counts_names) {
+    if (!sink->ended.counts_names || epoch < sink->ended.names_since) {
         sink->ended.counts_names = true;
         sink->ended.names_since = epoch;
     }

@@ -181,6 +181,12 @@ static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *si
            sink->commit.committed_records == sink->output.delivered_records;
 }
 
+/* Returns how many sources have ended, without those that the node counts by name. */
+static inline uint64_t shuffle_sink_ended_in_streams(const struct shuffle_sink *sink)
+{
+    return sink->ended.count - (sink->ended.counts_names ? sink->ended.named_count : 0);
+}
+
 /* True if the sink is slow, and its sources should send nothing new for now. */
 static inline bool shuffle_sink_pauses_sources(const struct shuffle_sink *sink)
 {
@@ -198,8 +204,8 @@ struct shuffle_sink *shuffle_sink_with_mode(
 /* Adds to the number of sources that have ended. */
 void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources);
 
-/* From now on the node counts the named sources that end after the epoch. Only the first call has
- * an effect. */
+/* From now on the node counts the named sources that end after the epoch. The earliest epoch of
+ * all calls applies. */
 void shuffle_sink_count_names_since(struct shuffle_sink *sink, uint64_t epoch);
 
 /* Stores the node's count of the named sources that have ended. Returns true if it has

@@ -66,6 +66,7 @@ static void evict_stage(struct shuffle_streams *st)
 
         *unused = gone->next;
         remove_idle_stage(st, gone);
+        free(gone->suspended_runs);
         free(gone);
     }
 }
@@ -97,6 +98,7 @@ void shuffle_stage_close_all(struct shuffle_streams *st)
         struct shuffle_stage *stage = st->stages;
 
         st->stages = stage->next;
+        free(stage->suspended_runs);
         free(stage);
     }
 }
@@ -118,6 +120,28 @@ const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
             (int)reason->text.size < room ? (int)reason->text.size : room,
             (const char *)reason->text.data, stage->name);
     return text;
+}
+
+const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES])
+{
+    const struct shuffle_partition *all =
+            shuffle_partitions_of(&st->partitions, bytes_text(stage->name));
+    char holder[sizeof(", last held by node 18446744073709551615")] = "";
+
+    for (uint32_t i = 0; all != NULL && i < all->count; i++) {
+        if (all[i].holder.number != 0) {
+            continue;
+        }
+        if (all[i].holder.node != 0) {
+            (void)snprintf(holder, sizeof(holder), ", last held by node %llu",
+                    (unsigned long long)all[i].holder.node);
+        }
+        (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for partition %u/%u of stage %s%s", i,
+                all->count, stage->name, holder);
+        return text;
+    }
+    return shuffle_stage_why_no_epochs(st, stage, text);
 }
 
 bool shuffle_stage_is_long_stalled(

@@ -15,11 +15,21 @@ enum {
     /* The delay between detecting a stall, which itself takes a second, and telling the programs
      * about it. */
     SHUFFLE_STALLED_REPORT_MS = 9000,
+    /* An evicted sink continues its run if it attaches within this time. */
+    SHUFFLE_REATTACH_MS = 60000,
 };
 
 struct shuffle_sink;
 struct shuffle_source;
 struct shuffle_streams;
+
+/* The unfinished run of a partition's worker whose sink has ended. */
+struct shuffle_suspended_run {
+    uint64_t ended; /* the sources that had ended, except those that the node counts by name */
+    uint32_t want;
+    uint32_t partitions;
+    uint64_t until_ms; /* a worker that attaches before this time continues the run */
+};
 
 struct shuffle_stage {
     struct shuffle_stage *next;
@@ -42,6 +52,8 @@ struct shuffle_stage {
     uint64_t evicted_ended;
     uint32_t evicted_want;
     uint64_t evicted_ms; /* when it was evicted, plus 1; 0 once a sink has attached */
+    /* The equivalent for fixed partitions: NULL, or an array with an entry for each partition. */
+    struct shuffle_suspended_run *suspended_runs;
 };
 
 /* Returns the stage with that name, or NULL if no local client has used it. */
@@ -58,6 +70,10 @@ void shuffle_stage_close_all(struct shuffle_streams *st);
 /* If the exactly-once stage gets no epochs at present, writes the reason and returns `text`.
  * Otherwise returns NULL. */
 const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES]);
+
+/* Like shuffle_stage_why_no_epochs, but also reports a fixed partition that has no worker. */
+const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES]);
 
 /* True if the stage has been stalled for so long that its running programs are told why. */

@@ -14,26 +14,34 @@ static_assert(SHUFFLE_SINKS_MAX <= UINT16_MAX,
 enum {
     NAME_BYTES = 12,
     HEAD_BYTES = NAME_BYTES + 2 + 4 + 8 + 8,
+    FLAG_PARTITIONS = 1,
 };
+
+/* Each fixed partition is one vnode, whatever the configured number is. */
+static uint32_t count_vnodes(uint32_t configured, const struct shuffle_wire_sinks *sinks)
+{
+    return sinks->owners.size > 0 ? (uint32_t)sinks->owners.size : configured;
+}
 
 /* Writes the fixed part of the input from which the placement id is hashed. */
 static void put_head(struct writer *w, uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
 {
     writer_put(w, bytes_text("weft-place-1"));
     writer_u16le(w, SHUFFLE_HASH_XXH3);
-    writer_u32le(w, vnodes);
+    writer_u32le(w, count_vnodes(vnodes, sinks));
     writer_u64le(w, sinks->epoch);
-    writer_u64le(w, 0); /* reserved */
+    writer_u64le(w, sinks->owners.size > 0 ? FLAG_PARTITIONS : 0);
 }
 
 uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
 {
-    uint8_t text[HEAD_BYTES + SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES];
+    uint8_t text[HEAD_BYTES + SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES + SHUFFLE_PARTITIONS_MAX];
     struct writer w = writer_of(text, sizeof(text));
 
     put_head(&w, vnodes, sinks);
     assert(w.size == HEAD_BYTES);
     writer_put(&w, sinks->packed);
+    writer_put(&w, sinks->owners);
     assert(!w.failed);
     return hash_xxh3(writer_bytes(&w));
 }
@@ -74,14 +82,19 @@ void shuffle_placement_init(
     size_t count = shuffle_wire_sinks_count(sinks);
 
     assert(vnodes > 0 && count > 0 && count <= SHUFFLE_SINKS_MAX);
-    *p = (struct shuffle_placement){.epoch = sinks->epoch, .vnodes = vnodes, .sinks_count = count};
+    vnodes = count_vnodes(vnodes, sinks);
+    *p = (struct shuffle_placement){.epoch = sinks->epoch,
+            .vnodes = vnodes,
+            .has_partitions = sinks->owners.size > 0,
+            .sinks_count = count};
     p->packed = xmalloc(sinks->packed.size);
     p->owners = xmalloc(vnodes * sizeof(*p->owners));
     memcpy(p->packed, sinks->packed.data, sinks->packed.size);
     p->id = shuffle_placement_id(vnodes, sinks);
     p->vnode_mask = (vnodes & (vnodes - 1)) == 0 ? vnodes - 1 : 0;
     for (uint32_t v = 0; v < vnodes; v++) {
-        p->owners[v] = owner_of(sinks, v);
+        p->owners[v] = p->has_partitions ? sinks->owners.data[v] : owner_of(sinks, v);
+        assert(p->owners[v] < count);
     }
 }
 

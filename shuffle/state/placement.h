@@ -5,6 +5,8 @@
  * XXH3-64 over (vnode u64, node id u64). The larger id wins a tie. Adding or removing a node
  * therefore moves only the vnodes that this node gains or loses.
  *
+ * A stage with N fixed partitions has N vnodes instead, and the leader supplies their owners.
+ *
  * The placement id is a hash over everything that decides ownership, and over the generations and
  * numbers of the sinks. Two nodes with the same id send every key to the same sink (docs/wire.md,
  * "Placement").
@@ -20,6 +22,7 @@ struct shuffle_placement {
     uint64_t epoch;
     uint64_t id;
     uint32_t vnodes;
+    bool has_partitions; /* each vnode is a fixed partition */
     uint64_t vnode_mask; /* vnodes - 1 if `vnodes` is a power of two, otherwise 0 */
     size_t sinks_count;
     uint8_t *packed; /* the sinks in their wire encoding */
@@ -35,7 +38,7 @@ void shuffle_placement_close(struct shuffle_placement *p);
 /* Computes the id of a placement without building its table of owners. */
 uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
 
-/* Returns the placement's sinks, which are borrowed until the placement is closed. */
+/* Returns the placement's sinks without `owners`. They are borrowed until it is closed. */
 struct shuffle_wire_sinks shuffle_placement_sinks(const struct shuffle_placement *p);
 struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p, size_t index);
 

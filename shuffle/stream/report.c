@@ -13,6 +13,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/placement.h"
+#include "shuffle/endpoint/claims.h"
 
 static int compare_names(const void *a, const void *b)
 {
@@ -29,7 +30,7 @@ size_t shuffle_streams_list_sinks(const struct shuffle_streams *st, bool commits
 
     for (const struct shuffle_sink *s = st->sinks; s != NULL && count < sinks_max; s = s->next) {
         if (s->state == SHUFFLE_SINK_RUNNING && s->mode->is_exactly_once == commits &&
-                s->stage != &st->laminar->stage) {
+                s->stage != &st->laminar->stage && shuffle_claims_of(s) == NULL) {
             sinks[count++] = (struct shuffle_member_sink){
                     .stage = bytes_text(s->stage->name), .number = s->number, .commits = commits};
         }
@@ -94,6 +95,20 @@ static size_t count_sinks(const struct shuffle_stage *stage)
     return stage->sink == NULL ? 0 : stage->sink->workers == NULL ? 1 : stage->sink->workers->count;
 }
 
+static void add_partitions(const struct shuffle_streams *st, struct shuffle_stage_info *info)
+{
+    const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, info->name);
+    const struct shuffle_sink *sink = info->stage->sink;
+    const struct shuffle_claims *claims = sink == NULL ? NULL : shuffle_claims_of(sink);
+
+    if (claims != NULL) {
+        info->partitions = claims->partitions;
+        info->is_held = claims->is_held;
+    } else if (all != NULL) {
+        info->partitions = all->count;
+    }
+}
+
 /* Adds the figures of the stage `laminar` to `info`. Returns false if the stage has never been
  * used. */
 static bool add_laminar(const struct shuffle_laminar *laminar, struct shuffle_stage_info *info)
@@ -122,6 +137,7 @@ bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle
             .longest_without_credit_ms = stage->longest_without_credit_ms,
             .without_credit_ms = stage->without_credit_ms,
             .lost_records = stage->lost_records};
+    add_partitions(st, info);
     if (stage->sink != NULL) {
         add_sink(stage->sink, info);
     }

@@ -5,7 +5,7 @@
 
 /* Lists the running local sinks of one delivery mode, sorted by stage, for `weft:sinks` or
  * `weft:commits`. Returns their number. The names are borrowed until the next call into the
- * streams. */
+ * streams. Sinks with fixed partitions are left out; see shuffle_streams_list_claims. */
 size_t shuffle_streams_list_sinks(const struct shuffle_streams *st, bool commits,
         struct shuffle_member_sink sinks[], size_t sinks_max);
 
@@ -15,6 +15,8 @@ struct shuffle_stage_info {
     size_t sources; /* attached to this node */
     size_t sinks; /* programs that read the stage on this node */
     struct shuffle_wire_sinks placement; /* in force on this node; may be empty */
+    uint32_t partitions; /* the number of fixed partitions, or 0 */
+    const bool *is_held; /* for each partition, whether this node holds it; may be NULL if none */
     uint64_t records_in; /* from local sources */
     uint64_t bytes_in;
     uint64_t records_out; /* to the local sink */

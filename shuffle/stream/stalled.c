@@ -98,7 +98,7 @@ static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle
     bool is_exactly_once = source->mode->is_exactly_once;
     struct shuffle_wait_reason reason;
 
-    if (is_exactly_once && shuffle_stage_why_no_epochs(st, source->stage, text) != NULL) {
+    if (is_exactly_once && shuffle_stage_why_waiting(st, source->stage, text) != NULL) {
         return true;
     }
     reason = is_exactly_once ? find_lost_sink(source) : find_stall(st, source);

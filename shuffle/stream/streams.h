@@ -71,6 +71,7 @@
 #include "shuffle/stream/report.h"
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/wire.h"
+#include "shuffle/endpoint/claims.h"
 
 /* Returns options with 256 vnodes, windows of 2 MiB, frames of up to 64 MiB, 4096 streams, and
  * timeouts of 3 s to connect, 30 s for a silent peer and 8 s to align. The caller must set `id`,

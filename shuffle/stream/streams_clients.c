@@ -19,6 +19,7 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/endpoint/claims.h"
 
 static size_t count_exactly_once_sinks(const struct shuffle_streams *st)
 {
@@ -92,6 +93,9 @@ static const char *refusal_reason(const struct shuffle_streams *st,
                 "there is no record format %u; the formats are 1 to 4", attach->format);
         return text;
     }
+    if (attach->role == SHUFFLE_ROLE_PARTITION && shuffle_attach_parts(attach).partitions == 0) {
+        return "a partition must have the form I/N, where N is 1 to 256 and I is less than N";
+    }
     if (attach->name.size > 0 && find_attach_name_error(st, attach) != NULL) {
         return find_attach_name_error(st, attach);
     }
@@ -102,7 +106,7 @@ static const char *refusal_reason(const struct shuffle_streams *st,
     if (shuffle_role_commits(attach->role) && attach->format == SHUFFLE_FORMAT_LAMINAR) {
         return "LaminarDB records cannot be delivered exactly once";
     }
-    if ((attach->role == SHUFFLE_ROLE_WORKER || shuffle_attach_workers(attach) > 1) &&
+    if ((shuffle_role_is_worker(attach->role) || shuffle_attach_workers(attach) > 1) &&
             attach->format != SHUFFLE_FORMAT_WHOLE) {
         return "a sink that shares its stage with other workers must use record format 1";
     }
@@ -117,7 +121,8 @@ static const char *refusal_reason(const struct shuffle_streams *st,
     if ((attach->format == SHUFFLE_FORMAT_LAMINAR) != bytes_equal_text(attach->stage, "laminar")) {
         return "the stage laminar requires record format 3, which no other stage may use";
     }
-    return NULL;
+    return attach->role == SHUFFLE_ROLE_SOURCE ? NULL
+                                               : shuffle_claims_refusal_reason(st, attach, text);
 }
 
 void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
@@ -148,7 +153,8 @@ void shuffle_streams_set_since(struct shuffle_streams *st, uint32_t client, uint
                                                           : program->sink;
     bool is_first = sink != NULL && (sink->workers == NULL || sink->workers->count == 1);
 
-    if (is_first) {
+    /* The epoch of a partition's worker applies only once its claim is granted. */
+    if (is_first && shuffle_claims_of(sink) == NULL) {
         shuffle_sink_count_names_since(sink, since);
     }
 }

@@ -184,6 +184,9 @@ struct shuffle_sink_id {
 struct shuffle_wire_sinks {
     uint64_t epoch;
     struct bytes packed; /* up to SHUFFLE_SINKS_MAX, by ascending node id */
+    /* For a stage with fixed partitions, one byte for each partition: the index of its sink.
+     * Otherwise empty. Frames do not carry it, but the placement id covers it. */
+    struct bytes owners;
 };
 
 size_t shuffle_wire_sinks_count(const struct shuffle_wire_sinks *sinks);

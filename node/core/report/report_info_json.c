@@ -129,6 +129,19 @@ static void add_wait(struct json_object *object, const struct node *n, struct by
     json_add_bytes(object, "obstacle", is_reported ? wait->text : bytes_of("", 0));
 }
 
+static void add_partitions(struct json_object *object, const struct shuffle_stage_info *stage)
+{
+    struct json_object *held;
+
+    json_add_number(object, "partitions", stage->partitions);
+    held = json_add_array(object, "held_partitions");
+    for (uint32_t i = 0; stage->is_held != NULL && i < stage->partitions; i++) {
+        if (stage->is_held[i]) {
+            json_object_array_add(held, json_object_new_int64(i));
+        }
+    }
+}
+
 static void add_stage(
         struct json_object *object, const struct node *n, const struct shuffle_stage_info *stage)
 {
@@ -141,6 +154,9 @@ static void add_stage(
     placement = json_add_array(object, "placement");
     for (size_t i = 0; i < count; i++) {
         json_append_id(placement, shuffle_wire_sink_at(&stage->placement, i).node);
+    }
+    if (stage->partitions > 0) {
+        add_partitions(object, stage);
     }
     json_add_number(object, "records_in", stage->records_in);
     json_add_number(object, "records_out", stage->records_out);

@@ -63,6 +63,8 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     json_add_digits(object, "node", n->options.id);
     /* This tells the client that the node supports SHUFFLE_ROLE_WORKER. */
     json_add_text(object, "sinks", "shared");
+    /* This tells the client that the node supports SHUFFLE_ROLE_PARTITION. */
+    json_object_object_add(object, "partitions", json_object_new_boolean(true));
     return json_finish(object);
 }
 
@@ -72,10 +74,7 @@ char *report_ended_sources(const struct node *n, struct bytes stage)
     const struct shuffle_sink *sink = found == NULL ? NULL : found->sink;
     struct json_object *object = json_object_new_object();
 
-    json_add_digits(object, "ended",
-            sink == NULL               ? 0
-            : sink->ended.counts_names ? sink->ended.count - sink->ended.named_count
-                                       : sink->ended.count);
+    json_add_digits(object, "ended", sink == NULL ? 0 : shuffle_sink_ended_in_streams(sink));
     return json_finish(object);
 }
 

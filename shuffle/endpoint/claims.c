@@ -1,0 +1,482 @@
+/* Attaches, activates and removes the workers of fixed partitions. See claims.h. */
+#include "shuffle/endpoint/claims.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/xmalloc.h"
+#include "shuffle/endpoint/shares.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/context.h"
+#include "shuffle/flow/programs.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/flow/window.h"
+#include "shuffle/state/actions.h"
+
+static_assert((int)SHUFFLE_PARTITIONS_MAX <= (int)SHUFFLE_WORKERS_MAX &&
+                      SHUFFLE_PARTITIONS_MAX <= UINT8_MAX + 1,
+        "one sink can hold all partitions, and a route is one byte");
+
+enum {
+    NOTIFY_MS = 1000, /* the delay before a worker is told why its claim has not been granted */
+};
+
+/* ---- the list of claims ---- */
+
+static void publish_claims(struct shuffle_streams *st)
+{
+    shuffle_actions_push(&st->actions,
+            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_PUBLISH_SINKS},
+            bytes_of(NULL, 0));
+}
+
+static struct shuffle_partition claim_of(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t index)
+{
+    struct shuffle_partition claim = {.index = index,
+            .count = shuffle_claims_of(sink)->partitions,
+            .holder = shuffle_sink_id(st, sink)};
+
+    memcpy(claim.stage, sink->stage->name, sizeof(claim.stage));
+    return claim;
+}
+
+/* Returns the worker that has waited longest for the partition, or NULL. */
+static struct shuffle_worker *find_waiting(const struct shuffle_sink *sink, uint32_t index)
+{
+    struct shuffle_worker *w = sink->workers->first;
+
+    while (w != NULL && (w->is_active || w->claim.index != index)) {
+        w = w->next;
+    }
+    return w;
+}
+
+/* A sink whose run is ending claims nothing more. Its waiting workers attach again afterwards. */
+static bool is_claimed(const struct shuffle_sink *sink, uint32_t index)
+{
+    return shuffle_claims_of(sink)->is_held[index] ||
+           (!shuffle_sink_is_ending(sink) && find_waiting(sink, index) != NULL);
+}
+
+/* If `out` is NULL, the claims are only counted. */
+size_t shuffle_streams_list_claims(
+        const struct shuffle_streams *st, struct shuffle_partition *out, size_t max)
+{
+    size_t count = 0;
+
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        const struct shuffle_claims *claims = shuffle_claims_of(sink);
+
+        for (uint32_t i = 0; claims != NULL && i < claims->partitions && count < max; i++) {
+            if (!is_claimed(sink, i)) {
+                continue;
+            }
+            if (out != NULL) {
+                out[count] = claim_of(st, sink, i);
+            }
+            count++;
+        }
+    }
+    return count;
+}
+
+/* ---- attaching and waiting ---- */
+
+/* Clients stop retrying if a refusal contains "weft forget stage" or "without --partition". */
+const char *shuffle_claims_refusal_reason(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES])
+{
+    const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, attach->stage);
+    const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
+    const struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
+    const struct shuffle_claims *claims = sink == NULL ? NULL : shuffle_claims_of(sink);
+    const char *name = all != NULL ? all->stage : stage != NULL ? stage->name : "";
+    uint32_t present = all != NULL ? all->count : claims != NULL ? claims->partitions : 0;
+    uint32_t wanted = shuffle_attach_parts(attach).partitions;
+
+    if (present != 0 && wanted != present) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "stage %s has %u partition%s; use --partition I/%u, or stop its workers and run: "
+                "weft forget stage %s",
+                name, present, present == 1 ? "" : "s", present, name);
+    } else if (wanted != 0 && sink != NULL && claims == NULL) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "stage %s has a sink on node %llu that runs without --partition; stop that sink "
+                "first",
+                name, (unsigned long long)st->options.id);
+    } else if (wanted != 0 &&
+               shuffle_streams_list_claims(st, NULL, SHUFFLE_CLAIMS_MAX) == SHUFFLE_CLAIMS_MAX) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "this node is at its limit of %d partitions; use another node", SHUFFLE_CLAIMS_MAX);
+    } else {
+        return NULL;
+    }
+    return text;
+}
+
+/* Sends STATE 1 if the reason has changed or is due to be repeated. */
+static void notify_waiting(
+        struct shuffle_streams *st, struct shuffle_worker *worker, const char *why)
+{
+    uint64_t hash = hash_xxh3(bytes_text(why));
+
+    if (hash != worker->claim.reason_hash || st->now_ms >= worker->claim.next_status_ms) {
+        worker->claim.reason_hash = hash;
+        worker->claim.next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
+        shuffle_notify_state(st, worker->program.client, SHUFFLE_STATE_WAITING, why);
+    }
+}
+
+/* Tells the waiting workers of a partition that another worker of their own sink holds it. */
+static void notify_standbys(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t index)
+{
+    char why[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(why, sizeof(why),
+            "waiting for partition %u/%u of stage %s, which another worker on node %llu holds",
+            index, shuffle_claims_of(sink)->partitions, sink->stage->name,
+            (unsigned long long)st->options.id);
+    for (struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
+        if (!w->is_active && w->claim.index == index) {
+            notify_waiting(st, w, why);
+        }
+    }
+}
+
+void shuffle_claims_add(struct shuffle_streams *st, struct shuffle_worker *worker,
+        const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
+    struct shuffle_workers *all = worker->sink->workers;
+
+    if (all->claims == NULL) {
+        all->claims = xcalloc(1, sizeof(*all->claims));
+        all->claims->partitions = parts.partitions;
+        all->claims->first = parts.partition;
+    }
+    assert(parts.partitions == all->claims->partitions);
+    worker->claim.index = parts.partition;
+    worker->claim.attached_ms = st->now_ms;
+    worker->claim.has_since = bytes_to_u64(parts.since, &worker->claim.since);
+    (void)bytes_to_u64(parts.ended, &worker->claim.ended);
+    if (parts.partition != all->claims->first) {
+        shuffle_workers_keep_keys(worker->sink);
+    }
+    if (all->claims->is_held[parts.partition]) {
+        notify_standbys(st, worker->sink, parts.partition);
+    }
+    publish_claims(st);
+}
+
+/* Returns the sink that has made the claim, or NULL if that sink has ended. */
+static struct shuffle_sink *find_claimant(
+        const struct shuffle_streams *st, const struct shuffle_partition *claim)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(claim->stage));
+    struct shuffle_sink_id id;
+
+    if (stage == NULL || stage->sink == NULL || shuffle_claims_of(stage->sink) == NULL) {
+        return NULL;
+    }
+    id = shuffle_sink_id(st, stage->sink);
+    return shuffle_wire_is_same_sink(&id, &claim->holder) ? stage->sink : NULL;
+}
+
+/* Removing a waiting worker frees the sink only if no other worker is left, so `next` stays
+ * valid. */
+void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_partition *claim, bool is_refused, const char *why)
+{
+    const struct shuffle_sink *sink = find_claimant(st, claim);
+    struct shuffle_worker *next;
+
+    st->now_ms = now_ms;
+    for (struct shuffle_worker *w = sink == NULL ? NULL : sink->workers->first; w != NULL;
+            w = next) {
+        next = w->next;
+        if (w->is_active || w->claim.index != claim->index) {
+            continue;
+        }
+        if (is_refused) {
+            shuffle_notify_refused(st, w->program.client, why);
+            shuffle_claims_remove(st, w, false);
+        } else if (now_ms >= w->claim.attached_ms + NOTIFY_MS) {
+            notify_waiting(st, w, why);
+        }
+    }
+}
+
+/* ---- runs that outlive a sink ---- */
+
+/* The workers of an evicted sink attach again one by one, and the first may finish before the last
+ * is back. Each partition therefore has its own note of the sources that had ended. */
+static void suspend_run(const struct shuffle_streams *st, const struct shuffle_worker *worker)
+{
+    const struct shuffle_sink *sink = worker->sink;
+    struct shuffle_stage *stage = sink->stage;
+
+    if (stage->suspended_runs == NULL) {
+        stage->suspended_runs = xcalloc(SHUFFLE_PARTITIONS_MAX, sizeof(*stage->suspended_runs));
+    }
+    stage->suspended_runs[worker->claim.index] =
+            (struct shuffle_suspended_run){.ended = shuffle_sink_ended_in_streams(sink),
+                    .want = sink->want,
+                    .partitions = shuffle_claims_of(sink)->partitions,
+                    .until_ms = st->now_ms + SHUFFLE_REATTACH_MS};
+}
+
+/* Returns how many sources had ended in the worker's run, not counting those that the node counts
+ * by name, and removes the partition's note. */
+static uint64_t resume_run(const struct shuffle_worker *worker)
+{
+    const struct shuffle_sink *sink = worker->sink;
+    struct shuffle_suspended_run *runs = sink->stage->suspended_runs;
+    struct shuffle_suspended_run run = {.ended = 0};
+    bool is_same;
+
+    if (runs != NULL) {
+        run = runs[worker->claim.index];
+        runs[worker->claim.index].until_ms = 0;
+    }
+    is_same = worker->claim.attached_ms < run.until_ms && run.want == sink->want &&
+              run.partitions == shuffle_claims_of(sink)->partitions;
+    return is_same && run.ended > worker->claim.ended ? run.ended : worker->claim.ended;
+}
+
+/* The workers of a sink share one run, which is as far advanced as the most advanced of theirs.
+ * Named sources are counted either by their streams or by the node, as the first worker decides. */
+static void join_run(const struct shuffle_worker *worker)
+{
+    struct shuffle_sink *sink = worker->sink;
+    uint64_t ended = resume_run(worker);
+
+    if (ended > shuffle_sink_ended_in_streams(sink)) {
+        shuffle_sink_count_ended(sink, ended - shuffle_sink_ended_in_streams(sink));
+    }
+    if (worker->claim.has_since && (sink->ended.counts_names || shuffle_claims_are_pending(sink))) {
+        shuffle_sink_count_names_since(sink, worker->claim.since);
+    }
+}
+
+/* ---- the table ---- */
+
+/* The worker may become active at any time, because it is sent no outcome before its first mark,
+ * and no echo is expected from it for earlier marks. */
+static void activate(struct shuffle_streams *st, struct shuffle_worker *worker, uint64_t epoch)
+{
+    struct shuffle_sink *sink = worker->sink;
+
+    join_run(worker);
+    shuffle_claims_of(sink)->is_held[worker->claim.index] = true;
+    shuffle_notify(st, worker->program.client, SHUFFLE_TAG_WORKER,
+            &(struct shuffle_wire_worker){.number = worker->number, .epoch = epoch});
+    shuffle_workers_repeat_status(st, worker);
+    shuffle_shares_add_partition(st, worker);
+    shuffle_sink_repeat_reason(st, sink);
+    notify_standbys(st, sink, worker->claim.index);
+}
+
+/* True if the table names the sink as the holder of the partition. `all` may be NULL. */
+static bool is_granted(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_partition *all, uint32_t index)
+{
+    struct shuffle_sink_id id = shuffle_sink_id(st, sink);
+
+    return all != NULL && shuffle_wire_is_same_sink(&all[index].holder, &id);
+}
+
+/* Returns the reason why the sink cannot continue under the table, or NULL if it can. */
+static const char *find_conflict(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_partition *all)
+{
+    const struct shuffle_claims *claims = shuffle_claims_of(sink);
+
+    if (all != NULL && (claims == NULL || claims->partitions != all->count)) {
+        return "was detached, because it does not match the partitions of its stage";
+    }
+    for (uint32_t i = 0; claims != NULL && i < claims->partitions; i++) {
+        if (claims->is_held[i] && !is_granted(st, sink, all, i)) {
+            return "was detached, because the cluster has released its partitions";
+        }
+        if (!claims->is_held[i] && is_granted(st, sink, all, i) && find_waiting(sink, i) == NULL) {
+            return "was detached, because one of its workers exited";
+        }
+    }
+    return NULL;
+}
+
+static void apply_table(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const struct shuffle_partition *all =
+            shuffle_partitions_of(&st->partitions, bytes_text(sink->stage->name));
+    const struct shuffle_claims *claims = shuffle_claims_of(sink);
+    const char *conflict = find_conflict(st, sink, all);
+
+    if (conflict != NULL) {
+        shuffle_sink_evict(st, sink, conflict);
+        return;
+    }
+    if (claims == NULL || all == NULL || shuffle_sink_is_ending(sink)) {
+        return;
+    }
+    for (uint32_t i = 0; i < claims->partitions; i++) {
+        if (!claims->is_held[i] && is_granted(st, sink, all, i)) {
+            activate(st, find_waiting(sink, i), all[i].epoch);
+        }
+    }
+}
+
+void shuffle_streams_set_partitions(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_partitions *table)
+{
+    struct shuffle_sink *next;
+
+    shuffle_streams_enter(st, now_ms);
+    shuffle_partitions_copy(&st->partitions, table);
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
+        next = sink->next;
+        apply_table(st, sink);
+    }
+    st->must_recheck = true;
+    shuffle_streams_request_turn(st);
+}
+
+bool shuffle_claims_match(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
+{
+    const struct shuffle_claims *claims = shuffle_claims_of(sink);
+
+    if (sinks->owners.size != (claims == NULL ? 0 : claims->partitions)) {
+        return false;
+    }
+    for (size_t i = 0; claims != NULL && i < claims->partitions; i++) {
+        if (!claims->is_held[i] &&
+                shuffle_wire_sink_at(sinks, sinks->owners.data[i]).node == st->options.id) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- leaving ---- */
+
+/* Ends a sink that has no active worker left. Its waiting workers start a new sink. */
+static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "the other workers of %s on node %llu have finished",
+            sink->stage->name, (unsigned long long)st->options.id);
+    shuffle_notify_fail(st, sink->program.client, 0, SHUFFLE_FAIL_NODE_LOST, text);
+    shuffle_notify_close(st, sink->program.client);
+    while (sink->workers->first != NULL) {
+        shuffle_worker_free(st, sink->workers->first);
+    }
+    shuffle_workers_end_sink(st, sink);
+}
+
+/* After MARK DRAIN all records are committed, so each worker may leave in its own time. */
+void shuffle_claims_remove(struct shuffle_streams *st, struct shuffle_worker *worker, bool is_done)
+{
+    struct shuffle_sink *sink = worker->sink;
+    bool was_active = worker->is_active;
+
+    if (was_active && !is_done) {
+        suspend_run(st, worker);
+    }
+    if (was_active) {
+        shuffle_shares_remove_partition(worker);
+    }
+    shuffle_worker_free(st, worker);
+    publish_claims(st);
+    if (was_active && sink->state != SHUFFLE_SINK_END_SENT) {
+        shuffle_sink_evict(st, sink, "was detached, because one of its workers exited");
+    } else if (sink->workers->first == NULL || (was_active && shuffle_claims_are_pending(sink))) {
+        end_sink(st, sink);
+    }
+}
+
+void shuffle_claims_close(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_workers *all = sink->workers;
+
+    if (all->claims == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < all->active_count; i++) {
+        suspend_run(st, all->active[i]);
+    }
+    free(all->claims);
+    all->claims = NULL;
+}
+
+/* ---- records ---- */
+
+bool shuffle_claims_is_undivided(const struct shuffle_instream *in)
+{
+    return shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE &&
+           (!in->sink->workers->needs_keys || in->delivered_records < in->keyed_at);
+}
+
+uint64_t shuffle_claims_route(
+        const struct shuffle_instream *in, uint64_t records_max, uint64_t bytes_max)
+{
+    const struct shuffle_workers *all = in->sink->workers;
+    struct shuffle_claims *claims = all->claims;
+    struct bytes bytes = block_bytes(in->waiting.head);
+    struct shuffle_records records =
+            shuffle_records_of(bytes, shuffle_window_first_format(in), SHUFFLE_RECORD_MAX);
+    const bool is_hashed = records.format == SHUFFLE_FORMAT_HASHED;
+    struct shuffle_record record;
+    uint64_t count = 0;
+
+    if (shuffle_claims_is_undivided(in)) {
+        assert(all->active_count > 0 && all->active[0]->claim.index == claims->first);
+        return records_max;
+    }
+    while (count < records_max && count < SHUFFLE_ROUTES_MAX &&
+            (is_hashed ? shuffle_records_next(&records, &record)
+                       : shuffle_records_next_keyed(&records, &record)) &&
+            (uint64_t)(records.at - bytes.data) <= bytes_max) {
+        struct reader key = reader_of(record.key);
+        uint64_t hash = is_hashed ? reader_u64le(&key) : hash_xxh3(record.key);
+        uint64_t index = hash % claims->partitions;
+
+        if (all->slots[index] == NULL) {
+            break;
+        }
+        claims->routes[count++] = (uint8_t)index;
+    }
+    return count;
+}
+
+/* ---- cuts ---- */
+
+void shuffle_claims_on_mark(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_partitions *written)
+{
+    for (size_t i = 0; shuffle_claims_of(sink) != NULL && i < sink->workers->active_count; i++) {
+        struct shuffle_worker *w = sink->workers->active[i];
+
+        w->claim.cut_records = w->delivered_records;
+        if (w->claim.cut_records > w->claim.committed_records) {
+            struct shuffle_partition partition = claim_of(st, sink, w->claim.index);
+
+            shuffle_partitions_append(written, &partition);
+        }
+    }
+}
+
+void shuffle_claims_on_commit(const struct shuffle_sink *sink)
+{
+    for (size_t i = 0; shuffle_claims_of(sink) != NULL && i < sink->workers->active_count; i++) {
+        struct shuffle_worker *w = sink->workers->active[i];
+
+        w->claim.committed_records = w->claim.cut_records;
+    }
+}
