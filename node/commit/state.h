@@ -7,8 +7,8 @@
 #pragma once
 
 #include "base/actions.h"
-#include "node/commit/log.h"
-#include "node/commit/roster.h"
+#include "node/commit/tables/log.h"
+#include "node/commit/tables/roster.h"
 #include "node/control/control_json.h"
 #include "shuffle/state/members.h"
 

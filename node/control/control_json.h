@@ -210,7 +210,7 @@ struct control_stage_epoch {
     uint64_t epoch;
 };
 
-/* A node in a roster (node/commit/roster.h). */
+/* A node in a roster (node/commit/tables/roster.h). */
 struct control_node {
     uint64_t id;
     /* A voter has a disk id, and a node that is leaving has a generation. */
@@ -285,7 +285,7 @@ struct control_commit {
     size_t names_count;
     /* The node whose disk alone holds the decisions, or 0 (node/commit/keeper.c). */
     uint64_t keeper;
-    /* The remaining fields of this group are the roster, which node/commit/roster.h describes. */
+    /* The remaining fields of this group are the roster, which node/commit/tables/roster.h describes. */
     uint64_t history;
     uint64_t former_history;
     uint64_t roster_epoch;
@@ -296,7 +296,7 @@ struct control_commit {
 
     /* --- States --- */
 
-    /* The log of decided epochs, as node/commit/log.h encodes it. */
+    /* The log of decided epochs, as node/commit/tables/log.h encodes it. */
     struct bytes log;
     /* The ACCEPT message that the sender has accepted. It is empty if there is none. */
     struct bytes accepted;

@@ -32,7 +32,7 @@ struct shuffle_member_epochs {
     /* True if the member can remove source names, which Weft 0.3 cannot. */
     bool can_forget;
     bool is_disk_failing;
-    /* The id of the member's disk (node/commit/roster.h). Weft 0.3 publishes none. */
+    /* The id of the member's disk (node/commit/tables/roster.h). Weft 0.3 publishes none. */
     uint64_t disk;
     /* The commit history that the member belongs to, or 0 if it can still join any history. */
     uint64_t history;

@@ -1,4 +1,4 @@
-#include "node/commit/log.h"
+#include "node/commit/tables/log.h"
 
 #include <assert.h>
 #include <inttypes.h>

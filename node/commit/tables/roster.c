@@ -1,4 +1,4 @@
-#include "node/commit/roster.h"
+#include "node/commit/tables/roster.h"
 
 #include <assert.h>
 
