@@ -436,6 +436,21 @@ static void probe_silent(struct commit *c)
     }
 }
 
+/* Each member sees in its own table which partitions are missing, and a report about them would
+ * outlast their return. */
+static void add_waits_to_report(const struct commit *c, struct shuffle_waits *waits)
+{
+    for (size_t i = 0; i < c->waiting.count; i++) {
+        const struct shuffle_wait *wait = &c->waiting.items[i];
+        const struct shuffle_partition *first = commit_find_partitions(c, wait->stage);
+
+        if (first == NULL || commit_partition_count_held(first) == first->count) {
+            shuffle_waits_add(waits, wait->stage, "%.*s", (int)wait->text.size,
+                    (const char *)wait->text.data);
+        }
+    }
+}
+
 /* Sends the waiting stages to all members. The report also lists the members of the next cut, so
  * that a stage that was held up by a silent member can proceed. */
 static void report_waiting(struct commit *c)
@@ -448,7 +463,7 @@ static void report_waiting(struct commit *c)
             .members = ids};
     struct shuffle_waits waits = {.items = NULL};
 
-    shuffle_waits_set(&waits, c->waiting.items, c->waiting.count);
+    add_waits_to_report(c, &waits);
     commit_stages_trim(c, &waits);
     blocked.blocked_stages = waits.items;
     blocked.blocked_stages_count = waits.count;

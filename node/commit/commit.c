@@ -39,7 +39,8 @@ static bool restore(struct commit *c, const char *stored)
         c->keeper_epoch = state.keeper_epoch != 0 ? state.keeper_epoch : state.epoch;
         commit_decided_replace_placements(c, &state);
         commit_names_replace(c, &state, 0);
-        c->startup.may_be_stale = c->placements_count > 0;
+        commit_partition_table_read(&c->partitions, &state);
+        c->startup.may_be_stale = c->placements_count > 0 || c->partitions.changed_epoch != 0;
     }
     control_memory_close(&memory);
     return ok;
@@ -52,17 +53,20 @@ int commit_init(struct commit *c, const struct commit_options *options,
     memset(c, 0, sizeof(*c));
     c->options = *options;
     c->members = members;
-    shuffle_members_set(
-            &c->own, &(struct shuffle_member){.id = options->id,
-                             .generation = options->generation,
-                             .live = true,
-                             .can_commit = options->has_disk,
-                             .epochs = {.is_known = true, .can_lead = true, .can_forget = true}});
+    shuffle_members_set(&c->own, &(struct shuffle_member){.id = options->id,
+                                         .generation = options->generation,
+                                         .live = true,
+                                         .can_commit = options->has_disk,
+                                         .epochs = {.is_known = true,
+                                                 .can_lead = true,
+                                                 .can_forget = true,
+                                                 .can_partition = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = DEADLINE_NEVER;
     c->local_cut.keepalive_ms = DEADLINE_NEVER;
     c->blocked.next_check_ms = DEADLINE_NEVER;
     c->histories.request_ms = DEADLINE_NEVER;
+    c->claims.review_ms = DEADLINE_NEVER;
     actions_init(&c->actions, sizeof(struct commit_action));
     control_memory_init(&c->memory);
     c->text = malloc(COMMIT_TEXT_BYTES);
@@ -93,6 +97,11 @@ void commit_close(struct commit *c)
     shuffle_names_clear(&c->named_sources);
     shuffle_names_clear(&c->local_cut.named_sources);
     shuffle_names_clear(&c->requested_names);
+    commit_partition_table_clear(&c->partitions);
+    shuffle_partitions_clear(&c->requested_partitions);
+    shuffle_partitions_clear(&c->local_cut.written_partitions);
+    free(c->claims.items);
+    shuffle_waits_clear(&c->diagnosis.source_stages);
     commit_message_free_value(&c->acceptor.accepted);
     control_memory_close(&c->memory);
     free(c->text);
@@ -207,6 +216,10 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
     uint64_t leader = commit_participants_find_leader(c);
 
     c->startup.request_ms = DEADLINE_NEVER;
+    if (c->startup.has_joined && commit_partitions_request_newer_table(c)) {
+        c->startup.request_ms = now_ms + ASK_MS;
+        return;
+    }
     if (!c->startup.has_joined || leader == 0 ||
             (!c->startup.may_be_stale && !commit_placement_is_incomplete(c))) {
         return;
@@ -234,6 +247,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     if (commit_participants_find_leader(c) == c->options.id) {
         c->unanswered_since_ms = 0;
     }
+    own->partitions_epoch = c->partitions.changed_epoch;
     own->is_disk_failing = c->disk.is_failing;
     own->can_lead = !c->disk.is_failing && !c->blocked.is_isolated;
     own->is_waiting =
@@ -255,6 +269,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
         ask_for_state(c, now_ms);
     }
     commit_local_cut_keep_alive(c, now_ms);
+    commit_partition_requests_tick(c, now_ms);
 }
 
 uint64_t commit_deadline_ms(const struct commit *c)
@@ -264,7 +279,7 @@ uint64_t commit_deadline_ms(const struct commit *c)
     }
     return deadline_earlier(
             deadline_earlier(commit_leader_deadline_ms(c), commit_disk_deadline_ms(c)),
-            c->local_cut.keepalive_ms);
+            deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms));
 }
 
 bool commit_delays_shutdown(const struct commit *c)
@@ -303,6 +318,7 @@ void commit_check(const struct commit *c)
     assert(c->disk.running_answer.to == 0 || c->disk.is_storing);
     assert(c->disk.next_answer.to == 0 || c->disk.is_dirty);
     assert(c->named_sources.count <= CONTROL_NAMES_MAX);
+    commit_partition_table_check(&c->partitions);
     for (size_t i = 1; i < c->log.count; i++) {
         assert(c->log.ranges[i - 1].last <= c->log.ranges[i].last);
     }

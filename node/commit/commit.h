@@ -52,6 +52,9 @@
  * Names. Epochs also maintain the table of source names, with the committed record count and
  * position of each source (names.c).
  *
+ * Partitions. A stage with fixed partitions is placed on the sinks that hold them. Epochs grant and
+ * release partitions, and record the last epoch in which each had records (partitions.c).
+ *
  * This is a core: it takes calls and returns actions, and has no clock or I/O. Messages to this
  * node are sent like those to any other. Times are monotonic milliseconds. */
 #pragma once
@@ -94,6 +97,16 @@ enum commit_action_type {
     COMMIT_NAMED,
     /* A name has left the table for the reason in `removal`. `name` is its last entry. */
     COMMIT_NAME_REMOVED,
+    /* `partitions` is the whole partition table, whose holders may have changed. Pass it to the
+     * streams, and then call commit_on_partitions_installed. */
+    COMMIT_INSTALL_PARTITIONS,
+    /* End the local sink that is the holder in the single entry of `partitions`, if it is still
+     * attached. It has been released, or may have been. */
+    COMMIT_SINK_RELEASED,
+    /* The single claim in `partitions` is waiting, for the reason in `text`. */
+    COMMIT_CLAIM_WAITING,
+    /* The single claim in `partitions` cannot be granted, for the reason in `text`. */
+    COMMIT_CLAIM_REFUSED,
     /* The state could not be stored. Warn the operator with `text`. */
     COMMIT_STORE_FAILED,
 };
@@ -112,8 +125,9 @@ struct commit_action {
     size_t spared_count;
     const struct shuffle_name *name;
     const struct shuffle_name *previous_name;
-    /* The message that caused the action. This copy omits the log, the roster's lists, the accepted
-     * value and the reason. */
+    struct shuffle_partitions partitions;
+    /* The message that caused the action. This copy omits the log, the roster's lists, the
+     * partitions, the accepted value and the reason. */
     const struct control_commit *message;
 };
 
@@ -150,9 +164,22 @@ static inline bool commit_term_is_new(const struct commit *c)
 /* Reports whether this node is active, is draining, or is neither. */
 void commit_set_node_state(struct commit *c, uint64_t now_ms, bool active, bool draining);
 
-/* Replaces the list of this node's committing sinks. */
+/* Replaces the list of this node's committing sinks, except for those with partitions. */
 void commit_set_sinks(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count);
+
+/* Replaces the list of partitions for which a local worker is attached, whether it holds the
+ * partition or waits for it. The holder of each entry is the worker's sink. The list has at most
+ * CONTROL_PARTITIONS_MAX entries. */
+void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims);
+
+/* Completes COMMIT_INSTALL_PARTITIONS. `claims` is the list that results from it. */
+void commit_on_partitions_installed(
+        struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims);
+
+/* Replaces the list of partitioned stages that have a local source. Such a stage is reported as
+ * waiting even if none of its partitions is held. */
+void commit_set_source_stages(struct commit *c, const struct shuffle_waits *stages);
 
 /* Reports that the member with that id has changed or was removed from the table. */
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
@@ -162,10 +189,11 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
         struct bytes text);
 
 /* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
- * with the number of its records before the cut. The call is ignored unless `cut_id` is the running
- * cut. */
+ * with the number of its records before the cut, and `partitions` lists the local partitions that
+ * have records in it. The call is ignored unless `cut_id` is the running cut. */
 void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
-        uint64_t stream_checksum, const struct shuffle_names *names);
+        uint64_t stream_checksum, const struct shuffle_names *names,
+        const struct shuffle_partitions *partitions);
 
 /* Reports that the cut has failed on this node because of the stages in `blocked`. */
 void commit_on_cut_failed(
@@ -197,6 +225,27 @@ void commit_request_source_name(struct commit *c, uint64_t now_ms,
  * it returns an error because the name does not exist, is in use or cannot be removed. */
 int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
         uint64_t since, struct error *err);
+
+/* The arguments of `weft forget partition` and `weft forget stage`. The caller sets the first three
+ * fields, and zeroes the others. */
+struct commit_partition_forget {
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    bool is_whole_stage;
+    uint32_t index;
+    /* The number of partitions that the stage had. Valid once the command is done. */
+    uint32_t count;
+    /* The first epoch that is decided after the command began. */
+    uint64_t fresh_epoch;
+    /* From this time on, a partition that is still held makes the command fail. */
+    uint64_t refuse_ms;
+    bool is_requested;
+};
+
+/* Asks the leader to forget the last epoch of a partition, or all partitions of a stage. Repeat the
+ * call several times a second, until it sets `is_done` or fails because the partition does not
+ * exist or is held. */
+int commit_forget_partitions(struct commit *c, uint64_t now_ms,
+        struct commit_partition_forget *forget, bool *is_done, struct error *err);
 
 /* The arguments of `weft forget node`. commit_forget_begin fills in the last two fields. */
 struct commit_forget {
@@ -232,6 +281,14 @@ uint64_t commit_deadline_ms(const struct commit *c);
 
 /* Removes the oldest action from the queue. Returns false if the queue is empty. */
 bool commit_next(struct commit *c, struct commit_action *action);
+
+/* Returns the entries of all partitions of the stage, in order, or NULL if it is not partitioned.
+ * They are valid until the next call of the core. */
+const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage);
+
+/* Returns the placement of an exactly-once stage without partitions, or NULL. */
+const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
+        const struct commit *c, struct bytes stage);
 
 /* Returns whether this draining node has to keep running, because the leader has not yet released
  * it from its role as a voter or as the keeper. */

@@ -35,6 +35,10 @@ static void finish_learning(struct commit *c, uint64_t now_ms, const struct cont
     if (c->acceptor.accepted.epoch <= commit_log_head(&c->log)) {
         commit_message_free_value(&c->acceptor.accepted);
     }
+    if (decided->history != 0 && c->partitions.changed_epoch == 0 && c->claims.count > 0) {
+        /* The first claims have been waiting for a history. */
+        c->claims.review_ms = now_ms;
+    }
     commit_disk_mark_dirty(c, now_ms);
 }
 
@@ -62,6 +66,7 @@ void commit_decided_confirm_placements(struct commit *c)
                 bytes_text(c->placements[i].stage), c->placements[i].sinks};
     }
     if (c->startup.may_be_stale) {
+        commit_partitions_install(c);
         commit_message_emit_action(
                 c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .message = &current});
     }
@@ -83,6 +88,7 @@ void commit_decided_apply(struct commit *c, uint64_t now_ms, const struct contro
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
         commit_blocked_note_connected(c);
     }
+    commit_partitions_apply(c, value);
     commit_placement_set(c, value->placements, value->placements_count);
     action.message = value;
     commit_message_emit_action(c, action);
@@ -139,11 +145,17 @@ static bool reconcile_history(struct commit *c, const struct control_commit *sta
 static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
         const struct control_commit *state, bool is_other_history)
 {
+    if (is_other_history && state->partitions_epoch > c->partitions.changed_epoch) {
+        /* An earlier release has rewritten this node's state without partitions and owners. */
+        commit_decided_replace_placements(c, state);
+        commit_partitions_replace(c, state);
+        c->startup.may_be_stale = true;
+    }
     if (c->startup.has_joined) {
         commit_decided_confirm_placements(c);
     }
     if (is_other_history) {
-        /* Only the roster is missing, as when an earlier release has rewritten the state. */
+        /* The roster is missing, as when an earlier release has rewritten the state. */
         finish_learning(c, now_ms, state);
     }
 }
@@ -163,12 +175,13 @@ static void adopt_while_starting(struct commit *c, uint64_t now_ms,
 {
     commit_decided_replace_placements(c, state);
     commit_names_replace(c, state, previous_head);
+    commit_partitions_replace(c, state);
     c->startup.may_be_stale = true;
     finish_learning(c, now_ms, state);
 }
 
 /* Ends the running cut with the outcome that the merged log shows, ends the streams that have
- * missed a cut, and then applies the placements and names of a newer state. */
+ * missed a cut, and then applies the placements and tables of a newer state. */
 static void adopt_while_running(struct commit *c, uint64_t now_ms,
         const struct control_commit *state, uint64_t previous_head)
 {
@@ -179,6 +192,8 @@ static void adopt_while_running(struct commit *c, uint64_t now_ms,
     uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->local_cut.epoch : 0;
     struct commit_action action = commit_local_cut_end(c, outcome);
 
+    commit_partitions_replace(c, state);
+    commit_partitions_install(c);
     commit_decided_replace_placements(c, state);
     if (state->cut_epoch > previous_head && state->cut_epoch != own_cut_epoch &&
             !c->startup.may_be_stale) {

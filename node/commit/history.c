@@ -125,6 +125,7 @@ static void discard_state(struct commit *c)
     c->cut_epoch = 0;
     commit_placement_clear(c);
     commit_names_discard(c);
+    commit_partitions_discard(c);
     commit_message_emit_action(c, (struct commit_action){.type = COMMIT_DISCARDED});
 }
 

@@ -181,7 +181,7 @@ uint64_t commit_leader_deadline_ms(const struct commit *c);
  * it. This node must be the leader, with no phase running. */
 void commit_proposal_begin(struct commit *c, uint64_t now_ms);
 
-/* Handles a member's request for an epoch, a source name or the removal of voters. */
+/* Handles a member's request for an epoch, a source name, a partition or the removal of voters. */
 void commit_proposal_on_want(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want);
 
@@ -473,6 +473,70 @@ void commit_names_replace(struct commit *c, const struct control_commit *state, 
 /* Empties the table, because this node leaves its history. */
 void commit_names_discard(struct commit *c);
 
+/* --- partitions.c: granting, releasing and forgetting partitions --- */
+
+/* What keeps a claim from being granted. */
+struct commit_obstacle {
+    enum {
+        COMMIT_OBSTACLE_NONE,
+        COMMIT_OBSTACLE_HELD,
+        COMMIT_OBSTACLE_OTHER_COUNT,
+        COMMIT_OBSTACLE_TABLE_FULL,
+        COMMIT_OBSTACLE_UNPARTITIONED_SINK,
+        COMMIT_OBSTACLE_OUTDATED_NODE,
+        COMMIT_OBSTACLE_UNABLE_NODE,
+        COMMIT_OBSTACLE_NO_HISTORY,
+    } kind;
+    /* The node that causes it, or 0. */
+    uint64_t node;
+};
+
+/* Checks a claim against `table`, which is the decided table or a draft of the next one. */
+struct commit_obstacle commit_partitions_find_obstacle(const struct commit *c,
+        const struct commit_partition_table *table, const struct shuffle_partition *claim);
+
+/* Returns whether the entry's sink is lost, or its node is dead, has left or has restarted. */
+bool commit_partitions_is_holder_gone(
+        const struct commit *c, const struct shuffle_partition *entry);
+
+/* Notes, at the leader, the partitions that a WANT claims or asks to forget. */
+void commit_partitions_on_want(struct commit *c, uint64_t from, const struct control_commit *want);
+
+/* Returns the entries that the next epoch should change. The caller frees the list. */
+struct shuffle_partitions commit_partitions_plan(const struct commit *c);
+
+/* Returns whether any stage is partitioned once these changes are applied. */
+bool commit_partitions_remain_after(
+        const struct commit *c, const struct shuffle_partitions *changes);
+
+/* Collects, at the leader, the partitions that a WRITTEN reports. */
+void commit_partitions_collect(struct commit *c, const struct control_commit *written);
+
+/* Adds the collected partitions to the leader's value. Returns false if they do not fit, or if a
+ * sink has written to a partition that it does not hold. */
+bool commit_partitions_add_to_value(struct commit *c);
+
+/* Passes the table to the streams. This must precede the placements that depend on it. */
+void commit_partitions_install(struct commit *c);
+
+/* Applies a decided epoch, and installs the table if its holders may have changed. */
+void commit_partitions_apply(struct commit *c, const struct control_commit *value);
+
+/* Replaces the table with the table of a newer state, without installing it. */
+void commit_partitions_replace(struct commit *c, const struct control_commit *state);
+
+/* Empties the table, because this node leaves its history. */
+void commit_partitions_discard(struct commit *c);
+
+/* If gossip shows that this node has missed a change of the table, requests the state of a member
+ * that has it and returns true. */
+bool commit_partitions_request_newer_table(struct commit *c);
+
+/* --- partition_requests.c: this node's claims --- */
+
+/* Repeats the claims that are not granted and the releases that are not decided, if that is due. */
+void commit_partition_requests_tick(struct commit *c, uint64_t now_ms);
+
 /* --- waiting.c: explaining to users why stages wait --- */
 
 enum commit_wait_reason {
@@ -483,6 +547,7 @@ enum commit_wait_reason {
     COMMIT_WAIT_SINK_SILENT,
     COMMIT_WAIT_NODE_UNABLE,
     COMMIT_WAIT_NAMES_UNSUPPORTED,
+    COMMIT_WAIT_PARTITIONS_UNSUPPORTED,
 };
 
 /* A wait for one node. A missing quorum needs longer advice, which trouble.c composes. */
@@ -524,6 +589,8 @@ struct commit_plan {
     bool has_sinks;
     /* Holds the packed sinks of `placements`. The caller frees it. */
     uint8_t *memory;
+    /* The entries of the partition table that the next epoch changes (proposal.c). */
+    struct shuffle_partitions partitions;
 };
 
 /* Computes the changes of placement that the next epoch should make. */
@@ -539,9 +606,12 @@ void commit_placement_set(
 void commit_placement_clear(struct commit *c);
 
 /* Notes that a sink is lost, because a source has reported it or its node is silent. The call is
- * ignored unless the sink is placed or belongs to this node. */
+ * ignored unless the sink is placed, holds a partition or belongs to this node. */
 void commit_placement_add_lost(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
+
+bool commit_placement_is_sink_lost(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Call this when a cut is decided. It forgets the lost sinks that have been replaced for some time
  * and whose nodes have accepted the cut. */

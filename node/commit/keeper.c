@@ -11,7 +11,9 @@
  * and gossip lists no node of those releases. They drop the fields that they do not know, but they
  * all wait for the keeper. Values with a roster therefore name COMMIT_KEEPER_FENCE as the keeper,
  * which stops every old leader that learns them. The exception is an unchanged list with a single
- * voter, which names that voter. It allows a rollback on the last node that was stopped. */
+ * voter, which names that voter. It allows a rollback on the last node that was stopped. There is
+ * no such exception while a stage is partitioned, because an old leader would give its keys to any
+ * sink. */
 #include "node/commit/internal.h"
 
 #include <stdio.h>
@@ -104,7 +106,8 @@ uint64_t commit_keeper_choose(
         return c->options.expect == 0 && (plan->has_sinks || c->keeper == 0) ? c->options.id : 0;
     }
     return next->voters_count == 1 && next->history == c->roster.history &&
-                           commit_roster_has_same_voters(next, &c->roster)
+                           commit_roster_has_same_voters(next, &c->roster) &&
+                           !commit_partitions_remain_after(c, &plan->partitions)
                    ? next->voters[0].id
                    : COMMIT_KEEPER_FENCE;
 }

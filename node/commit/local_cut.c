@@ -41,6 +41,13 @@ static bool has_sinks(const struct commit *c, const struct control_commit *prepa
             return true;
         }
     }
+    for (size_t i = 0; i < c->claims.count; i++) {
+        struct bytes stage = bytes_text(c->claims.items[i].partition.stage);
+
+        if (!commit_skips_stage(prepare, stage) && commit_placement_find(c, stage) != NULL) {
+            return true;
+        }
+    }
     return false;
 }
 
@@ -72,7 +79,9 @@ void commit_local_cut_send_written(struct commit *c)
             .attempt = c->local_cut.attempt,
             .stream_checksum = c->local_cut.stream_checksum,
             .names = c->local_cut.named_sources.items,
-            .names_count = c->local_cut.named_sources.count};
+            .names_count = c->local_cut.named_sources.count,
+            .partitions = c->local_cut.written_partitions.items,
+            .partitions_count = c->local_cut.written_partitions.count};
 
     if (c->local_cut.cut_id != 0 && c->local_cut.is_written) {
         c->local_cut.keepalive_ms = DEADLINE_NEVER;
@@ -95,6 +104,10 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
         commit_waiting_add(&waits, self->sinks[i].stage,
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
+    for (size_t i = 0; c->disk.is_failing && i < c->claims.count; i++) {
+        commit_waiting_add(&waits, bytes_text(c->claims.items[i].partition.stage),
+                (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
+    }
     commit_stages_trim(c, &waits);
     blocked.blocked_stages = waits.items;
     blocked.blocked_stages_count = waits.count;
@@ -106,7 +119,8 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
  * without the latest epochs, it would not know which nodes to ask whether its sinks' files were
  * committed. */
 void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
-        uint64_t stream_checksum, const struct shuffle_names *names)
+        uint64_t stream_checksum, const struct shuffle_names *names,
+        const struct shuffle_partitions *partitions)
 {
     if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
         return;
@@ -114,6 +128,7 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
     c->local_cut.is_written = true;
     c->local_cut.stream_checksum = stream_checksum;
     commit_names_list_changes(c, names);
+    shuffle_partitions_copy(&c->local_cut.written_partitions, partitions);
     if (c->local_cut.has_sinks && !commit_is_durable(c)) {
         commit_disk_answer_when_stored(c, now_ms, c->local_cut.leader, CONTROL_WRITTEN);
     } else {
@@ -155,7 +170,8 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuff
  * stages. */
 void commit_local_cut_report_disk(struct commit *c, uint64_t now_ms)
 {
-    bool is_blocked = c->disk.is_failing && commit_self(c)->sinks_count > 0;
+    bool is_blocked =
+            c->disk.is_failing && (commit_self(c)->sinks_count > 0 || c->claims.count > 0);
     /* A failure is reported periodically for as long as it lasts, and a recovery only once. */
     bool must_report_failure = is_blocked && now_ms >= c->local_cut.disk_report_ms;
     bool must_report_recovery = !is_blocked && c->local_cut.disk_report_ms != 0;

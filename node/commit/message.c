@@ -51,6 +51,7 @@ static const struct control_commit *copy_message(struct commit *c, const struct 
     for (size_t i = 0; i < msg->placements_count; i++) {
         placements[i].stage = copy_bytes(c, placements[i].stage);
         placements[i].sinks.packed = copy_bytes(c, placements[i].sinks.packed);
+        placements[i].sinks.owners = copy_bytes(c, placements[i].sinks.owners);
     }
     copy.placements = placements;
     copy.names = copy_names(c, msg->names, msg->names_count);
@@ -58,6 +59,7 @@ static const struct control_commit *copy_message(struct commit *c, const struct 
     copy.members =
             actions_copy(&c->actions, msg->members, msg->members_count * sizeof(*msg->members));
     copy.lagging_count = 0;
+    copy.partitions_count = 0;
     copy.voters_count = 0;
     copy.leaving_count = 0;
     copy.log = bytes_of(NULL, 0);
@@ -79,6 +81,10 @@ void commit_message_emit_action(struct commit *c, struct commit_action action)
     }
     if (action.previous_name != NULL) {
         action.previous_name = copy_names(c, action.previous_name, 1);
+    }
+    if (action.partitions.items != NULL) {
+        action.partitions.items = actions_copy(&c->actions, action.partitions.items,
+                action.partitions.count * sizeof(*action.partitions.items));
     }
     if (action.text != NULL) {
         action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);
@@ -140,6 +146,7 @@ static bool encode_state(
         }
     }
     commit_roster_write(&c->roster, &state);
+    commit_partition_table_write(&c->partitions, &state);
     commit_log_write(&c->log, &log);
     state.log = writer_bytes(&log);
     return encode_message(c, &state);

@@ -24,6 +24,7 @@ void commit_phases_close(struct commit_lead *lead)
     free(lead->participants);
     free(lead->value.text);
     shuffle_names_clear(&lead->named_sources);
+    shuffle_partitions_clear(&lead->written_partitions);
     *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};
 }
 
@@ -208,6 +209,7 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
     c->lead.sink_timeout_ms = commit_blocked_sink_timeout_ms(c);
     c->lead.stream_checksum = 0;
     shuffle_names_clear(&c->lead.named_sources);
+    shuffle_partitions_clear(&c->lead.written_partitions);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
     commit_agenda_remove(c, COMMIT_DUE_CUT);
     commit_agenda_remove(c, COMMIT_DUE_NAME_COUNTS);
@@ -223,7 +225,7 @@ static bool is_current(const struct commit *c, const struct control_commit *msg)
 
 /* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
  * are still in transit, or were lost with their sink. The cut is also retried if the new counts of
- * the named sources do not fit into the epoch. */
+ * the named sources, or the partitions with records, cannot be added to the epoch. */
 void commit_phases_on_written(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *written)
 {
@@ -236,10 +238,12 @@ void commit_phases_on_written(
     }
     lead->stream_checksum += written->stream_checksum;
     commit_names_collect(c, written);
+    commit_partitions_collect(c, written);
     if (lead->answers < lead->participants_count) {
         return;
     }
-    if (lead->stream_checksum == 0 && commit_names_add_to_value(c)) {
+    if (lead->stream_checksum == 0 && commit_names_add_to_value(c) &&
+            commit_partitions_add_to_value(c)) {
         commit_phases_begin_accepting(c, now_ms);
     } else {
         commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);

@@ -70,15 +70,19 @@ void commit_placement_set(
     for (size_t i = 0; i < count; i++) {
         struct commit_placement *placement = commit_placement_find_mutable(c, placements[i].stage);
         struct bytes packed = placements[i].sinks.packed;
-        uint8_t *copy = xmalloc(packed.size + 1);
+        struct bytes owners = placements[i].sinks.owners;
+        uint8_t *copy = xmalloc(packed.size + owners.size + 1);
+        struct writer w = writer_of(copy, packed.size + owners.size);
 
-        memcpy(copy, packed.data, packed.size);
+        writer_put(&w, packed);
+        writer_put(&w, owners);
         if (placement == NULL) {
             placement = add_placement(c, placements[i].stage);
         }
         free_placement(placement);
-        placement->sinks = (struct shuffle_wire_sinks){
-                .epoch = placements[i].sinks.epoch, .packed = bytes_of(copy, packed.size)};
+        placement->sinks = (struct shuffle_wire_sinks){.epoch = placements[i].sinks.epoch,
+                .packed = bytes_of(copy, packed.size),
+                .owners = bytes_of(copy + packed.size, owners.size)};
     }
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
@@ -111,7 +115,7 @@ static bool has_sink(struct bytes packed, const struct shuffle_sink_id *sink)
     return false;
 }
 
-static bool is_sink_lost(
+bool commit_placement_is_sink_lost(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     for (size_t i = 0; i < c->lost_count; i++) {
@@ -130,21 +134,32 @@ static bool is_placed(
     return placement != NULL && has_sink(placement->sinks.packed, sink);
 }
 
-static bool is_published(
+static bool is_holder(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    return commit_partition_table_has_holder(&c->partitions, stage, sink);
+}
+
+/* Returns whether planning would use the sink if it were not lost. That is the case if it holds a
+ * partition, or if a live node publishes it. */
+static bool is_candidate(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, sink->node);
 
+    if (is_holder(c, stage, sink)) {
+        return true;
+    }
     return entry != NULL && commit_participants_can_commit(c, entry) &&
            entry->facts.generation == sink->generation &&
            commit_stages_sink_number(&entry->facts, stage) == sink->number;
 }
 
-/* Frees an entry whose sink no live node publishes; planning excludes such a sink anyway. */
+/* Frees an entry whose sink planning would not use anyway. */
 static bool drop_redundant_lost(struct commit *c)
 {
     for (size_t i = 0; i < c->lost_count; i++) {
-        if (!is_published(c, bytes_text(c->lost[i].stage), &c->lost[i].sink)) {
+        if (!is_candidate(c, bytes_text(c->lost[i].stage), &c->lost[i].sink)) {
             c->lost[i] = c->lost[--c->lost_count];
             return true;
         }
@@ -159,12 +174,12 @@ void commit_placement_add_lost(
 {
     struct commit_lost *entry;
 
-    if ((sink->node != c->options.id && !is_placed(c, stage, sink)) ||
-            is_sink_lost(c, stage, sink)) {
+    if ((sink->node != c->options.id && !is_placed(c, stage, sink) && !is_holder(c, stage, sink)) ||
+            commit_placement_is_sink_lost(c, stage, sink)) {
         return;
     }
     if (c->lost_count == COMMIT_LOST_MAX &&
-            !(is_published(c, stage, sink) && drop_redundant_lost(c))) {
+            !(is_candidate(c, stage, sink) && drop_redundant_lost(c))) {
         return;
     }
     entry = &c->lost[c->lost_count++];
@@ -185,7 +200,8 @@ void commit_placement_remove_lost(struct commit *c, uint64_t now_ms)
 
         if (participant != NULL && participant->has_answered &&
                 now_ms >= lost->since_ms + LOST_MS &&
-                !is_placed(c, bytes_text(lost->stage), &lost->sink)) {
+                !is_placed(c, bytes_text(lost->stage), &lost->sink) &&
+                !is_holder(c, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         } else {
@@ -209,7 +225,7 @@ static struct bytes list_sinks(
 
         if (commit_participants_can_commit(c, entry) &&
                 (facts->active || (with_leaving && facts->draining)) && sink.number != 0 &&
-                !is_sink_lost(c, stage, &sink) &&
+                !commit_placement_is_sink_lost(c, stage, &sink) &&
                 (!commit_blocked_is_silent(c, facts->id) || is_placed(c, stage, &sink))) {
             shuffle_wire_put_sink(w, &sink);
         }
@@ -276,13 +292,54 @@ static struct bytes choose_sinks(
     return left.size > 0 ? left : staying;
 }
 
+static bool has_all_holders(const struct commit *c, const struct shuffle_partition *first)
+{
+    for (uint32_t i = 0; i < first->count; i++) {
+        if (!commit_partition_is_held(&first[i]) ||
+                commit_partitions_is_holder_gone(c, &first[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A partitioned stage is placed on its holders, and only if it has all of them. This never needs a
+ * cut, because a key moves only when its sink has ended, and sources resend that sink's records. */
+static void plan_partitioned_stage(const struct commit *c, struct commit_plan *plan,
+        struct writer *w, const struct shuffle_partition *first)
+{
+    struct bytes stage = bytes_text(first->stage);
+    const struct commit_placement *current = commit_placement_find(c, stage);
+    size_t before = w->size;
+    struct shuffle_wire_sinks sinks;
+
+    if (plan->has_cut || !has_all_holders(c, first)) {
+        return;
+    }
+    sinks = commit_partition_place(first, w);
+    if (sinks.packed.size == 0 ||
+            (current != NULL && bytes_equal(current->sinks.packed, sinks.packed) &&
+                    bytes_equal(current->sinks.owners, sinks.owners))) {
+        w->size = before;
+        return;
+    }
+    sinks.epoch = commit_log_head(&c->log) + 1;
+    plan->placements[plan->count++] = (struct shuffle_cut_placement){stage, sinks};
+}
+
 /* Only the chosen sinks stay in `w`, so that unchanged stages take no room from later ones. */
 static void plan_stage(
         const struct commit *c, struct commit_plan *plan, struct writer *w, struct bytes stage)
 {
+    const struct shuffle_partition *first = commit_find_partitions(c, stage);
     size_t before = w->size;
-    struct bytes sinks = choose_sinks(c, plan->has_cut, w, stage);
+    struct bytes sinks;
 
+    if (first != NULL) {
+        plan_partitioned_stage(c, plan, w, first);
+        return;
+    }
+    sinks = choose_sinks(c, plan->has_cut, w, stage);
     w->size = before + sinks.size;
     if (sinks.size > 0) {
         memmove(w->data + before, sinks.data, sinks.size);
@@ -402,7 +459,7 @@ bool commit_placement_is_incomplete(const struct commit *c)
     return false;
 }
 
-/* A lost sink is remembered until neither its node nor the placement names it. */
+/* A lost sink is remembered until neither its node, the placement nor a partition names it. */
 static void remove_lost(struct commit *c, struct writer *w)
 {
     struct commit_lost *kept = c->lost;
@@ -417,6 +474,7 @@ static void remove_lost(struct commit *c, struct writer *w)
         size_t before = w->size;
 
         if ((placement != NULL && has_sink(placement->sinks.packed, &lost.sink)) ||
+                is_holder(c, stage, &lost.sink) ||
                 has_sink(list_sinks(c, w, stage, true), &lost.sink)) {
             *kept++ = lost;
         }

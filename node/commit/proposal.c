@@ -15,11 +15,12 @@ bool commit_proposal_is_due(const struct commit *c)
            is_outcome_wanted(c);
 }
 
-/* Plans the next placements, and returns whether there is any reason for an epoch. */
+/* Plans the next placements and holders, and returns whether there is any reason for an epoch. */
 static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 {
     commit_placement_plan(c, plan);
-    if (plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
+    plan->partitions = commit_partitions_plan(c);
+    if (plan->count > 0 || plan->partitions.count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
             !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan)) {
         commit_agenda_add(c, COMMIT_DUE_PLAN);
     } else {
@@ -65,13 +66,14 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
     return commit_message_copy_value(c, &c->lead.value, &value);
 }
 
-/* Proposes the next epoch. An epoch that grants or removes names has no cut. */
+/* Proposes the next epoch. An epoch that grants or removes names or partitions has no cut. */
 static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
     struct shuffle_names names = commit_name_requests_plan(c);
-    bool has_cut = names.count == 0 && must_cut(c, plan);
+    bool changes_tables = names.count > 0 || plan->partitions.count > 0;
+    bool has_cut = !changes_tables && must_cut(c, plan);
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
-                     names.count > 0 || is_outcome_wanted(c);
+                     changes_tables || is_outcome_wanted(c);
     const struct control_commit value = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .term_leader = c->lead.term.leader,
@@ -87,7 +89,9 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             .skipped_stages = c->blocked.skipped_stages.items,
             .skipped_stages_count = has_cut ? c->blocked.skipped_stages.count : 0,
             .names = names.items,
-            .names_count = names.count};
+            .names_count = names.count,
+            .partitions = plan->partitions.items,
+            .partitions_count = plan->partitions.count};
     bool has_value = is_useful && set_value(c, plan, value);
 
     shuffle_names_clear(&names);
@@ -110,7 +114,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
         commit_phases_begin_cut(c, now_ms);
     } else {
         /* A wanted cut stays due if this epoch had to precede it. */
-        if (!commit_term_is_new(c) && value.names_count == 0) {
+        if (!commit_term_is_new(c) && !changes_tables) {
             commit_agenda_remove(c, COMMIT_DUE_CUT);
         }
         commit_phases_begin_accepting(c, now_ms);
@@ -147,6 +151,12 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
             propose(c, now_ms, &plan);
         }
     }
+    /* The requests outlast the election that they have caused. Otherwise they are now proposed, or
+     * cannot be granted at present. */
+    if (c->lead.phase != COMMIT_PHASE_ELECTING) {
+        shuffle_partitions_clear(&c->requested_partitions);
+    }
+    shuffle_partitions_clear(&plan.partitions);
     free(plan.memory);
 }
 
@@ -162,10 +172,10 @@ static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 }
 
 /* A WANT has no field that asks for a cut. It does so unless it reports lost sinks, which it lists
- * in `placements`, or asks for source names. */
+ * in `placements`, or asks for source names or partitions. */
 static bool wants_cut(const struct control_commit *want)
 {
-    return want->placements_count == 0 && want->names_count == 0;
+    return want->placements_count == 0 && want->names_count == 0 && want->partitions_count == 0;
 }
 
 void commit_proposal_on_want(
@@ -176,6 +186,7 @@ void commit_proposal_on_want(
         return;
     }
     commit_name_requests_add(c, from, want);
+    commit_partitions_on_want(c, from, want);
     if (wants_cut(want) && !is_served_by_running_cut(c, from)) {
         commit_agenda_add(c, COMMIT_DUE_CUT);
     }

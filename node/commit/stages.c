@@ -2,12 +2,30 @@
 
 #include "node/commit/internal.h"
 
-/* Iterates over the committing sinks of all live nodes. A cursor that is initialised to zero is at
- * the first sink. */
+/* Iterates over the committing sinks of all live nodes, and then over the partitioned stages, each
+ * of which counts as one sink. A cursor that is initialised to zero is at the first sink. */
 struct sink_cursor {
     size_t node;
     size_t sink;
+    size_t partition;
 };
+
+/* A partitioned stage needs a placement once all its partitions are held, and keeps it for as long
+ * as any of them is. */
+static bool next_partitioned(const struct commit *c, struct sink_cursor *at, struct bytes *stage)
+{
+    while (at->partition < c->partitions.entries.count) {
+        const struct shuffle_partition *first = &c->partitions.entries.items[at->partition];
+        uint32_t held = commit_partition_count_held(first);
+
+        at->partition += first->count;
+        *stage = bytes_text(first->stage);
+        if (held == first->count || (held > 0 && commit_placement_find(c, *stage) != NULL)) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static bool next_sink(const struct commit *c, struct sink_cursor *at, struct bytes *stage)
 {
@@ -23,7 +41,7 @@ static bool next_sink(const struct commit *c, struct sink_cursor *at, struct byt
             }
         }
     }
-    return false;
+    return next_partitioned(c, at, stage);
 }
 
 uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct bytes stage)

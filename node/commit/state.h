@@ -8,6 +8,7 @@
 
 #include "base/actions.h"
 #include "node/commit/tables/log.h"
+#include "node/commit/tables/partition_table.h"
 #include "node/commit/tables/roster.h"
 #include "node/control/control_json.h"
 #include "shuffle/state/members.h"
@@ -60,7 +61,7 @@ struct commit_term {
 /* The current placement of a stage. */
 struct commit_placement {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    /* The packed list belongs to this entry. */
+    /* The packed list and the owners, which follow it in memory, belong to this entry. */
     struct shuffle_wire_sinks sinks;
     /* The latest epoch whose cut may have included the stage. */
     uint64_t cut_epoch;
@@ -191,6 +192,8 @@ struct commit_lead {
     uint64_t stream_checksum;
     /* The source names whose entries the running cut changes. */
     struct shuffle_names named_sources;
+    /* The partitions that have records in the running cut. */
+    struct shuffle_partitions written_partitions;
     /* The value to decide. During an election, it is the accepted value with the highest epoch and
      * term that any promise has reported. */
     struct commit_value value;
@@ -308,6 +311,8 @@ struct commit_local_cut {
     uint64_t stream_checksum;
     /* The local source names whose entries the cut changes. commit_names_list_changes fills it. */
     struct shuffle_names named_sources;
+    /* The local partitions that have records in the cut. Valid if is_written is set. */
+    struct shuffle_partitions written_partitions;
     /* When the leader is next told that this node is still writing, or DEADLINE_NEVER. */
     uint64_t keepalive_ms;
     /* The stages that cannot be cut on this node. The list is also kept between cuts. */
@@ -328,6 +333,27 @@ struct commit_startup {
     size_t state_requests;
     /* When this node next checks whether it needs the leader's state, or DEADLINE_NEVER. */
     uint64_t request_ms;
+    /* A counter that selects which member with a newer partition table is asked for its state. */
+    size_t turn;
+};
+
+/* A partition for which a local worker is attached. Its `holder` is the worker's sink. */
+struct commit_claim {
+    struct shuffle_partition partition;
+    uint64_t since_ms;
+};
+
+/* This node's claims, whether or not they are granted (partition_requests.c). */
+struct commit_claims {
+    struct commit_claim *items;
+    size_t count;
+    /* The number of COMMIT_INSTALL_PARTITIONS that the node has not confirmed yet. Until it has,
+     * the list may contain sinks that were released. */
+    size_t tables_in_transit;
+    /* This node has sent a claim to a leader at some time. */
+    bool were_sent;
+    /* When the claims are next compared with the table, or DEADLINE_NEVER. */
+    uint64_t review_ms;
 };
 
 /* Contact with members that belong to another history (history.c). */
@@ -348,6 +374,8 @@ struct commit_diagnosis {
     /* The waiting stages that the leader has reported, and when that report expires. */
     struct shuffle_waits reported;
     uint64_t reported_until_ms;
+    /* The partitioned stages that have a source on this node. */
+    struct shuffle_waits source_stages;
 };
 
 struct commit {
@@ -369,6 +397,7 @@ struct commit {
     /* The table of source names, and the latest epoch that removed a name from it. */
     struct shuffle_names named_sources;
     uint64_t removal_epoch;
+    struct commit_partition_table partitions;
     /* The keeper matters only before a roster exists. It is then the node whose disk alone holds the
      * decisions, so that every leader needs its promise, or 0 if there is none. It is also learned
      * from gossip (keeper.c). Once there is a roster, the voters decide. This field then
@@ -384,6 +413,7 @@ struct commit {
     struct commit_local_cut local_cut;
     struct commit_startup startup;
     struct commit_histories histories;
+    struct commit_claims claims;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
     uint64_t unanswered_since_ms;
 
@@ -397,6 +427,8 @@ struct commit {
     uint64_t highest_round;
     /* The source names that the next epoch should grant or remove (name_requests.c). */
     struct shuffle_names requested_names;
+    /* The partitions that the next epoch should grant or forget (partitions.c). */
+    struct shuffle_partitions requested_partitions;
     /* Sinks that must not be placed again (placement.c). A node that does not lead also learns of
      * its own lost sinks, and detaches them. */
     struct commit_lost lost[COMMIT_LOST_MAX];

@@ -29,6 +29,8 @@ static const char *const wait_texts[] = {
                 ", which cannot commit: it has no node.data_dir, or runs an older version of Weft",
         [COMMIT_WAIT_NAMES_UNSUPPORTED] =
                 " to be upgraded: its version of Weft does not support named sources",
+        [COMMIT_WAIT_PARTITIONS_UNSUPPORTED] =
+                " to be upgraded: its version of Weft does not support partitions",
 };
 
 void commit_waiting_describe(struct commit_wait wait, char text[static SHUFFLE_WAIT_BYTES])
@@ -117,6 +119,43 @@ static void add_reason(
             found, stage, "%.*s", (int)reason->text.size, (const char *)reason->text.data);
 }
 
+void commit_set_source_stages(struct commit *c, const struct shuffle_waits *stages)
+{
+    if (!shuffle_waits_equal(&c->diagnosis.source_stages, stages)) {
+        shuffle_waits_set(&c->diagnosis.source_stages, stages->items, stages->count);
+        c->diagnosis.update_ms = 0;
+    }
+}
+
+/* Returns whether a program is waiting for the stage. Otherwise its job may simply have ended. */
+static bool is_in_use(const struct commit *c, const struct shuffle_partition *first)
+{
+    struct bytes stage = bytes_text(first->stage);
+
+    return commit_partition_count_held(first) > 0 ||
+           shuffle_waits_find(&c->diagnosis.source_stages, stage) != NULL ||
+           shuffle_waits_find(&c->blocked.skipped_stages, stage) != NULL;
+}
+
+/* Adds the stages that lack a partition. While nothing can be decided, the table may be out of
+ * date and no claim can be granted, so `obstacle` is given as their reason unless it is NULL. */
+static void add_missing_partitions(
+        const struct commit *c, const char *obstacle, struct shuffle_waits *found)
+{
+    const struct shuffle_partitions *entries = &c->partitions.entries;
+    char text[SHUFFLE_WAIT_BYTES];
+
+    for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
+        const struct shuffle_partition *first = &entries->items[at];
+
+        if (commit_partition_count_held(first) < first->count && is_in_use(c, first)) {
+            commit_partition_describe_missing(first, text);
+            shuffle_waits_add(
+                    found, bytes_text(first->stage), "%s", obstacle != NULL ? obstacle : text);
+        }
+    }
+}
+
 void commit_waiting_update(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_waits found = {.items = NULL};
@@ -124,7 +163,10 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     size_t count = commit_stages_list(c, names);
     uint64_t unable = commit_placement_find_unable_node(c);
     char text[SHUFFLE_WAIT_BYTES];
+    bool has_obstacle = (count > 0 || c->partitions.entries.count > 0) &&
+                        commit_waiting_explain(c, now_ms, text);
 
+    add_missing_partitions(c, has_obstacle ? text : NULL, &found);
     commit_stages_add_refused(c, names, count, &found);
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
         const struct shuffle_wait *reason = &c->blocked.skipped_stages.items[i];
@@ -143,10 +185,8 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
                     &found, names[i], (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, unable});
         }
     }
-    if (count > 0 && commit_waiting_explain(c, now_ms, text)) {
-        for (size_t i = 0; i < count; i++) {
-            shuffle_waits_add(&found, names[i], "%s", text);
-        }
+    for (size_t i = 0; has_obstacle && i < count; i++) {
+        shuffle_waits_add(&found, names[i], "%s", text);
     }
     shuffle_waits_update(&c->waiting, &found, now_ms);
 }

@@ -5,7 +5,7 @@
  *
  *   release   lacks
  *   0.2       agreed placements of at-most-once stages, and all of `weft:epochs`
- *   0.3       the removal of source names, and voters
+ *   0.3       the removal of source names, voters, and partitions
  *
  * Release 0.1 takes no part in commits at all. node/commit/keeper.c has the quorum rule of 0.2 and
  * 0.3. */
@@ -51,6 +51,12 @@ static inline bool compat_knows_names(const struct shuffle_member *node)
 static inline bool compat_removes_names(const struct shuffle_member *node)
 {
     return node->epochs.can_forget;
+}
+
+/* Returns whether the node keeps the partition table. Releases 0.2 and 0.3 do not. */
+static inline bool compat_knows_partitions(const struct shuffle_member *node)
+{
+    return node->epochs.can_partition;
 }
 
 /* Returns whether the node has a disk id and keeps the roster, so that it can be a voter. Nodes of

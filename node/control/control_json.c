@@ -15,7 +15,7 @@
  * for each phase or step in which it appears. */
 
 enum {
-    FIELDS_MAX = 30,
+    FIELDS_MAX = 33,
     /* This exceeds the length of every field name and every entry of WORDS. */
     WORD_BYTES = 32,
     PREPARE = 1 << CONTROL_PREPARE,
@@ -54,6 +54,8 @@ enum kind {
     POSITION, /* "AAE=", in base64 */
     PLACE, /* {"epoch":"5","sinks":[…]} */
     PACKED_SINKS, /* [["1","1767225600000","3"]], packed as on the wire */
+    OWNERS, /* "AAEA", one byte for each partition, in base64 */
+    PARTITION, /* ["words","2","3","1","1767225600000","4","57"] */
     NAME, /* {"stage":"words","name":"import",…} */
     IDS, /* This and all following kinds are lists. */
     ASCENDING_IDS,
@@ -67,6 +69,7 @@ enum kind {
     VOTERS, /* {"1":"5843"} */
     LEAVING, /* {"1":"1767225600000"} */
     NAMES,
+    PARTITIONS,
 };
 
 /* The words for enumerations, indexed by kind and by enumerator. */
@@ -166,6 +169,11 @@ static const struct field STEPS[] = {
                 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_WRITTEN |
                         1 << CONTROL_WANT | STATE | OPTIONAL},
         {"removal_epoch", DIGITS, S(removal_epoch), 0, STATE | OPTIONAL},
+        {"partitions", PARTITIONS, S(partitions), S(partitions_count),
+                1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_WRITTEN |
+                        1 << CONTROL_WANT | STATE | OPTIONAL},
+        {"partitions_epoch", DIGITS, S(partitions_epoch), 0, STATE | OPTIONAL},
+        {"release_epoch", DIGITS, S(release_epoch), 0, STATE | 1 << CONTROL_WANT | OPTIONAL},
         {"log", TEXT, S(log), 0, STATE},
         {"accepted", TEXT, S(accepted), 0, STATE},
         {"reason", TEXT, S(reason), 0, 1 << CONTROL_REFUSE | 1 << CONTROL_CANCEL},
@@ -194,14 +202,17 @@ static const struct field EPOCHS_FIELDS[] = {
         {"can_lead", BOOLEAN, M(can_lead), 0, 0},
         {"is_waiting", BOOLEAN, M(is_waiting), 0, 0},
         {"can_forget", BOOLEAN, M(can_forget), 0, OPTIONAL},
+        {"can_partition", BOOLEAN, M(can_partition), 0, OPTIONAL},
         {"is_disk_failing", BOOLEAN, M(is_disk_failing), 0, OPTIONAL},
         {"disk", DIGITS, M(disk), 0, OPTIONAL},
         {"history", DIGITS, M(history), 0, OPTIONAL},
+        {"partitions_epoch", DIGITS, M(partitions_epoch), 0, OPTIONAL},
 };
 
 static const struct field PLACE_FIELDS[] = {
         {"epoch", DIGITS, P(sinks.epoch), 0, 0},
         {"sinks", PACKED_SINKS, P(sinks.packed), 0, 0},
+        {"owners", OWNERS, P(sinks.owners), 0, OPTIONAL},
 };
 
 static const struct field NAME_FIELDS[] = {
@@ -228,7 +239,7 @@ enum {
     ARRAYS_PER_BYTE = 4,
     TEXTS_PER_BYTE = 2,
     ALIGN_BYTES = 16,
-    LISTS_MAX = 7,
+    LISTS_MAX = 8,
 };
 
 void control_memory_init(struct control_memory *m)
@@ -312,6 +323,8 @@ static const struct list_type {
         [LEAVING] = {sizeof(struct control_node), ID, DIGITS,
                 offsetof(struct control_node, generation), CONTROL_LEAVING_MAX, ASCENDING},
         [NAMES] = {sizeof(struct shuffle_name), NONE, NAME, 0, CONTROL_NAMES_MAX, ANY_ORDER},
+        [PARTITIONS] = {sizeof(struct shuffle_partition), NONE, PARTITION, 0,
+                CONTROL_PARTITIONS_MAX, ANY_ORDER},
 };
 
 /* These functions are declared in advance because values, lists and objects can contain each
@@ -343,15 +356,19 @@ static bool read_text(struct control_memory *m, struct bytes value, struct bytes
     return ok;
 }
 
-static bool read_position(struct control_memory *m, struct bytes value, struct bytes *position)
+static_assert((int)SHUFFLE_POSITION_MAX <= (int)SHUFFLE_PARTITIONS_MAX, "room for a position");
+
+/* Reads a position or a table of owners, which decodes to at most `size_max` bytes. */
+static bool read_base64(
+        struct control_memory *m, struct bytes value, size_t size_max, struct bytes *decoded)
 {
-    uint8_t memory[2 * SHUFFLE_POSITION_MAX];
+    uint8_t memory[2 * SHUFFLE_PARTITIONS_MAX];
     struct writer text = writer_of(memory, sizeof(memory));
     struct writer w = begin_text(m);
     bool ok = json_walk_text(value, &text) && base64_decode(&w, writer_bytes(&text));
 
-    *position = end_text(m, &w);
-    return ok && position->size <= SHUFFLE_POSITION_MAX;
+    *decoded = end_text(m, &w);
+    return ok && decoded->size <= size_max;
 }
 
 /* Lists are read into memory that is not cleared, so optional fields are reset first. */
@@ -417,6 +434,68 @@ static void put_packed(struct writer *w, struct bytes packed)
 
         json_write(w, i > 0 ? "," : "");
         put_list(w, &LISTS[IDS], &first, COUNT_OF(parts));
+    }
+    json_write(w, "]");
+}
+
+/* --- partitions --- */
+
+/* Each owner must be the index of a sink. */
+static bool read_place(
+        struct control_memory *m, struct bytes value, struct shuffle_cut_placement *place)
+{
+    const struct shuffle_wire_sinks *sinks = &place->sinks;
+
+    place->sinks.owners = bytes_of(NULL, 0);
+    if (!read_object(m, value, PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), place)) {
+        return false;
+    }
+    for (size_t i = 0; i < sinks->owners.size; i++) {
+        if (sinks->owners.data[i] >= shuffle_wire_sinks_count(sinks)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* An entry is an array, because a state can have a thousand of them. Its `count` may be 0, which
+ * stands for the whole stage. */
+static bool read_partition(struct bytes value, struct shuffle_partition *entry)
+{
+    uint64_t index;
+    uint64_t count;
+    uint64_t *const parts[] = {&index, &count, &entry->holder.node, &entry->holder.generation,
+            &entry->holder.number, &entry->epoch};
+    struct writer stage = writer_of(entry->stage, SHUFFLE_STAGE_MAX);
+    struct json_walk walk;
+    struct bytes item;
+
+    *entry = (struct shuffle_partition){.index = 0};
+    if (!json_walk_enter(value, '[', &walk) || !json_walk_next(&walk, NULL, &item) ||
+            !json_walk_text(item, &stage) || !shuffle_wire_is_stage(writer_bytes(&stage))) {
+        return false;
+    }
+    for (size_t i = 0; i < COUNT_OF(parts); i++) {
+        if (!json_walk_next(&walk, NULL, &item) || !read_digits(item, parts[i])) {
+            return false;
+        }
+    }
+    entry->index = (uint32_t)index;
+    entry->count = (uint32_t)count;
+    return !json_walk_next(&walk, NULL, &item) && count <= SHUFFLE_PARTITIONS_MAX &&
+           (index < count || index == 0) && (entry->holder.node != 0 || entry->holder.number == 0);
+}
+
+static void put_partition(struct writer *w, const struct shuffle_partition *entry)
+{
+    const uint64_t parts[] = {entry->index, entry->count, entry->holder.node,
+            entry->holder.generation, entry->holder.number, entry->epoch};
+
+    json_write(w, "[");
+    json_write_text(w, bytes_text(entry->stage));
+    for (size_t i = 0; i < COUNT_OF(parts); i++) {
+        json_write(w, ",");
+        json_write_digits(w, parts[i]);
     }
     json_write(w, "]");
 }
@@ -493,13 +572,17 @@ static bool read_value(
     case STAGE:
         return read_text(m, value, at) && shuffle_wire_is_stage(*(struct bytes *)at);
     case PLACE:
-        return read_object(m, value, PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), at);
+        return read_place(m, value, at);
     case PACKED_SINKS:
         return read_packed(m, value, at);
     case NAME:
         return read_name(m, value, at);
     case POSITION:
-        return read_position(m, value, at);
+        return read_base64(m, value, SHUFFLE_POSITION_MAX, at);
+    case OWNERS:
+        return read_base64(m, value, SHUFFLE_PARTITIONS_MAX, at);
+    case PARTITION:
+        return read_partition(value, at);
     case GENERATIONS:
         members = *count;
         return read_list(m, &LISTS[kind], value, at, count) && *count == members;
@@ -514,6 +597,7 @@ static bool read_value(
     case VOTERS:
     case LEAVING:
     case NAMES:
+    case PARTITIONS:
         return read_list(m, &LISTS[kind], value, at, count);
     }
     return false;
@@ -559,6 +643,7 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
         json_write_text(w, *(const struct bytes *)at);
         break;
     case POSITION:
+    case OWNERS:
         json_write(w, "\"");
         base64_encode(w, *(const struct bytes *)at);
         json_write(w, "\"");
@@ -568,6 +653,9 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
         break;
     case PACKED_SINKS:
         put_packed(w, *(const struct bytes *)at);
+        break;
+    case PARTITION:
+        put_partition(w, at);
         break;
     case NAME:
         put_object(w, NAME_FIELDS, COUNT_OF(NAME_FIELDS), 0, at);
@@ -584,6 +672,7 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
     case VOTERS:
     case LEAVING:
     case NAMES:
+    case PARTITIONS:
         put_list(w, &LISTS[kind], at, count);
         break;
     }
@@ -768,7 +857,7 @@ static bool is_absent(const struct field *f, const uint8_t *message)
     if (f->kind == BOOLEAN) {
         return !*(const bool *)at;
     }
-    if (f->kind == POSITION) {
+    if (f->kind == POSITION || f->kind == OWNERS) {
         return ((const struct bytes *)at)->size == 0;
     }
     return (f->kind >= IDS ? *(const size_t *)(message + f->count_offset)

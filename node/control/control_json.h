@@ -39,7 +39,7 @@
  *   weft:sinks         {"lines":"4","words":"3"}       stage and sink number
  *   weft:commits       the same for committing sinks; published by nodes that commit
  *   weft:epochs        {"keeper":"1","epoch":"12","can_lead":true,"is_waiting":false,
- *                       "can_forget":true,"disk":"5843","history":"9021"}
+ *                       "can_forget":true,"can_partition":true,"disk":"5843","history":"9021"}
  *   weft:place:STAGE   {"epoch":"0","sinks":[["1","1767225600000","3"]]}
  *                                       of each sink: node, generation, number
  *
@@ -54,12 +54,15 @@
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
 #include "shuffle/state/names.h"
+#include "shuffle/state/partitions.h"
 #include "shuffle/state/waits.h"
 
 enum {
-    /* The most stages, source names, voters and leaving nodes that one message can list. */
+    /* The most stages, source names, partitions, voters and leaving nodes that one message can
+     * list. */
     CONTROL_STAGES_MAX = 256,
     CONTROL_NAMES_MAX = 1024,
+    CONTROL_PARTITIONS_MAX = 1024,
     CONTROL_VOTERS_MAX = 5,
     CONTROL_LEAVING_MAX = 256,
 };
@@ -196,7 +199,7 @@ enum control_step {
     CONTROL_ACCEPTED,
     /* A member rejects a leader's request, or requests the receiver's state. */
     CONTROL_REFUSE,
-    /* A member asks the leader for an epoch, a source name or the removal of voters. */
+    /* A member asks the leader for an epoch, a source name, a partition or the removal of voters. */
     CONTROL_WANT,
     /* A node sends its state to a node that lags. The state is stored on disk in this form too. */
     CONTROL_STATE,
@@ -231,16 +234,17 @@ struct control_node {
  *
  *   ELECT         history
  *   PREPARE_CUT   a value, members, sink_timeout_ms
- *   ACCEPT        a value, names
- *   DECIDED       a value, names
+ *   ACCEPT        a value, names, partitions
+ *   DECIDED       a value, names, partitions
  *   CANCEL        a value, reason
  *   PROMISE       a state
  *   STATE         a state
  *   REFUSE        a state, attempt, reason
- *   WRITTEN       attempt, stream_checksum, names
+ *   WRITTEN       attempt, stream_checksum, names, partitions
  *   ACCEPTED      disk
  *   BLOCKED       attempt, blocked_stages, members
- *   WANT          places, names, history, roster_epoch, forgets_voters, is_forced */
+ *   WANT          places, names, partitions, release_epoch, history, roster_epoch, forgets_voters,
+ *                 is_forced */
 struct control_commit {
     /* --- Every message --- */
 
@@ -270,7 +274,7 @@ struct control_commit {
         size_t skipped_stages_count;
         size_t blocked_stages_count;
     };
-    /* The epoch commits records. Otherwise it changes only placements, names or the roster. */
+    /* The epoch commits records. Otherwise it changes only placements, tables or the roster. */
     bool has_cut;
 
     /* --- Values and states --- */
@@ -283,9 +287,15 @@ struct control_commit {
      * WANT contains the name that it requests. */
     const struct shuffle_name *names;
     size_t names_count;
+    /* ACCEPT and DECIDED list the entries of the partition table that change, and a state lists all
+     * entries. WRITTEN lists the partitions that have records in the cut. In a WANT, an entry with
+     * a holder is a claim, and any other entry asks to forget the partition, or its whole stage if
+     * `count` is 0. */
+    const struct shuffle_partition *partitions;
+    size_t partitions_count;
     /* The node whose disk alone holds the decisions, or 0 (node/commit/keeper.c). */
     uint64_t keeper;
-    /* The remaining fields of this group are the roster, which node/commit/tables/roster.h describes. */
+    /* The remaining fields of this group are the roster (node/commit/tables/roster.h). */
     uint64_t history;
     uint64_t former_history;
     uint64_t roster_epoch;
@@ -309,6 +319,9 @@ struct control_commit {
     size_t lagging_count;
     /* The latest epoch that removed a source name, or 0. */
     uint64_t removal_epoch;
+    /* The two epochs of struct commit_partition_table. A WANT carries `release_epoch` too. */
+    uint64_t partitions_epoch;
+    uint64_t release_epoch;
     /* The sender's disk id, which ACCEPTED carries too. Weft 0.3 and earlier send none. */
     uint64_t disk;
 

@@ -6,12 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "node/control/compat.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/requests/names.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
+#include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named.h"
 
 /* A node that has become active may not know all members yet. For this many gossip intervals, the
@@ -19,6 +21,8 @@
 enum {
     SETTLE_INTERVALS = 3
 };
+
+static_assert((int)SHUFFLE_CLAIMS_MAX <= (int)CONTROL_PARTITIONS_MAX, "all claims can be listed");
 
 int node_commit_init(struct node *n, struct error *err)
 {
@@ -49,9 +53,20 @@ void node_commit_close(struct node *n)
 
 /* --- committing sinks --- */
 
+/* Returns the partitions of the local workers. The caller frees the list. */
+static struct shuffle_partitions list_claims(const struct node *n)
+{
+    struct shuffle_partitions claims = {
+            .items = xmalloc(CONTROL_PARTITIONS_MAX * sizeof(*claims.items))};
+
+    claims.count = shuffle_streams_list_claims(&n->streams, claims.items, CONTROL_PARTITIONS_MAX);
+    return claims;
+}
+
 void node_publish_committing_sinks(struct node *n)
 {
     struct shuffle_member_sink sinks[SHUFFLE_COMMIT_SINKS_MAX];
+    struct shuffle_partitions claims;
     size_t count;
 
     if (!n->options.checkpoint.has_disk) {
@@ -59,6 +74,9 @@ void node_publish_committing_sinks(struct node *n)
     }
     count = shuffle_streams_list_sinks(&n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
     commit_set_sinks(&n->commit, n->now_ms, sinks, count);
+    claims = list_claims(n);
+    commit_set_claims(&n->commit, n->now_ms, &claims);
+    free(claims.items);
     if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, NODE_COMMITS_KEY, n->scratch->value);
     } else {
@@ -105,6 +123,7 @@ static void publish_epochs_if_changed(struct node *n)
     if (last->is_known &&
             (own->keeper != last->keeper || own->epoch != last->epoch || own->disk != last->disk ||
                     own->history != last->history ||
+                    own->partitions_epoch != last->partitions_epoch ||
                     own->is_disk_failing != last->is_disk_failing ||
                     own->can_lead != last->can_lead || own->is_waiting != last->is_waiting)) {
         node_publish_epochs(n);
@@ -123,9 +142,28 @@ uint64_t node_commit_deadline_ms(const struct node *n)
                                                                                     : due_ms;
 }
 
+/* Tells the commit core which partitioned stages have a source on this node. */
+static void report_source_stages(struct node *n)
+{
+    const struct shuffle_partitions *entries = &n->commit.partitions.entries;
+    struct shuffle_waits stages = {.items = NULL};
+
+    for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
+        struct bytes name = bytes_text(entries->items[at].stage);
+        const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
+
+        if (stage != NULL && stage->sources != NULL) {
+            shuffle_waits_add(&stages, name, "%s", "");
+        }
+    }
+    commit_set_source_stages(&n->commit, &stages);
+    shuffle_waits_clear(&stages);
+}
+
 void node_commit_tick(struct node *n)
 {
     node_repeat_forgetting(n);
+    report_source_stages(n);
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
     publish_epochs_if_changed(n);
@@ -188,6 +226,17 @@ static void install_placements(struct node *n, const struct control_commit *msg)
     node_update_ended_sources(n);
 }
 
+static void install_partitions(struct node *n, const struct shuffle_partitions *table)
+{
+    struct shuffle_partitions claims;
+
+    shuffle_streams_set_partitions(&n->streams, n->now_ms, table);
+    node_update_ended_sources(n);
+    claims = list_claims(n);
+    commit_on_partitions_installed(&n->commit, n->now_ms, &claims);
+    free(claims.items);
+}
+
 bool node_perform_commit_action(
         struct node *n, const struct commit_action *action, struct node_action *for_process)
 {
@@ -229,6 +278,18 @@ bool node_perform_commit_action(
         break;
     case COMMIT_NAME_REMOVED:
         node_on_source_name_removed(n, action->name, action->removal);
+        break;
+    case COMMIT_INSTALL_PARTITIONS:
+        install_partitions(n, &action->partitions);
+        break;
+    case COMMIT_SINK_RELEASED:
+        shuffle_streams_evict_lost_sink(&n->streams, n->now_ms,
+                bytes_text(action->partitions.items->stage), &action->partitions.items->holder);
+        break;
+    case COMMIT_CLAIM_WAITING:
+    case COMMIT_CLAIM_REFUSED:
+        shuffle_streams_set_claim_state(&n->streams, n->now_ms, action->partitions.items,
+                action->type == COMMIT_CLAIM_REFUSED, action->text);
         break;
     case COMMIT_STORE_FAILED:
         node_log(n, NODE_WARNING, "cannot store commit decisions: %s", action->text);

@@ -31,11 +31,15 @@ struct shuffle_member_epochs {
     bool is_waiting; /* it needs an epoch, and the leader does not answer */
     /* True if the member can remove source names, which Weft 0.3 cannot. */
     bool can_forget;
+    /* True if the member keeps the partition table, which Weft 0.3 does not. */
+    bool can_partition;
     bool is_disk_failing;
     /* The id of the member's disk (node/commit/tables/roster.h). Weft 0.3 publishes none. */
     uint64_t disk;
     /* The commit history that the member belongs to, or 0 if it can still join any history. */
     uint64_t history;
+    /* The latest epoch that the member knows to have moved a partition, or 0. */
+    uint64_t partitions_epoch;
 };
 
 struct shuffle_member {

@@ -845,8 +845,8 @@ static size_t fill_placements(struct chance *c)
             shuffle_wire_put_sink(&w, &sink);
         }
         c->placements[i].stage = c->stages[i];
-        c->placements[i].sinks.epoch = number(c);
-        c->placements[i].sinks.packed = writer_bytes(&w);
+        c->placements[i].sinks =
+                (struct shuffle_wire_sinks){.epoch = number(c), .packed = writer_bytes(&w)};
     }
     return count;
 }

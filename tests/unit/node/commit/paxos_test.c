@@ -180,7 +180,8 @@ static void end_cut(struct cluster *c, size_t at)
         return;
     }
     cut_of(c, number)->written |= 1U << (at + 1);
-    commit_on_cut_written(&n->commit, c->now_ms, number, 0, &(struct shuffle_names){.items = NULL});
+    commit_on_cut_written(&n->commit, c->now_ms, number, 0, &(struct shuffle_names){.items = NULL},
+            &(struct shuffle_partitions){.items = NULL});
 }
 
 static void check_outcome(struct cluster *c, uint64_t number, enum shuffle_outcome_code outcome)
@@ -246,6 +247,10 @@ static void settle(struct cluster *c, size_t at)
             assert_null(n->writing);
             n->writing = copy(action.text);
             break;
+        case COMMIT_INSTALL_PARTITIONS:
+            commit_on_partitions_installed(
+                    &n->commit, c->now_ms, &(struct shuffle_partitions){.items = NULL});
+            break;
         case COMMIT_CUT:
             begin_cut(c, n, action.message);
             break;
@@ -263,6 +268,9 @@ static void settle(struct cluster *c, size_t at)
         case COMMIT_NAMED:
         case COMMIT_NAME_REMOVED:
         case COMMIT_MISSED:
+        case COMMIT_SINK_RELEASED:
+        case COMMIT_CLAIM_WAITING:
+        case COMMIT_CLAIM_REFUSED:
         case COMMIT_STORE_FAILED:
             break;
         }

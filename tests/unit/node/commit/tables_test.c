@@ -104,7 +104,9 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
         commit_placement_set(&l->commit,
-                &(struct shuffle_cut_placement){l->sinks[i].stage, {1, writer_bytes(&w)}}, 1);
+                &(struct shuffle_cut_placement){
+                        l->sinks[i].stage, {.epoch = 1, .packed = writer_bytes(&w)}},
+                1);
     }
     l->commit.disk.is_dirty = true;
     commit_tick(&l->commit, 5000);
@@ -116,8 +118,8 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
     /* A smaller state is stored at the next attempt. */
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
         commit_placement_set(&l->commit,
-                &(struct shuffle_cut_placement){
-                        l->sinks[i].stage, {2, bytes_of(packed, SHUFFLE_SINK_BYTES)}},
+                &(struct shuffle_cut_placement){l->sinks[i].stage,
+                        {.epoch = 2, .packed = bytes_of(packed, SHUFFLE_SINK_BYTES)}},
                 1);
     }
     commit_disk_begin_write(&l->commit, l->commit.disk.retry_ms);

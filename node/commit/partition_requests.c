@@ -1,0 +1,416 @@
+/* The requests that a node sends to the leader about partitions: claims, releases and `weft forget`.
+ *
+ * The node compares the claims of its workers with the decided table, and repeats a request for as
+ * long as they differ. It claims only partitions that its table shows as free, so a worker that
+ * waits for a held partition causes no messages and no epochs. Claims and releases go straight to
+ * the leader, so a stage resumes without waiting for gossip. */
+#include "node/commit/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xmalloc.h"
+
+enum {
+    REPEAT_MS = 250,
+    /* A claim that is only waiting for the leader gets no explanation for this long. */
+    QUIET_MS = 1000,
+    /* The time that gossip needs to show that a sink without a partition has exited. */
+    GOSSIP_MS = 3000,
+    /* The time for which `weft forget` waits for the release of a worker that has just exited. */
+    RELEASE_MS = 2000,
+};
+
+static void send_requests(
+        struct commit *c, uint64_t now_ms, const struct shuffle_partition *requests, size_t count)
+{
+    commit_ask_leader(c, now_ms,
+            &(struct control_commit){.step = CONTROL_WANT,
+                    .history = c->roster.history,
+                    .release_epoch = c->partitions.release_epoch,
+                    .partitions = requests,
+                    .partitions_count = count});
+}
+
+/* --- the claims of local workers --- */
+
+/* Returns the local claim with the same partition and sink as `like`, or NULL. */
+static const struct commit_claim *find_claim(
+        const struct commit *c, const struct shuffle_partition *like)
+{
+    for (size_t i = 0; i < c->claims.count; i++) {
+        const struct shuffle_partition *claim = &c->claims.items[i].partition;
+
+        if (claim->index == like->index && claim->count == like->count &&
+                shuffle_wire_is_same_sink(&claim->holder, &like->holder) &&
+                strcmp(claim->stage, like->stage) == 0) {
+            return &c->claims.items[i];
+        }
+    }
+    return NULL;
+}
+
+void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
+{
+    struct commit_claim *items = xcalloc(claims->count + 1, sizeof(*items));
+
+    assert(claims->count <= CONTROL_PARTITIONS_MAX);
+    for (size_t i = 0; i < claims->count; i++) {
+        const struct commit_claim *known = find_claim(c, &claims->items[i]);
+
+        items[i].partition = claims->items[i];
+        items[i].since_ms = known != NULL ? known->since_ms : now_ms;
+    }
+    free(c->claims.items);
+    c->claims.items = items;
+    c->claims.count = claims->count;
+    c->claims.review_ms = now_ms;
+    commit_tick(c, now_ms);
+}
+
+void commit_on_partitions_installed(
+        struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
+{
+    assert(c->claims.tables_in_transit > 0);
+    c->claims.tables_in_transit--;
+    commit_set_claims(c, now_ms, claims);
+}
+
+static bool is_granted(const struct commit *c, const struct shuffle_partition *claim)
+{
+    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(claim->stage));
+
+    return first != NULL && first->count == claim->count &&
+           shuffle_wire_is_same_sink(&first[claim->index].holder, &claim->holder);
+}
+
+/* Returns whether this node's table is current as far as it knows, and its sinks have seen it. */
+static bool may_request(const struct commit *c)
+{
+    return c->startup.has_joined && !c->startup.may_be_stale && c->claims.tables_in_transit == 0;
+}
+
+/* --- why a claim is not granted --- */
+
+static void emit_wait(struct commit *c, struct shuffle_partition claim, const char *why)
+{
+    commit_message_emit_action(
+            c, (struct commit_action){
+                       .type = COMMIT_CLAIM_WAITING, .partitions = {&claim, 1}, .text = why});
+}
+
+static void emit_refusal(struct commit *c, struct shuffle_partition claim, const char *why)
+{
+    commit_message_emit_action(
+            c, (struct commit_action){
+                       .type = COMMIT_CLAIM_REFUSED, .partitions = {&claim, 1}, .text = why});
+}
+
+/* Explains a claim that nothing is known to prevent, once it has waited for a while. */
+static void explain_delay(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
+{
+    uint64_t leader = commit_participants_find_leader(c);
+    char why[SHUFFLE_WAIT_BYTES];
+
+    if (now_ms < claim->since_ms + QUIET_MS) {
+        return;
+    }
+    if (!commit_self(c)->active) {
+        emit_wait(c, claim->partition,
+                "waiting for this node, which is still joining the cluster or is leaving it");
+        return;
+    }
+    if (!commit_waiting_explain(c, now_ms, why)) {
+        (void)snprintf(why, sizeof(why),
+                "waiting for node %" PRIu64 ", the leader, to grant partition %" PRIu32 "/%" PRIu32,
+                leader, claim->partition.index, claim->partition.count);
+    }
+    emit_wait(c, claim->partition, why);
+}
+
+static void explain_wait_for_node(
+        struct commit *c, const struct shuffle_partition *claim, struct commit_wait wait)
+{
+    char why[SHUFFLE_WAIT_BYTES];
+
+    commit_waiting_describe(wait, why);
+    emit_wait(c, *claim, why);
+}
+
+/* A partition that this node holds for an earlier sink is about to be released. */
+static void explain_holder(
+        struct commit *c, uint64_t now_ms, const struct commit_claim *claim, uint64_t node)
+{
+    const struct shuffle_partition *wanted = &claim->partition;
+    char why[SHUFFLE_WAIT_BYTES];
+
+    if (node == c->options.id) {
+        explain_delay(c, now_ms, claim);
+        return;
+    }
+    (void)snprintf(why, sizeof(why),
+            "waiting for partition %" PRIu32 "/%" PRIu32
+            " of stage %s, which a worker on node %" PRIu64 " holds",
+            wanted->index, wanted->count, wanted->stage, node);
+    emit_wait(c, *wanted, why);
+}
+
+static void refuse_other_count(struct commit *c, const struct shuffle_partition *claim)
+{
+    struct error why;
+
+    (void)error_set(&why, 0,
+            "the stage has %" PRIu32 " partitions, not %" PRIu32
+            "; to change that, stop its workers and run: weft forget stage %s",
+            commit_find_partitions(c, bytes_text(claim->stage))->count, claim->count, claim->stage);
+    emit_refusal(c, *claim, why.text);
+}
+
+static void refuse_for_full_table(struct commit *c, const struct shuffle_partition *claim)
+{
+    struct error why;
+
+    (void)error_set(&why, 0,
+            "the cluster has %zu partitions, and %" PRIu32 " more would exceed its limit of %d; "
+            "remove those of a stage that is no longer used with: weft forget stage STAGE",
+            c->partitions.entries.count, claim->count, CONTROL_PARTITIONS_MAX);
+    emit_refusal(c, *claim, why.text);
+}
+
+static void refuse_for_unpartitioned_sink(
+        struct commit *c, const struct shuffle_partition *claim, uint64_t node)
+{
+    struct error why;
+
+    (void)error_set(&why, 0,
+            "a sink of stage %s is running without --partition on node %" PRIu64
+            "; stop it before you start workers with partitions",
+            claim->stage, node);
+    emit_refusal(c, *claim, why.text);
+}
+
+/* Partitions need a history, because only that keeps leaders of earlier releases from deciding
+ * epochs. Any epoch starts one, unless the keeper rule still applies. */
+static void wait_for_history(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
+{
+    struct error reason;
+    struct error why;
+
+    if (commit_keeper_rule_is_required(c, &reason)) {
+        (void)error_set(&why, 0, "waiting until the cluster supports partitions: %s", reason.text);
+        emit_wait(c, claim->partition, why.text);
+        return;
+    }
+    explain_delay(c, now_ms, claim);
+    commit_request_epoch(c, now_ms);
+}
+
+/* Tells the worker why its claim is not granted, and returns whether to ask the leader for it. */
+static bool review_claim(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
+{
+    const struct shuffle_partition *wanted = &claim->partition;
+    struct commit_obstacle obstacle = commit_partitions_find_obstacle(c, &c->partitions, wanted);
+
+    if (!may_request(c) || !commit_self(c)->active) {
+        explain_delay(c, now_ms, claim);
+        return false;
+    }
+    switch (obstacle.kind) {
+    case COMMIT_OBSTACLE_NONE:
+        explain_delay(c, now_ms, claim);
+        return true;
+    case COMMIT_OBSTACLE_HELD:
+        explain_holder(c, now_ms, claim, obstacle.node);
+        break;
+    case COMMIT_OBSTACLE_OTHER_COUNT:
+        refuse_other_count(c, wanted);
+        break;
+    case COMMIT_OBSTACLE_TABLE_FULL:
+        refuse_for_full_table(c, wanted);
+        break;
+    case COMMIT_OBSTACLE_UNPARTITIONED_SINK:
+        if (now_ms >= claim->since_ms + GOSSIP_MS) {
+            refuse_for_unpartitioned_sink(c, wanted, obstacle.node);
+        }
+        break;
+    case COMMIT_OBSTACLE_OUTDATED_NODE:
+        explain_wait_for_node(
+                c, wanted, (struct commit_wait){COMMIT_WAIT_PARTITIONS_UNSUPPORTED, obstacle.node});
+        break;
+    case COMMIT_OBSTACLE_UNABLE_NODE:
+        explain_wait_for_node(
+                c, wanted, (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, obstacle.node});
+        break;
+    case COMMIT_OBSTACLE_NO_HISTORY:
+        wait_for_history(c, now_ms, claim);
+        break;
+    }
+    return false;
+}
+
+/* --- repeating the requests --- */
+
+/* Reports each sink of this node as lost that holds a partition for which it has no worker. Returns
+ * whether there is such a sink. */
+static bool release_abandoned(struct commit *c, uint64_t now_ms)
+{
+    const struct shuffle_partition *reported = NULL;
+
+    for (size_t i = 0; i < c->partitions.entries.count; i++) {
+        const struct shuffle_partition *entry = &c->partitions.entries.items[i];
+        bool is_reported = reported != NULL && strcmp(reported->stage, entry->stage) == 0;
+
+        if (!is_reported && commit_partition_is_held(entry) &&
+                entry->holder.node == c->options.id && find_claim(c, entry) == NULL) {
+            reported = entry;
+            if (may_request(c)) {
+                commit_report_lost_sink(c, now_ms, bytes_text(entry->stage), &entry->holder);
+            }
+        }
+    }
+    return reported != NULL;
+}
+
+void commit_partition_requests_tick(struct commit *c, uint64_t now_ms)
+{
+    struct shuffle_partitions wanted = {.items = NULL};
+    bool is_pending;
+
+    if (now_ms < c->claims.review_ms) {
+        return;
+    }
+    /* Sending a request ticks the core again, so the timer is cleared first. */
+    c->claims.review_ms = DEADLINE_NEVER;
+    is_pending = release_abandoned(c, now_ms);
+    for (size_t i = 0; i < c->claims.count; i++) {
+        const struct commit_claim *claim = &c->claims.items[i];
+
+        if (is_granted(c, &claim->partition)) {
+            continue;
+        }
+        is_pending = true;
+        if (review_claim(c, now_ms, claim)) {
+            shuffle_partitions_append(&wanted, &claim->partition);
+        }
+    }
+    if (wanted.count > 0) {
+        c->claims.were_sent = true;
+        send_requests(c, now_ms, wanted.items, wanted.count);
+    }
+    shuffle_partitions_clear(&wanted);
+    c->claims.review_ms = is_pending ? now_ms + REPEAT_MS : DEADLINE_NEVER;
+}
+
+/* --- forgetting --- */
+
+/* Returns an entry that the command covers and that a worker holds, or NULL. */
+static const struct shuffle_partition *find_held(
+        const struct shuffle_partition *first, const struct commit_partition_forget *forget)
+{
+    for (uint32_t i = 0; i < first->count; i++) {
+        if ((forget->is_whole_stage || i == forget->index) && commit_partition_is_held(&first[i])) {
+            return &first[i];
+        }
+    }
+    return NULL;
+}
+
+static bool is_forgotten(
+        const struct shuffle_partition *first, const struct commit_partition_forget *forget)
+{
+    return first == NULL || first->count != forget->count ||
+           (!forget->is_whole_stage && first[forget->index].epoch == 0);
+}
+
+static int check_forgetting(const struct commit *c, const struct shuffle_partition *first,
+        const struct commit_partition_forget *forget, struct error *err)
+{
+    uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_partitions);
+
+    if (first == NULL) {
+        return error_set(err, ERR_NOT_FOUND, "the stage %s has no partitions", forget->stage);
+    }
+    if (!forget->is_whole_stage && forget->index >= first->count) {
+        return error_set(err, ERR_NOT_FOUND,
+                "the stage %s has no partition %" PRIu32 "; its partitions are 0 to %" PRIu32,
+                forget->stage, forget->index, first->count - 1);
+    }
+    if (outdated != 0) {
+        return error_set(err, ERR_INVALID,
+                "node %" PRIu64
+                " runs a version of Weft that does not support partitions; upgrade it first",
+                outdated);
+    }
+    return 0;
+}
+
+static void request_forgetting(
+        struct commit *c, uint64_t now_ms, struct commit_partition_forget *forget)
+{
+    struct shuffle_partition request = {.index = 0};
+
+    memcpy(request.stage, forget->stage, sizeof(request.stage));
+    if (!forget->is_whole_stage) {
+        request.index = forget->index;
+        request.count = forget->count;
+    }
+    forget->is_requested = true;
+    send_requests(c, now_ms, &request, 1);
+}
+
+/* Returns whether an epoch was decided since the command began, and otherwise asks for one. Only a
+ * new epoch proves that this node's table is current. */
+static bool has_current_table(
+        struct commit *c, uint64_t now_ms, struct commit_partition_forget *forget)
+{
+    if (forget->fresh_epoch == 0) {
+        forget->fresh_epoch = commit_log_head(&c->log) + 1;
+    }
+    if (commit_log_head(&c->log) < forget->fresh_epoch) {
+        commit_request_outcome(c, now_ms, forget->fresh_epoch);
+        return false;
+    }
+    if (forget->refuse_ms == 0) {
+        forget->refuse_ms = now_ms + RELEASE_MS;
+    }
+    return true;
+}
+
+int commit_forget_partitions(struct commit *c, uint64_t now_ms,
+        struct commit_partition_forget *forget, bool *is_done, struct error *err)
+{
+    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(forget->stage));
+    const struct shuffle_partition *held;
+    int code;
+
+    *is_done = forget->is_requested && is_forgotten(first, forget);
+    if (*is_done) {
+        return 0;
+    }
+    if (!c->options.has_disk) {
+        return error_set(err, ERR_INVALID,
+                "this node has no node.data_dir, so it does not know the partitions; run the "
+                "command on another node");
+    }
+    if (!has_current_table(c, now_ms, forget)) {
+        return 0;
+    }
+    code = check_forgetting(c, first, forget, err);
+    if (code != 0) {
+        return code;
+    }
+    forget->count = first->count;
+    held = find_held(first, forget);
+    if (held != NULL && now_ms >= forget->refuse_ms) {
+        return error_set(err, ERR_INVALID,
+                "a worker on node %" PRIu64 " holds partition %" PRIu32 "/%" PRIu32
+                " of stage %s; stop it first",
+                held->holder.node, held->index, held->count, held->stage);
+    }
+    *is_done = held == NULL && is_forgotten(first, forget);
+    if (held == NULL && !*is_done) {
+        request_forgetting(c, now_ms, forget);
+    }
+    return 0;
+}

@@ -1,0 +1,515 @@
+/* Fixed partitions in the commit core. A single real node leads, and the tests play its streams and
+ * the other members. tests/sim covers whole clusters with failures. */
+#include "base/xmalloc.h"
+#include "node/commit/internal.h"
+#include "tests/cmocka.h"
+
+enum {
+    GENERATION = 7,
+    CLAIMS_MAX = CONTROL_PARTITIONS_MAX,
+};
+
+struct node {
+    uint64_t now_ms;
+    struct shuffle_members members;
+    struct commit commit;
+    struct control_memory memory;
+    char *stored;
+    size_t writes;
+    struct shuffle_partition claims[CLAIMS_MAX];
+    size_t claims_count;
+    /* What the next cut reports as written. */
+    struct shuffle_partitions written;
+    size_t released;
+    char waiting[256];
+    char refusal[256];
+};
+
+static struct shuffle_partition entry_of(
+        const char *stage, uint32_t index, uint32_t count, uint64_t node, uint64_t sink)
+{
+    struct shuffle_partition entry = {.index = index, .count = count};
+
+    (void)snprintf(entry.stage, sizeof(entry.stage), "%s", stage);
+    entry.holder = (struct shuffle_sink_id){node, sink == 0 ? 0 : GENERATION, sink};
+    return entry;
+}
+
+/* The other members answer ELECT and ACCEPT at once, and are otherwise silent. */
+static void answer_as_member(struct node *n, uint64_t id, const char *text)
+{
+    struct control_commit msg;
+    char answer[512];
+
+    assert_true(control_read_commit(&n->memory, bytes_text(text), &msg));
+    if (msg.step == CONTROL_ELECT || msg.step == CONTROL_ACCEPT) {
+        const struct control_commit reply = {
+                .step = msg.step == CONTROL_ELECT ? CONTROL_PROMISE : CONTROL_ACCEPTED,
+                .epoch = msg.step == CONTROL_ELECT ? 0 : msg.epoch,
+                .round = msg.round,
+                .term_leader = msg.term_leader,
+                .disk = id};
+
+        assert_int_equal(control_write_commit(&reply, answer, sizeof(answer)), 0);
+        assert_true(commit_receive(&n->commit, n->now_ms, id, &n->memory, bytes_text(answer)));
+    }
+}
+
+static void perform(struct node *n, const struct commit_action *action)
+{
+    struct commit *c = &n->commit;
+
+    if (action->type == COMMIT_SEND && action->peer == 1) {
+        assert_true(commit_receive(c, n->now_ms, 1, &n->memory, bytes_text(action->text)));
+    } else if (action->type == COMMIT_SEND) {
+        answer_as_member(n, action->peer, action->text);
+    } else if (action->type == COMMIT_STORE) {
+        free(n->stored);
+        n->stored = strcpy(xmalloc(strlen(action->text) + 1), action->text);
+        n->writes++;
+        commit_on_stored(c, n->now_ms, NULL);
+    } else if (action->type == COMMIT_CUT) {
+        commit_on_cut_written(c, n->now_ms, c->local_cut.cut_id, 0,
+                &(struct shuffle_names){.items = NULL}, &n->written);
+    } else if (action->type == COMMIT_INSTALL_PARTITIONS) {
+        commit_on_partitions_installed(
+                c, n->now_ms, &(struct shuffle_partitions){n->claims, n->claims_count});
+    } else if (action->type == COMMIT_SINK_RELEASED && n->claims_count > 0 &&
+               shuffle_wire_is_same_sink(&action->partitions.items->holder, &n->claims[0].holder)) {
+        n->released++;
+        n->claims_count = 0;
+    } else if (action->type == COMMIT_CLAIM_WAITING) {
+        (void)snprintf(n->waiting, sizeof(n->waiting), "%s", action->text);
+    } else if (action->type == COMMIT_CLAIM_REFUSED) {
+        (void)snprintf(n->refusal, sizeof(n->refusal), "%s", action->text);
+    }
+}
+
+static void run(struct node *n, uint64_t duration_ms)
+{
+    struct commit_action action;
+
+    for (uint64_t end_ms = n->now_ms + duration_ms; n->now_ms < end_ms; n->now_ms += 10) {
+        commit_tick(&n->commit, n->now_ms);
+        while (commit_next(&n->commit, &action)) {
+            perform(n, &action);
+        }
+        commit_check(&n->commit);
+    }
+}
+
+static void start(struct node *n, uint64_t generation)
+{
+    const struct commit_options options = {.id = 1,
+            .generation = generation,
+            .align_timeout_ms = 10000,
+            .voters_max = 1,
+            .has_disk = true,
+            .stored = n->stored};
+
+    n->claims_count = 0;
+    assert_int_equal(commit_init(&n->commit, &options, &n->members, NULL), 0);
+    commit_set_node_state(&n->commit, n->now_ms, true, false);
+}
+
+static int set_up(void **state)
+{
+    struct node *n = xcalloc(1, sizeof(*n));
+
+    n->now_ms = 1000;
+    start(n, GENERATION);
+    *state = n;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct node *n = *state;
+
+    commit_close(&n->commit);
+    shuffle_members_close(&n->members);
+    control_memory_close(&n->memory);
+    free(n->stored);
+    free(n);
+    return 0;
+}
+
+static void report_claims(struct node *n)
+{
+    commit_set_claims(
+            &n->commit, n->now_ms, &(struct shuffle_partitions){n->claims, n->claims_count});
+    run(n, 50);
+}
+
+static void attach(struct node *n, const char *stage, uint32_t index, uint32_t count, uint64_t sink)
+{
+    n->claims[n->claims_count++] = entry_of(stage, index, count, 1, sink);
+    report_claims(n);
+}
+
+static void detach_all(struct node *n)
+{
+    n->claims_count = 0;
+    report_claims(n);
+}
+
+static struct shuffle_member member_of(uint64_t id)
+{
+    return (struct shuffle_member){.id = id,
+            .generation = GENERATION,
+            .live = true,
+            .active = true,
+            .can_commit = true,
+            .epochs = {.is_known = true, .can_partition = true, .disk = id}};
+}
+
+static void set_member(struct node *n, struct shuffle_member member)
+{
+    shuffle_members_set(&n->members, &member);
+    commit_on_member_changed(&n->commit, n->now_ms, member.id);
+    run(n, 50);
+}
+
+static void receive(struct node *n, uint64_t from, const struct control_commit *msg)
+{
+    char text[1024];
+
+    assert_int_equal(control_write_commit(msg, text, sizeof(text)), 0);
+    assert_true(commit_receive(&n->commit, n->now_ms, from, &n->memory, bytes_text(text)));
+    run(n, 50);
+}
+
+static void claim_remotely(struct node *n, struct shuffle_partition claim, uint64_t release_epoch)
+{
+    receive(n, claim.holder.node,
+            &(struct control_commit){.step = CONTROL_WANT,
+                    .history = n->commit.roster.history,
+                    .release_epoch = release_epoch,
+                    .partitions = &claim,
+                    .partitions_count = 1});
+}
+
+static const struct shuffle_partition *orders(const struct node *n)
+{
+    return commit_find_partitions(&n->commit, bytes_text("orders"));
+}
+
+static const struct commit_placement *placement_of_orders(const struct node *n)
+{
+    return commit_placement_find(&n->commit, bytes_text("orders"));
+}
+
+/* Asks for a cut in which the entry has records. */
+static void cut(struct node *n, struct shuffle_partition written)
+{
+    n->written = (struct shuffle_partitions){&written, 1};
+    commit_request_epoch(&n->commit, n->now_ms);
+    run(n, 50);
+    n->written = (struct shuffle_partitions){.items = NULL};
+}
+
+static int forget(struct node *n, struct commit_partition_forget request, struct error *err)
+{
+    bool is_done = false;
+    int code = 0;
+
+    for (int i = 0; i < 50 && code == 0 && !is_done; i++) {
+        code = commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, err);
+        run(n, 100);
+    }
+    assert_true(is_done != (code != 0));
+    return code;
+}
+
+static void assert_waits(const struct node *n, const char *text)
+{
+    const struct shuffle_wait *wait = shuffle_waits_find(&n->commit.waiting, bytes_text("orders"));
+
+    assert_non_null(wait);
+    assert_int_equal(wait->text.size, strlen(text));
+    assert_memory_equal(wait->text.data, text, wait->text.size);
+}
+
+TEST_WITH(stage_is_placed_only_when_all_partitions_are_held, set_up, tear_down)
+{
+    struct node *n = *state;
+
+    set_member(n, member_of(2));
+    attach(n, "orders", 1, 3, 4);
+    run(n, 300);
+    assert_null(placement_of_orders(n));
+    assert_waits(n, "waiting for partitions 0/3 and 2/3 of stage orders");
+
+    claim_remotely(n, entry_of("orders", 0, 3, 2, 9), 0);
+    assert_null(placement_of_orders(n));
+    attach(n, "orders", 2, 3, 4);
+    assert_int_equal(shuffle_wire_sinks_count(&placement_of_orders(n)->sinks), 2);
+    assert_int_equal(placement_of_orders(n)->sinks.owners.size, 3);
+    assert_memory_equal(placement_of_orders(n)->sinks.owners.data, "\1\0\0", 3);
+    run(n, 300);
+    assert_int_equal(n->commit.waiting.count, 0);
+}
+
+TEST_WITH(standby_writes_nothing_and_takes_over_from_a_dead_node, set_up, tear_down)
+{
+    struct node *n = *state;
+    struct shuffle_member other = member_of(2);
+    size_t writes;
+
+    set_member(n, other);
+    attach(n, "orders", 0, 2, 4);
+    claim_remotely(n, entry_of("orders", 1, 2, 2, 9), 0);
+    attach(n, "orders", 1, 2, 4);
+    writes = n->writes;
+    run(n, 20000);
+    assert_int_equal(n->writes, writes);
+    assert_string_equal(n->waiting,
+            "waiting for partition 1/2 of stage orders, which a worker on node 2 holds");
+
+    other.live = false;
+    set_member(n, other);
+    assert_int_equal(orders(n)[1].holder.node, 1);
+    assert_memory_equal(placement_of_orders(n)->sinks.owners.data, "\0\0", 2);
+    assert_int_equal(n->released, 0);
+}
+
+TEST_WITH(stage_that_lacks_a_partition_names_it_and_writes_nothing, set_up, tear_down)
+{
+    struct node *n = *state;
+    struct shuffle_member other = member_of(2);
+    size_t writes;
+
+    set_member(n, other);
+    attach(n, "orders", 0, 2, 4);
+    claim_remotely(n, entry_of("orders", 1, 2, 2, 9), 0);
+    other.generation++;
+    set_member(n, other);
+    writes = n->writes;
+    run(n, 20000);
+    assert_int_equal(n->writes, writes);
+    assert_waits(n, "waiting for partition 1/2 of stage orders, last held by node 2");
+
+    /* Without any program, the job has ended and nothing is waiting. */
+    detach_all(n);
+    run(n, 300);
+    assert_int_equal(n->commit.waiting.count, 0);
+}
+
+TEST_WITH(claim_that_predates_a_release_is_ignored, set_up, tear_down)
+{
+    struct node *n = *state;
+    const struct shuffle_partition claim = entry_of("orders", 1, 2, 2, 9);
+
+    set_member(n, member_of(2));
+    attach(n, "orders", 0, 2, 4);
+    detach_all(n);
+    claim_remotely(n, claim, n->commit.partitions.release_epoch - 1);
+    assert_int_equal(orders(n)[1].holder.number, 0);
+    claim_remotely(n, claim, n->commit.partitions.release_epoch);
+    assert_int_equal(orders(n)[1].holder.number, 9);
+}
+
+TEST_WITH(lost_sink_is_released_with_all_its_partitions, set_up, tear_down)
+{
+    struct node *n = *state;
+
+    attach(n, "orders", 0, 3, 4);
+    attach(n, "orders", 1, 3, 4);
+    commit_report_lost_sink(&n->commit, n->now_ms, bytes_text("orders"), &n->claims[0].holder);
+    run(n, 50);
+    assert_int_equal(commit_partition_count_held(orders(n)), 0);
+    assert_int_not_equal(n->released, 0);
+}
+
+TEST_WITH(last_epoch_survives_release_and_restart, set_up, tear_down)
+{
+    struct node *n = *state;
+    uint64_t epoch;
+
+    attach(n, "orders", 0, 2, 4);
+    attach(n, "orders", 1, 2, 4);
+    cut(n, n->claims[1]);
+    epoch = n->commit.cut_epoch;
+    assert_int_not_equal(epoch, 0);
+
+    commit_close(&n->commit);
+    start(n, GENERATION + 1);
+    assert_memory_equal(placement_of_orders(n)->sinks.owners.data, "\0\0", 2);
+    n->claims[n->claims_count] = entry_of("orders", 1, 2, 1, 1);
+    n->claims[n->claims_count++].holder.generation = GENERATION + 1;
+    report_claims(n);
+    run(n, 300);
+    assert_int_equal(orders(n)[0].holder.number, 0);
+    assert_int_equal(orders(n)[0].epoch, 0);
+    assert_int_equal(orders(n)[1].holder.generation, GENERATION + 1);
+    assert_int_equal(orders(n)[1].epoch, epoch);
+}
+
+TEST_WITH(cut_with_records_of_a_sink_that_is_not_the_holder_is_aborted, set_up, tear_down)
+{
+    struct node *n = *state;
+    uint64_t cut_epoch;
+
+    attach(n, "orders", 0, 1, 4);
+    cut_epoch = n->commit.cut_epoch;
+    cut(n, entry_of("orders", 0, 1, 1, 3));
+    assert_int_equal(n->commit.cut_epoch, cut_epoch);
+    assert_int_equal(orders(n)->holder.number, 4);
+}
+
+TEST_WITH(only_partitions_without_a_holder_can_be_forgotten, set_up, tear_down)
+{
+    const struct commit_partition_forget partition = {.stage = "orders", .index = 0};
+    const struct commit_partition_forget stage = {.stage = "orders", .is_whole_stage = true};
+    struct node *n = *state;
+    struct error err;
+
+    assert_int_equal(forget(n, stage, &err), ERR_NOT_FOUND);
+    attach(n, "orders", 0, 1, 4);
+    cut(n, n->claims[0]);
+    assert_int_equal(forget(n, stage, &err), ERR_INVALID);
+    assert_int_equal(forget(n, partition, &err), ERR_INVALID);
+    assert_string_equal(
+            err.text, "a worker on node 1 holds partition 0/1 of stage orders; stop it first");
+    assert_int_equal(
+            forget(n, (struct commit_partition_forget){.stage = "orders", .index = 1}, &err),
+            ERR_NOT_FOUND);
+
+    detach_all(n);
+    assert_int_not_equal(orders(n)->epoch, 0);
+    assert_int_equal(forget(n, partition, &err), 0);
+    assert_int_equal(orders(n)->epoch, 0);
+    assert_int_equal(forget(n, partition, &err), 0);
+
+    attach(n, "orders", 0, 2, 5);
+    assert_non_null(strstr(n->refusal, "weft forget stage orders"));
+    detach_all(n);
+    assert_int_equal(forget(n, stage, &err), 0);
+    assert_null(commit_find_unpartitioned_sinks(&n->commit, bytes_text("orders")));
+    attach(n, "orders", 0, 2, 6);
+    assert_int_equal(orders(n)->count, 2);
+}
+
+TEST_WITH(earlier_releases_cannot_lead_while_a_stage_is_partitioned, set_up, tear_down)
+{
+    struct node *n = *state;
+
+    attach(n, "orders", 0, 1, 4);
+    detach_all(n);
+    assert_int_equal(n->commit.keeper, COMMIT_KEEPER_FENCE);
+    assert_int_equal(
+            forget(n, (struct commit_partition_forget){.stage = "orders", .is_whole_stage = true},
+                    NULL),
+            0);
+    assert_int_equal(n->commit.keeper, 1);
+}
+
+TEST_WITH(claim_waits_for_a_node_of_an_earlier_release, set_up, tear_down)
+{
+    struct node *n = *state;
+    struct shuffle_member old = member_of(2);
+
+    old.epochs = (struct shuffle_member_epochs){.is_known = true};
+    set_member(n, old);
+    attach(n, "orders", 0, 1, 4);
+    run(n, 5000);
+    assert_null(orders(n));
+    assert_string_equal(n->waiting, "waiting for node 2 to be upgraded: its version of Weft does "
+                                    "not support partitions");
+    set_member(n, member_of(2));
+    run(n, 600);
+    assert_non_null(placement_of_orders(n));
+}
+
+TEST_WITH(claim_is_refused_if_a_sink_without_partition_stays, set_up, tear_down)
+{
+    const struct shuffle_member_sink sink = {bytes_text("orders"), 1, false};
+    struct node *n = *state;
+    struct shuffle_member other = member_of(2);
+
+    other.sinks = &sink;
+    other.sinks_count = 1;
+    set_member(n, other);
+    attach(n, "orders", 0, 1, 4);
+    assert_string_equal(n->refusal, "");
+    run(n, 4000);
+    assert_null(orders(n));
+    assert_non_null(strstr(n->refusal, "without --partition on node 2"));
+}
+
+TEST_WITH(full_table_refuses_another_stage_and_evicts_none, set_up, tear_down)
+{
+    const char *const stages[] = {"a", "b", "c", "d"};
+    struct node *n = *state;
+
+    for (size_t i = 0; i < CONTROL_PARTITIONS_MAX; i++) {
+        n->claims[n->claims_count++] = entry_of(stages[i / SHUFFLE_PARTITIONS_MAX],
+                (uint32_t)(i % SHUFFLE_PARTITIONS_MAX), SHUFFLE_PARTITIONS_MAX, 1, 4);
+    }
+    report_claims(n);
+    assert_int_equal(n->commit.placements_count, 4);
+    detach_all(n);
+    attach(n, "orders", 0, 1, 5);
+    assert_non_null(strstr(n->refusal, "limit of 1024"));
+    assert_null(orders(n));
+    assert_int_equal(n->commit.partitions.entries.count, CONTROL_PARTITIONS_MAX);
+}
+
+TEST(state_without_a_table_does_not_erase_it)
+{
+    const struct shuffle_partition entry = entry_of("orders", 1, 2, 1, 4);
+    struct commit_partition_table table = {.changed_epoch = 0};
+
+    commit_partition_table_apply(&table,
+            &(struct control_commit){.epoch = 5, .partitions = &entry, .partitions_count = 1});
+    commit_partition_table_read(&table, &(struct control_commit){.epoch = 9});
+    assert_int_equal(table.entries.count, 2);
+    commit_partition_table_read(
+            &table, &(struct control_commit){.epoch = 9, .partitions_epoch = 8});
+    assert_int_equal(table.entries.count, 0);
+    commit_partition_table_clear(&table);
+}
+
+TEST(long_list_of_missing_partitions_is_abbreviated)
+{
+    const struct shuffle_partition entry = entry_of("orders", 1, 256, 1, 4);
+    struct commit_partition_table table = {.changed_epoch = 0};
+    char text[SHUFFLE_WAIT_BYTES];
+
+    assert_false(commit_partition_table_set(&table, &entry));
+    commit_partition_describe_missing(table.entries.items, text);
+    assert_string_equal(
+            text, "waiting for partitions 0/256, 2/256, 3/256, 4/256 and 251 more of stage orders");
+    commit_partition_table_clear(&table);
+}
+
+static bool reads_want(const char *fields)
+{
+    struct control_memory memory = {.bytes = NULL};
+    struct control_commit msg;
+    char text[256];
+    bool ok;
+
+    (void)snprintf(text, sizeof(text),
+            "{\"step\":\"want\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"0\",%s}", fields);
+    ok = control_read_commit(&memory, bytes_text(text), &msg);
+    control_memory_close(&memory);
+    return ok;
+}
+
+#define ENTRY(parts) "\"place\":{},\"partitions\":[[" parts "]]"
+#define OWNERS(base64)                                                                             \
+    "\"place\":{\"a\":{\"epoch\":\"1\",\"sinks\":[[\"1\",\"1\",\"1\"]],\"owners\":\"" base64 "\"}" \
+                                                                                             "}"
+
+TEST(entries_and_owners_out_of_range_are_rejected)
+{
+    assert_true(reads_want(ENTRY("\"a\",\"255\",\"256\",\"1\",\"1\",\"1\",\"0\"")));
+    assert_false(reads_want(ENTRY("\"a\",\"2\",\"2\",\"1\",\"1\",\"1\",\"0\"")));
+    assert_false(reads_want(ENTRY("\"a\",\"0\",\"257\",\"1\",\"1\",\"1\",\"0\"")));
+    assert_false(reads_want(ENTRY("\"a\",\"0\",\"2\",\"0\",\"1\",\"1\",\"0\"")));
+    assert_false(reads_want(ENTRY("\"a\",\"0\",\"2\",\"1\",\"1\",\"1\"")));
+    assert_false(reads_want(ENTRY("\"\",\"0\",\"2\",\"1\",\"1\",\"1\",\"0\"")));
+    assert_true(reads_want(OWNERS("AAA=")));
+    assert_false(reads_want(OWNERS("AAE=")));
+}
