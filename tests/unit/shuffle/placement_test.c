@@ -224,6 +224,32 @@ TEST(any_difference_changes_the_id)
     assert_true(id == shuffle_placement_id(VNODES, &f.sinks));
 }
 
+TEST(fixed_partitions_are_the_vnodes_and_part_of_the_id)
+{
+    static const uint64_t nodes[] = {7, 9};
+    static const uint8_t owners[] = {1, 0, 1};
+    uint8_t text[128];
+    size_t size = from_hex("776566742d706c6163652d31" /* weft-place-1 */
+                           "0100" /* XXH3 */
+                           "03000000" /* three partitions */
+                           "0000000000000000" /* the epoch */
+                           "0100000000000000" /* the flag for partitions */
+                           "0700000000000000ef030000000000000100000000000000"
+                           "0900000000000000f1030000000000000100000000000000"
+                           "010001",
+            text);
+    struct fixture f;
+
+    set_sinks(&f, nodes, 2);
+    f.sinks.owners = bytes_of(owners, sizeof(owners));
+    shuffle_placement_init(&f.place, VNODES, &f.sinks);
+    assert_true(f.place.id == hash_xxh3(bytes_of(text, size)));
+    for (uint64_t hash = UINT64_MAX - 9; hash != 10; hash++) {
+        assert_int_equal(shuffle_placement_owner(&f.place, hash), owners[hash % 3]);
+    }
+    shuffle_placement_close(&f.place);
+}
+
 TEST(a_sink_is_found_by_its_node)
 {
     static const uint64_t nodes[] = {2, 3, 5, 8, 13};
