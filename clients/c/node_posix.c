@@ -10,6 +10,7 @@
 
 #include "base/text/json_walk.h"
 #include "clients/protocol/fields.h"
+#include "clients/c/packer.h"
 #include "clients/c/stream_posix.h"
 
 enum {
@@ -248,6 +249,32 @@ static int perform_request(struct weft_node *n, const struct request *request)
     int rc = begin_request(n, request, false);
 
     return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
+}
+
+/* Returns 0 for a field that is null. */
+static uint32_t small_number(struct bytes object, const char *name)
+{
+    uint64_t number;
+
+    return bytes_to_u64(fields_find(object, name), &number) ? (uint32_t)number : 0;
+}
+
+int weft_node_owner(struct weft_node *n, const char *stage, const void *key, size_t key_size,
+        struct weft_owner *owner)
+{
+    const struct request request = {.command = REQUEST_OWNER,
+            .stage = bytes_text(stage == NULL ? "" : stage),
+            .hash = packer_hash(bytes_of(key, key_size))};
+    int rc = perform_request(n, &request);
+
+    if (rc == WEFT_OK) {
+        struct bytes json = bytes_text(n->text);
+
+        *owner = (struct weft_owner){.partition = small_number(json, "partition"),
+                .partitions = small_number(json, "partitions")};
+        (void)fields_digits(json, "node", &owner->node);
+    }
+    return rc;
 }
 
 /* Returns false, with a message, if the text is not UTF-8, because encoding it as JSON would change

@@ -381,6 +381,17 @@ const char *weft_node_members(struct weft_node *node, uint32_t wait);
 /* Requests a checkpoint, and waits for its outcome. */
 const char *weft_node_checkpoint(struct weft_node *node);
 
+struct weft_owner {
+    uint32_t partition;
+    uint32_t partitions; /* 0 if the stage has no partitions; `partition` is then 0 too */
+    uint64_t node; /* the id of the node that holds the key, or 0 if none does at present */
+};
+
+/* Finds the partition and the node that receive the records with this key, which may consist of any
+ * bytes. Fails if the cluster knows no partitions and no sinks of the stage. */
+int weft_node_owner(struct weft_node *node, const char *stage, const void *key, size_t key_size,
+        struct weft_owner *owner);
+
 struct weft_key {
     uint64_t node; /* the id of the node that owns the entry */
     const char *key;

@@ -397,7 +397,9 @@ static int check_names(const struct cli *cli, struct error *err)
 {
     const struct cli_value *key = &cli->flag[CLI_KEY_FIELD];
     const struct cli_value *name = &cli->flag[CLI_NAME];
-    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE;
+    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE ||
+                     cli->verb == CLI_OWNER || cli->verb == CLI_FORGET_PARTITION ||
+                     cli->verb == CLI_FORGET_STAGE;
     const char *stage = has_stage ? cli->arguments[0] : "laminar";
 
     if (key->given && key->number == 0 && !cli_is_number_list(key) && !cli->flag[CLI_CSV].given) {
@@ -506,6 +508,9 @@ static int check_partition(const struct cli *cli, struct error *err)
     uint32_t index;
     uint32_t count;
 
+    if (cli->verb == CLI_FORGET_PARTITION) {
+        return request_read_partition(bytes_text(cli->arguments[1]), &index, err);
+    }
     if (partition->given && !cli_read_partition(partition, &index, &count)) {
         return error_set(err, ERR_INVALID,
                 "--partition is \"%.100s\", but must be I/N, where N is from 1 to %d and I is from "

@@ -111,6 +111,9 @@ static const char *missing_event(const struct cli *cli)
         return "the checkpoint has not finished";
     case CLI_FORGET_SOURCE:
         return "the cluster has not committed the removal (see weft info)";
+    case CLI_FORGET_PARTITION:
+    case CLI_FORGET_STAGE:
+        return "the cluster has not committed the change (see weft info)";
     case CLI_FORGET_NODE:
         return "the cluster has not confirmed the new voters (see weft info)";
     case CLI_KV_WATCH:

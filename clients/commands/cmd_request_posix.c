@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "clients/commands/progress_posix.h"
@@ -39,6 +40,9 @@ static const struct kind kinds[] = {
         [CLI_BARRIER] = {REQUEST_BARRIER, "outcome", show_barrier},
         [CLI_LEAVE] = {REQUEST_LEAVE, "state", NULL},
         [CLI_FORGET_SOURCE] = {REQUEST_FORGET_SOURCE, "name", NULL},
+        [CLI_FORGET_PARTITION] = {REQUEST_FORGET_PARTITION, "stage", NULL},
+        [CLI_FORGET_STAGE] = {REQUEST_FORGET_STAGE, "stage", NULL},
+        [CLI_OWNER] = {REQUEST_OWNER, "stage", show_owner},
         [CLI_FORGET_NODE] = {REQUEST_FORGET_NODE, "epoch", show_forgotten},
         [CLI_KV_GET] = {REQUEST_KV_GET, "value", show_value},
         [CLI_KV_SET] = {REQUEST_KV_SET, "key", NULL},
@@ -70,6 +74,15 @@ static struct request request_of(const struct cli *cli)
     if (cli->verb == CLI_FORGET_SOURCE) {
         r.stage = bytes_text(cli->arguments[0]);
         r.name = bytes_text(cli->arguments[1]);
+    } else if (cli->verb == CLI_FORGET_PARTITION) {
+        r.stage = bytes_text(cli->arguments[0]);
+        /* cli_parse has checked the index. */
+        (void)request_read_partition(bytes_text(cli->arguments[1]), &r.partition, NULL);
+    } else if (cli->verb == CLI_FORGET_STAGE) {
+        r.stage = bytes_text(cli->arguments[0]);
+    } else if (cli->verb == CLI_OWNER) {
+        r.stage = bytes_text(cli->arguments[0]);
+        r.hash = hash_xxh3(bytes_text(cli->arguments[1]));
     } else if (cli->verb == CLI_FORGET_NODE) {
         for (size_t i = 0; i < cli->arguments_count; i++) {
             /* cli_parse has checked the ids. */

@@ -32,6 +32,7 @@ show_view show_health;
 show_view show_keys;
 show_view show_value; /* only the value, for `kv get` */
 show_view show_forgotten; /* what `forget node` has done */
+show_view show_owner; /* the partition and the node of a key */
 show_view show_keyring; /* the cluster keys */
 show_view show_barrier; /* the outcome of one checkpoint in a line */
 show_view show_checkpoints; /* the steps of the latest checkpoints */

@@ -354,6 +354,17 @@ void show_forgotten(struct json_object *answer, const struct columns_style *styl
     }
 }
 
+void show_owner(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    (void)style;
+    if (json_field(answer, "partitions") != NULL) {
+        print_template(out, answer, "partition {partition}/{partitions}, ");
+    }
+    print_template(out, answer,
+            json_field(answer, "node") != NULL ? "held by node {node}[ ({node_name})]\n"
+                                               : "not held by any node\n");
+}
+
 /* --- info --- */
 
 /* Prints the reasons whose count is above 0, as in "dropped 3 foreign_cluster, 1,000 junk". */
@@ -472,6 +483,27 @@ static void put_rows(FILE *out, struct json_object *rows, const struct table_col
     }
 }
 
+/* Prints, for example, "orders has 3 partitions; this node holds 0, 2". */
+static void put_partitions(FILE *out, struct json_object *stages)
+{
+    for (size_t i = 0; i < json_count(stages); i++) {
+        struct json_object *stage = json_item(stages, i);
+        struct json_object *held = json_field(stage, "held_partitions");
+
+        if (json_number(stage, "partitions") == 0) {
+            continue;
+        }
+        print_template(out, stage, "{name} has {partitions} partition");
+        (void)fprintf(out, "%s; this node holds%s",
+                json_number(stage, "partitions") == 1 ? "" : "s",
+                json_count(held) == 0 ? " none" : "");
+        for (size_t k = 0; k < json_count(held); k++) {
+            (void)fprintf(out, "%s %d", k == 0 ? "" : ",", json_object_get_int(json_item(held, k)));
+        }
+        (void)fputc('\n', out);
+    }
+}
+
 static void put_obstacles(FILE *out, struct json_object *stages)
 {
     for (size_t i = 0; i < json_count(stages); i++) {
@@ -526,6 +558,7 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
             "late\n");
     put_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT_OF(peers_shown), style);
     put_rows(out, json_field(answer, "stages"), stages_shown, COUNT_OF(stages_shown), style);
+    put_partitions(out, json_field(answer, "stages"));
     put_obstacles(out, json_field(answer, "stages"));
     put_programs(out, json_field(answer, "programs"));
     put_rows(out, json_field(answer, "commits.names"), names_shown, COUNT_OF(names_shown), style);

@@ -16,7 +16,7 @@ enum {
     /* The highest value of gossip.members_max, plus the node itself. */
     MEMBERS_MAX = 65535 + 1,
     LINE_COLUMNS = 80, /* width of the help */
-    VERB_COLUMN = 14, /* width of a command's name in the help */
+    VERB_COLUMN = 16, /* width of a command's name in the help */
     FLAG_COLUMN = 28, /* width of a flag and its value */
 };
 
@@ -228,6 +228,14 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "which can add them up.",
         "weft pipe orders totals --dir pipe-state --csv --key-field 1 -- awk -F, '{ n[$2] += $3 "
         "} END { for (c in n) printf \"%s,%.2f\\n\", c, n[c] }'"},
+    [CLI_OWNER] = {"owner", "STAGE KEY", 2, 2, 5000, 0,
+        "show the partition and the node that receive a key",
+        "KEY is the decoded value of the key field, without quotes or escapes. Join the fields of "
+        "a compound key with the byte 0x1F. The partition of a key is its XXH3-64 hash modulo the "
+        "number of partitions, so it never changes. In a stage without partitions, the key can "
+        "move to another node whenever a sink starts or stops.\n\n"
+        "The exit code is 1 if the cluster knows no partitions and no sinks of the stage.",
+        "weft owner orders alice"},
     [CLI_FORGET_SOURCE] = {"forget source", "STAGE NAME", 2, 2, 10000, 0,
         "make the cluster forget a named source's progress",
         "The next weft send --name NAME starts at the beginning of its input. Records that were "
@@ -235,6 +243,21 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "The exit code is 1 if the name does not exist or a running source uses it. To list all "
         "names, run weft info -o json.",
         "weft forget source orders import"},
+    [CLI_FORGET_PARTITION] = {"forget partition", "STAGE I", 2, 2, 10000, 0,
+        "accept the loss of a partition's directory",
+        "A worker is refused if its directory lacks the latest records of its partition. After "
+        "this command, partition I of the stage can start with a new or outdated directory. "
+        "Records that were committed to the lost directory are not sent again.\n\n"
+        "The exit code is 1 if the partition does not exist or a worker holds it.",
+        "weft forget partition orders 2"},
+    [CLI_FORGET_STAGE] = {"forget stage", "STAGE", 1, 1, 10000, 0,
+        "make the cluster forget a stage's partitions",
+        "Afterwards the stage can be used with another number of partitions, or with none. First "
+        "let its sources finish, and stop all its workers. Keys will belong to other partitions, "
+        "so redistribute your workers' state and give them new directories. The progress of "
+        "named sources is kept.\n\n"
+        "The exit code is 1 if the stage has no partitions or a worker holds one.",
+        "weft forget stage orders"},
     [CLI_BARRIER] = {"barrier", "", 0, 0, 12000, 0,
         "take a checkpoint of the cluster, and wait for the result",
         "A checkpoint is one consistent point in all streams of the cluster. You do not need "
@@ -334,7 +357,8 @@ static const struct {
     uint64_t verbs;
 } sections[] = {
     {"Run nodes", BIT(CLI_DEV) | BIT(CLI_RUN) | BIT(CLI_LEAVE) | BIT(CLI_FORGET_NODE) | BIT(CLI_CHECK_CONFIG)},
-    {"Send and process records", BIT(CLI_SEND) | BIT(CLI_RECV) | BIT(CLI_PIPE) | BIT(CLI_FORGET_SOURCE)},
+    {"Send and process records", BIT(CLI_SEND) | BIT(CLI_RECV) | BIT(CLI_PIPE) | BIT(CLI_OWNER) |
+        BIT(CLI_FORGET_SOURCE) | BIT(CLI_FORGET_PARTITION) | BIT(CLI_FORGET_STAGE)},
     {"Inspect the cluster", BIT(CLI_MEMBERS) | BIT(CLI_INFO) | BIT(CLI_HEALTH)},
     {"Share small values between nodes (the KV store)",
         BIT(CLI_KV_GET) | BIT(CLI_KV_SET) | BIT(CLI_KV_DEL) | BIT(CLI_KV_LS) | BIT(CLI_KV_WATCH)},

@@ -6,6 +6,7 @@
 
 #include "base/macros.h"
 #include "base/text/write_json.h"
+#include "shuffle/wire/wire.h"
 
 enum {
     ESCAPE_MAX = 6, /* the longest escape for one byte: \u0000 */
@@ -36,6 +37,9 @@ static const char *const names[] = {
         [REQUEST_STATUS] = "status",
         [REQUEST_FORGET_SOURCE] = "forget_source",
         [REQUEST_FORGET_NODE] = "forget_node",
+        [REQUEST_FORGET_PARTITION] = "forget_partition",
+        [REQUEST_FORGET_STAGE] = "forget_stage",
+        [REQUEST_OWNER] = "owner",
 };
 
 const char *request_name(enum request_command command)
@@ -43,16 +47,38 @@ const char *request_name(enum request_command command)
     return (size_t)command < COUNT_OF(names) ? names[command] : NULL;
 }
 
+/* Returns the part of the input that an error message quotes. */
+static struct bytes quoted_part(struct bytes text)
+{
+    return text.size == 0 ? bytes_text("")
+                          : bytes_trim_partial_utf8(bytes_of(text.data,
+                                    text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
+}
+
+int request_read_partition(struct bytes text, uint32_t *partition, struct error *err)
+{
+    uint64_t index;
+
+    if (bytes_to_u64(text, &index) && index < SHUFFLE_PARTITIONS_MAX) {
+        *partition = (uint32_t)index;
+        return 0;
+    }
+    text = quoted_part(text);
+    return error_set(err, ERR_INVALID,
+            "\"%.*s\" is not the index of a partition, which is a number from 0 to %d, such as 2 "
+            "for the partition 2/3",
+            (int)text.size, (const char *)text.data, SHUFFLE_PARTITIONS_MAX - 1);
+}
+
 int request_read_node(struct bytes text, uint64_t *id, struct error *err)
 {
     if (bytes_to_u64(text, id) && *id != 0) {
         return 0;
     }
-    text = bytes_trim_partial_utf8(
-            bytes_of(text.data, text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
+    text = quoted_part(text);
     return error_set(err, ERR_INVALID,
             "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1", (int)text.size,
-            text.size == 0 ? "" : (const char *)text.data);
+            (const char *)text.data);
 }
 
 int request_add_node(struct request *r, struct bytes text, struct error *err)
@@ -115,9 +141,18 @@ char *request_format(const struct request *r)
     add_text(&w, ",\"key\":", r->key);
     add_text(&w, ",\"value\":", r->value);
     add_text(&w, ",\"prefix\":", r->prefix);
-    if (r->command == REQUEST_FORGET_SOURCE) {
+    if (r->stage.size > 0) {
         add_text(&w, ",\"stage\":", r->stage);
+    }
+    if (r->command == REQUEST_FORGET_SOURCE) {
         add_text(&w, ",\"name\":", r->name);
+    }
+    if (r->command == REQUEST_FORGET_PARTITION) {
+        json_write(&w, ",\"partition\":");
+        json_write_number(&w, r->partition);
+    }
+    if (r->command == REQUEST_OWNER) {
+        add_digits(&w, ",\"hash\":", r->hash);
     }
     if (r->command == REQUEST_FORGET_NODE) {
         json_write(&w, ",\"nodes\":[");

@@ -34,6 +34,9 @@ enum request_command {
     REQUEST_STATUS, /* `value` describes what a program of the stage `key` is doing */
     REQUEST_FORGET_SOURCE, /* removes the source `name` of `stage` */
     REQUEST_FORGET_NODE, /* removes `nodes` from the voters */
+    REQUEST_FORGET_PARTITION, /* accepts the loss of the directory of `partition` of `stage` */
+    REQUEST_FORGET_STAGE, /* removes all partitions of `stage` */
+    REQUEST_OWNER, /* finds the partition and the node that hold a key of `stage` */
 };
 
 enum {
@@ -53,6 +56,8 @@ struct request {
     uint64_t wait; /* For REQUEST_MEMBERS: the number of members that must be live and active. */
     uint64_t epoch;
     uint64_t checkpoint;
+    uint64_t hash; /* For REQUEST_OWNER: the XXH3-64 of the key, which may consist of any bytes. */
+    uint32_t partition;
     bool ttl;
     bool keep;
     bool all;
@@ -72,6 +77,9 @@ int request_add_node(struct request *r, struct bytes text, struct error *err);
 
 /* Parses a node id, or returns ERR_INVALID. */
 int request_read_node(struct bytes text, uint64_t *id, struct error *err);
+
+/* Parses the index of a partition, or returns ERR_INVALID. */
+int request_read_partition(struct bytes text, uint32_t *partition, struct error *err);
 
 /* Encodes the request as JSON, which the caller frees. Returns NULL if there is no memory. */
 char *request_format(const struct request *r);

@@ -2,6 +2,7 @@
 
 #include <json-c/json.h>
 
+#include "base/hash.h"
 #include "base/keyring.h"
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
@@ -72,6 +73,35 @@ static int read_nodes(struct request *r, struct json_object *object, struct erro
                                  "string of digits");
 }
 
+/* An absent index must not be mistaken for partition 0. */
+static int read_partition(struct request *r, struct json_object *object, struct error *err)
+{
+    struct json_object *partition = json_field(object, "partition");
+
+    if (!json_object_is_type(partition, json_type_int)) {
+        return error_set(err, ERR_INVALID,
+                "\"partition\" must be a number, such as 2 for the partition 2/3");
+    }
+    return request_read_partition(
+            bytes_text(json_object_get_string(partition)), &r->partition, err);
+}
+
+/* The empty key is a valid key, so an absent one must not be mistaken for it. */
+static int read_hash(struct request *r, struct json_object *object, struct error *err)
+{
+    struct json_object *hash = json_field(object, "hash");
+
+    if (hash == NULL && json_object_is_type(json_field(object, "key"), json_type_string)) {
+        r->hash = hash_xxh3(r->key);
+        return 0;
+    }
+    return bytes_to_u64(json_string(hash), &r->hash)
+                   ? 0
+                   : error_set(err, ERR_INVALID,
+                             "the request owner needs either \"key\", a string, or \"hash\", a "
+                             "string of digits from 0 to 2^64-1");
+}
+
 static int read_fields(struct request *r, struct json_object *object, struct error *err)
 {
     struct bytes node = json_text(object, "node");
@@ -97,8 +127,16 @@ static int read_fields(struct request *r, struct json_object *object, struct err
     if (find_command(json_text(object, "cmd"), &r->command, err) != 0) {
         return ERR_INVALID;
     }
-    return r->command == REQUEST_FORGET_NODE ? read_nodes(r, object, err)
-                                             : check_value(r, object, err);
+    switch (r->command) {
+    case REQUEST_FORGET_NODE:
+        return read_nodes(r, object, err);
+    case REQUEST_FORGET_PARTITION:
+        return read_partition(r, object, err);
+    case REQUEST_OWNER:
+        return read_hash(r, object, err);
+    default:
+        return check_value(r, object, err);
+    }
 }
 
 /* Returns the last field with this name, as json-c would. `name` includes its quotes. */

@@ -89,6 +89,7 @@ enum local_wait {
     /* Waits until the source name in `wait_text` is removed. `wait_number` is the latest epoch at
      * the time of the request. */
     LOCAL_WAIT_FORGET_SOURCE,
+    LOCAL_WAIT_FORGET_PARTITIONS, /* Waits until `forget_partitions` has been committed. */
     LOCAL_WAIT_FORGET_NODE, /* Waits until the nodes in `forget` are no longer voters. */
     /* Shows a status in `weft info` until it disconnects. `wait_text` is "STAGE TEXT", and
      * `wait_number` is the time in milliseconds at which the status was set. */
@@ -150,6 +151,7 @@ struct local_client {
     uint8_t wait_text[LOCAL_PREFIX_BYTES];
     size_t wait_text_bytes;
     struct local_forget forget;
+    struct commit_partition_forget forget_partitions;
 };
 
 enum local_action_type {

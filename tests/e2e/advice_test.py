@@ -63,6 +63,7 @@ ELSEWHERE = (
     "use the directory that received them",  # partitions_test.py
     "add --commit-to DIR, with a separate directory",  # partitions_test.py
     "does not support partitions; upgrade it",  # partitions_test.py
+    "check its name, or start its sinks first",  # partitions_test.py
     "bind to %s:%u",  # SETTINGS
     "choose another directory with --dir",  # dev_test.py
     "use that cluster, or stop it first",  # dev_test.py

@@ -233,6 +233,20 @@ class HelpExamples(DevTest):
         self.await_text(dev, "Node 1 has stopped")
         self.stop(dev)
 
+    def test_the_examples_for_partitions(self):
+        dev = self.spawn_example("dev")
+        self.await_text(dev, "Read its log")
+        workers = [self.spawn("weft", "recv", "orders", "--commit-to", f"out{i}", "--partition",
+                              f"{i}/3") for i in range(3)]
+        self.shell("echo alice | weft send orders")
+        for worker in workers:
+            self.finish(worker)
+        owner = re.match(r"partition (\d)/3", self.shell(self.example("owner")))[1]
+        self.assertEqual(self.shell(f"cat out{owner}/*"), "alice\n")
+        self.shell(self.example("forget partition"))
+        self.shell(self.example("forget stage"))
+        self.stop(dev)
+
     def test_the_examples_for_an_encrypted_node(self):
         def fingerprints():
             return re.findall(r"\b[0-9a-f]{16}\b", self.shell(self.example("keys list")))

@@ -68,6 +68,41 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     return json_finish(object);
 }
 
+char *report_owner(const struct node *n, struct bytes stage,
+        const struct shuffle_partition *partition, uint64_t node)
+{
+    struct json_object *object = json_object_new_object();
+    struct bytes name = node_value_of(n, node, "node:name");
+
+    json_add_bytes(object, "stage", stage);
+    if (partition != NULL) {
+        json_add_number(object, "partition", partition->index);
+        json_add_number(object, "partitions", partition->count);
+    } else {
+        json_add(object, "partition", NULL);
+        json_add(object, "partitions", NULL);
+    }
+    json_add_digits_or_null(object, "node", node);
+    if (name.size > 0) {
+        json_add_bytes(object, "node_name", name);
+    } else {
+        json_add(object, "node_name", NULL);
+    }
+    return json_finish(object);
+}
+
+char *report_forgotten_partitions(const struct commit_partition_forget *forget)
+{
+    struct json_object *object = json_object_new_object();
+
+    json_add_text(object, "stage", forget->stage);
+    if (!forget->is_whole_stage) {
+        json_add_number(object, "partition", forget->index);
+    }
+    json_add_number(object, "partitions", forget->count);
+    return json_finish(object);
+}
+
 char *report_ended_sources(const struct node *n, struct bytes stage)
 {
     const struct shuffle_stage *found = shuffle_stage_find(&n->streams, stage);

@@ -39,6 +39,14 @@ char *report_source_name(const struct shuffle_name *name);
 /* Lists the voters that a `forget_node` request has removed, and the voters that remain. */
 char *report_forgotten_nodes(const struct node *n, const struct local_forget *forget);
 
+/* Reports the owner of a key. `partition` is NULL for a stage without partitions, and `node` is 0
+ * while nobody holds the key. */
+char *report_owner(const struct node *n, struct bytes stage,
+        const struct shuffle_partition *partition, uint64_t node);
+
+/* Reports the result of `forget_partition` or `forget_stage`. */
+char *report_forgotten_partitions(const struct commit_partition_forget *forget);
+
 /* Returns {"error": SENTENCE}. */
 char *report_error(const char *sentence);
 

@@ -15,6 +15,7 @@
 #include "node/core/requests/answer.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/names.h"
+#include "node/core/requests/partitions.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/values.h"
 #include "node/core/requests/voters.h"
@@ -499,6 +500,8 @@ void node_repeat_forgetting(struct node *n)
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         if ((node_is_waiting(n, i, LOCAL_WAIT_FORGET_SOURCE) &&
                     node_continue_forgetting_name(n, i)) ||
+                (node_is_waiting(n, i, LOCAL_WAIT_FORGET_PARTITIONS) &&
+                        node_continue_forgetting_partitions(n, i)) ||
                 (node_is_waiting(n, i, LOCAL_WAIT_FORGET_NODE) &&
                         node_continue_forgetting_voters(n, i))) {
             n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
@@ -576,6 +579,13 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         break;
     case REQUEST_FORGET_NODE:
         request_forget_node(n, client, call, r);
+        break;
+    case REQUEST_FORGET_PARTITION:
+    case REQUEST_FORGET_STAGE:
+        node_forget_partitions(n, client, call, r);
+        break;
+    case REQUEST_OWNER:
+        node_request_owner(n, client, call, r);
         break;
     case REQUEST_KEYS:
         node_answer_report(n, client, call, 0, report_keyring(n));

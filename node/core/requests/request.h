@@ -30,7 +30,7 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m);
 /* Answers the client that requested the checkpoint. */
 void node_answer_barrier(struct node *n, const struct checkpoint_action *answer);
 
-/* Repeats the waiting requests `forget_source` and `forget_node` when that is due. */
+/* Repeats the waiting requests to forget something when that is due. */
 void node_repeat_forgetting(struct node *n);
 
 /* Makes node_repeat_forgetting due at once. */

@@ -46,6 +46,44 @@ TEST(text_that_is_not_utf8_is_rejected_instead_of_truncated)
     free(json);
 }
 
+TEST(owner_needs_a_key_or_a_hash)
+{
+    static const char *const invalid[] = {"{\"cmd\":\"owner\"}", "{\"cmd\":\"owner\",\"key\":7}",
+            "{\"cmd\":\"owner\",\"hash\":7}", "{\"cmd\":\"owner\",\"key\":\"a\",\"hash\":\"x\"}"};
+    char *json = request_format(&(struct request){.command = REQUEST_OWNER, .hash = 0});
+    struct request r;
+
+    for (size_t i = 0; i < COUNT_OF(invalid); i++) {
+        assert_int_equal(request_parse(&r, bytes_text(invalid[i]), NULL), ERR_INVALID);
+    }
+    assert_int_equal(request_parse(&r, bytes_text("{\"cmd\":\"owner\",\"key\":\"\"}"), NULL), 0);
+    assert_int_equal(r.hash, UINT64_C(0x2D06800538D394C2));
+    request_close(&r);
+    assert_int_equal(request_parse(&r, bytes_text(json), NULL), 0);
+    assert_int_equal(r.hash, 0);
+    request_close(&r);
+    free(json);
+}
+
+TEST(forget_partition_needs_an_index)
+{
+    static const char *const invalid[] = {"null", "-1", "256", "1.5", "\"1\"", "4294967296"};
+    char *json = request_format(
+            &(struct request){.command = REQUEST_FORGET_PARTITION, .partition = 255});
+    char text[64];
+    struct request r;
+
+    for (size_t i = 0; i < COUNT_OF(invalid); i++) {
+        (void)snprintf(
+                text, sizeof(text), "{\"cmd\":\"forget_partition\",\"partition\":%s}", invalid[i]);
+        assert_int_equal(request_parse(&r, bytes_text(text), NULL), ERR_INVALID);
+    }
+    assert_int_equal(request_parse(&r, bytes_text(json), NULL), 0);
+    assert_int_equal(r.partition, 255);
+    request_close(&r);
+    free(json);
+}
+
 TEST(formatted_requests_are_parsed)
 {
     const struct request written = {
