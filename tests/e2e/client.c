@@ -14,6 +14,8 @@
  *   client batches SOCKET STAGE SOURCES DIRECTORY FILE
  *                                                records into FILE, each once, whenever the
  *                                                program or its node is killed; $MAX_BYTES
+ *   client partition SOCKET STAGE DIRECTORY I N  records of a partition, and for each of them
+ *                                                the partition and node that own it
  *   client members SOCKET                        how many, for each line of standard input
  *   client keys SOCKET                           sets, lists, watches and deletes */
 #include <assert.h>
@@ -437,6 +439,34 @@ static int run_batches(char **arguments)
     return rc == WEFT_ERROR;
 }
 
+static int run_partition(char **arguments)
+{
+    struct weft_batches *batches = weft_batches_open_partition(arguments[0], arguments[1], 1,
+            arguments[2], (uint32_t)atoi(arguments[3]), (uint32_t)atoi(arguments[4]), NULL, NULL);
+    struct weft_node *node = weft_node_open(arguments[0]);
+    struct weft_record record;
+    struct weft_owner owner;
+    uint64_t number;
+    int rc;
+
+    while ((rc = weft_batches_next(batches, &number)) == WEFT_OK) {
+        while (weft_batches_record(batches, &record) == WEFT_OK) {
+            assert(weft_node_owner(node, arguments[1], record.data, record.size, &owner) ==
+                    WEFT_OK);
+            (void)fwrite(record.data, 1, record.size, stdout);
+            printf(" %u/%u %llu\n", owner.partition, owner.partitions,
+                    (unsigned long long)owner.node);
+        }
+        (void)fflush(stdout);
+    }
+    if (rc == WEFT_ERROR) {
+        (void)fail(weft_batches_error(batches));
+    }
+    weft_node_close(node);
+    weft_batches_close(batches);
+    return rc == WEFT_ERROR;
+}
+
 /* --- requests --- */
 
 static int run_members(char **arguments)
@@ -519,6 +549,7 @@ int main(int count, char **arguments)
             {"rare", run_rare},
             {"committing", run_committing},
             {"batches", run_batches},
+            {"partition", run_partition},
             {"members", run_members},
             {"keys", run_keys},
     };
