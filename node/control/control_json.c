@@ -895,11 +895,22 @@ static bool share_id(const uint64_t *a, size_t a_count, const uint64_t *b, size_
     return false;
 }
 
+/* Only the commit protocol places partitions, so other messages must not contain owners. */
+static bool has_owners(const struct shuffle_cut_placement *placements, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (placements[i].sinks.owners.size > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Checkpoints are numbered from 1. A Prepare lists its leader, and no member in
  * `left_out`. */
 static bool is_consistent(const struct control_announcement *a)
 {
-    return a->checkpoint_id != 0 &&
+    return a->checkpoint_id != 0 && !has_owners(a->placements, a->placements_count) &&
            (a->phase != CONTROL_PREPARE || (share_id(&a->leader, 1, a->members, a->members_count) &&
                                                    !share_id(a->left_out, a->left_out_count,
                                                            a->members, a->members_count)));
@@ -987,7 +998,7 @@ bool control_read_placing(
     struct control_placing read = {.ballot = 0};
     struct value values[FIELDS_MAX];
     bool ok = read_message(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), values, &read) &&
-              read.placements_count <= 1;
+              read.placements_count <= 1 && !has_owners(read.placements, read.placements_count);
 
     *placing = ok ? read : (struct control_placing){.ballot = 0};
     return ok;
@@ -1010,7 +1021,7 @@ bool control_read_placement(
     struct shuffle_cut_placement read = {.sinks.epoch = 0};
     struct bytes object;
     bool ok = memory_begin(m, json.size) && json_walk_document(json, &object) &&
-              read_value(m, PLACE, object, &read, NULL);
+              read_value(m, PLACE, object, &read, NULL) && !has_owners(&read, 1);
 
     *place = read.sinks;
     return ok;

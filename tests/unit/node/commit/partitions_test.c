@@ -500,7 +500,7 @@ static bool reads_want(const char *fields)
 #define ENTRY(parts) "\"place\":{},\"partitions\":[[" parts "]]"
 #define OWNERS(base64)                                                                             \
     "\"place\":{\"a\":{\"epoch\":\"1\",\"sinks\":[[\"1\",\"1\",\"1\"]],\"owners\":\"" base64 "\"}" \
-                                                                                             "}"
+    "}"
 
 TEST(entries_and_owners_out_of_range_are_rejected)
 {
@@ -512,4 +512,14 @@ TEST(entries_and_owners_out_of_range_are_rejected)
     assert_false(reads_want(ENTRY("\"\",\"0\",\"2\",\"1\",\"1\",\"1\",\"0\"")));
     assert_true(reads_want(OWNERS("AAA=")));
     assert_false(reads_want(OWNERS("AAE=")));
+}
+
+TEST(published_placement_with_owners_is_rejected)
+{
+    const char *text = "{\"epoch\":\"1\",\"sinks\":[[\"1\",\"1\",\"1\"]],\"owners\":\"AAA=\"}";
+    struct control_memory memory = {.bytes = NULL};
+    struct shuffle_wire_sinks sinks;
+
+    assert_false(control_read_placement(&memory, bytes_text(text), &sinks));
+    control_memory_close(&memory);
 }
