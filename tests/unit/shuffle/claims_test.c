@@ -768,3 +768,36 @@ FIXTURE_TEST(the_run_of_a_waiting_worker_does_not_end_that_of_the_holder)
     finish(f, 1);
     finish(f, 2);
 }
+
+/* ---- limits ---- */
+
+/* Attaches a worker whose frames are discarded, and returns true unless it is refused. */
+static bool is_admitted(struct fixture *f, uint32_t client)
+{
+    struct shuffle_streams_action action;
+    char stage[16];
+    char name[16];
+
+    (void)snprintf(stage, sizeof(stage), "s%u", (client - 1) / SHUFFLE_PARTITIONS_MAX);
+    (void)snprintf(name, sizeof(name), "%u/256:", (client - 1) % SHUFFLE_PARTITIONS_MAX);
+    shuffle_streams_attach(&f->st, f->now_ms, client,
+            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_PARTITION,
+                    .format = SHUFFLE_FORMAT_WHOLE,
+                    .stage = bytes_text(stage),
+                    .name = bytes_text(name)});
+    while (shuffle_streams_next(&f->st, &action)) {
+    }
+    return shuffle_program_find(&f->st, client) != NULL;
+}
+
+FIXTURE_TEST(a_claim_beyond_the_limit_of_the_node_is_refused)
+{
+    struct fixture *f = *state;
+
+    for (uint32_t client = 1; client <= SHUFFLE_CLAIMS_MAX; client++) {
+        assert_true(is_admitted(f, client));
+    }
+    assert_false(is_admitted(f, SHUFFLE_CLAIMS_MAX + 1));
+    shuffle_streams_on_client_closed(&f->st, f->now_ms, 1);
+    assert_true(is_admitted(f, SHUFFLE_CLAIMS_MAX + 1));
+}
