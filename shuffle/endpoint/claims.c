@@ -86,36 +86,59 @@ size_t shuffle_streams_list_claims(
 
 /* ---- attaching and waiting ---- */
 
+/* Returns the reason why a worker with `wanted` partitions, or none, cannot join the local sink of a
+ * stage that is not in the table. A node that has just started has no table yet, so the local sink
+ * may be the one that is wrong. The refusal is therefore permanent only if that sink is placed. */
+static const char *find_local_conflict(const struct shuffle_streams *st,
+        const struct shuffle_sink *sink, uint32_t wanted, char text[static SHUFFLE_MESSAGE_BYTES])
+{
+    const struct shuffle_claims *claims = shuffle_claims_of(sink);
+    unsigned long long node = st->options.id;
+
+    if (wanted == (claims == NULL ? 0 : claims->partitions)) {
+        return NULL;
+    }
+    if (claims != NULL) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "node %llu already has a worker of %s that is waiting for partition %u/%u", node,
+                sink->stage->name, sink->workers->first->claim.index, claims->partitions);
+    } else if (sink->placement.packed == NULL) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "node %llu already has a sink of %s that has no partition", node,
+                sink->stage->name);
+    } else {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "stage %s has a sink on node %llu that runs without --partition; stop that sink "
+                "first",
+                sink->stage->name, node);
+    }
+    return text;
+}
+
 /* Clients stop retrying if a refusal contains "weft forget stage" or "without --partition". */
 const char *shuffle_claims_refusal_reason(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES])
 {
     const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, attach->stage);
     const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
-    const struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
-    const struct shuffle_claims *claims = sink == NULL ? NULL : shuffle_claims_of(sink);
-    const char *name = all != NULL ? all->stage : stage != NULL ? stage->name : "";
-    uint32_t present = all != NULL ? all->count : claims != NULL ? claims->partitions : 0;
     uint32_t wanted = shuffle_attach_parts(attach).partitions;
 
-    if (present != 0 && wanted != present) {
+    if (all != NULL && wanted != all->count) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
                 "stage %s has %u partition%s; use --partition I/%u, or stop its workers and run: "
                 "weft forget stage %s",
-                name, present, present == 1 ? "" : "s", present, name);
-    } else if (wanted != 0 && sink != NULL && claims == NULL) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "stage %s has a sink on node %llu that runs without --partition; stop that sink "
-                "first",
-                name, (unsigned long long)st->options.id);
-    } else if (wanted != 0 &&
-               shuffle_streams_list_claims(st, NULL, SHUFFLE_CLAIMS_MAX) == SHUFFLE_CLAIMS_MAX) {
+                all->stage, all->count, all->count == 1 ? "" : "s", all->count, all->stage);
+        return text;
+    }
+    if (wanted != 0 &&
+            shuffle_streams_list_claims(st, NULL, SHUFFLE_CLAIMS_MAX) == SHUFFLE_CLAIMS_MAX) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
                 "this node is at its limit of %d partitions; use another node", SHUFFLE_CLAIMS_MAX);
-    } else {
-        return NULL;
+        return text;
     }
-    return text;
+    return stage == NULL || stage->sink == NULL
+                   ? NULL
+                   : find_local_conflict(st, stage->sink, wanted, text);
 }
 
 /* Sends STATE 1 if the reason has changed or is due to be repeated. */

@@ -64,6 +64,9 @@ ELSEWHERE = (
     "add --commit-to DIR, with a separate directory",  # partitions_test.py
     "does not support partitions; upgrade it",  # partitions_test.py
     "check its name, or start its sinks first",  # partitions_test.py
+    "use --partition I/%u, or stop its workers",  # partitions_test.py
+    "runs without --partition; stop that sink first",  # partitions_test.py
+    "partitions; use another node",  # claims_test.c
     "bind to %s:%u",  # SETTINGS
     "choose another directory with --dir",  # dev_test.py
     "use that cluster, or stop it first",  # dev_test.py

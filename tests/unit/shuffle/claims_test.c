@@ -519,11 +519,29 @@ FIXTURE_TEST(a_sink_without_partitions_excludes_them_until_the_table_ends_it)
 {
     struct fixture *f = *state;
     const struct program *sink = attach_as(f, 1, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, "");
+    struct writer w = writer_of(f->packed, sizeof(f->packed));
 
+    assert_string_equal(attach(f, 2, "0/3:")->text,
+            "node 1 already has a sink of orders that has no partition");
+    shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, sink_of(f)->number});
+    f->placement.packed = writer_bytes(&w);
+    assert_int_equal(open_from_peer(f, &f->placement), SHUFFLE_OPENED_OK);
     assert_non_null(strstr(attach(f, 2, "0/3:")->text, "without --partition"));
     set_table(f);
     assert_true(sink->is_closed);
     assert_int_equal(sink->fail_code, SHUFFLE_FAIL_NODE_LOST);
+}
+
+FIXTURE_TEST(a_wrong_worker_that_comes_before_the_table_does_not_keep_out_the_right_one)
+{
+    struct fixture *f = *state;
+    const struct program *wrong = attach(f, 1, "1/2:");
+
+    assert_string_equal(attach(f, 2, "0/3:")->text,
+            "node 1 already has a worker of orders that is waiting for partition 1/2");
+    set_table(f);
+    assert_true(wrong->is_closed);
+    assert_false(attach(f, 2, "0/3:")->is_closed);
 }
 
 FIXTURE_TEST(a_grant_without_a_worker_ends_the_sink)
