@@ -14,6 +14,7 @@ same interface for asyncio.
 
 from ._batches import Batch, Batches
 from ._client import Changes, Keys, Node, Sink, Source, connect
+from ._partition import partition_of
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
 
 # This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
@@ -22,4 +23,4 @@ from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, We
 __version__ = "0.4.0+cluster"
 
 __all__ = ["Batch", "Batches", "Changes", "Keys", "LeftOutError", "Mark", "NoNodeError", "Node",
-           "Outcome", "Sink", "Source", "StreamError", "WeftError", "connect"]
+           "Outcome", "Sink", "Source", "StreamError", "WeftError", "connect", "partition_of"]

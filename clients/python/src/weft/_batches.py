@@ -12,9 +12,9 @@ import threading
 import time
 import weakref
 from codecs import BOM_UTF8
-from typing import Any, Callable, Iterator, Optional
+from typing import Any, Callable, Iterator, Optional, Union
 
-from . import _steps
+from . import _partition, _steps
 from ._blocking import run
 from ._files import (ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, encode, head_of,
                      read_parts)
@@ -33,6 +33,8 @@ LOCK_S = 5.0  # How long to wait for an exiting program to unlock the directory.
 FULL_S = 1.0  # The first pause after the disk was found to be full.
 FULL_MAX_S = 30.0
 MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
+# The protocol has no code for a permanent refusal, so the advice in its text identifies it.
+PERMANENT_REFUSALS = ("weft forget stage", "without --partition")
 
 
 class Batch:
@@ -73,6 +75,22 @@ class _Closed(Exception):
 
 class _AtLimit(Exception):
     """Records would exceed the limit of the directory."""
+
+
+class _Unsettled(Exception):
+    """The partition's last commit may be in a file whose outcome is still unknown."""
+
+
+class _Rejected(WeftError):
+    """The cluster does not accept this worker or its directory, and retrying cannot help."""
+
+
+def _check_number(name: str, value: object, least: int) -> int:
+    if not isinstance(value, int):
+        raise TypeError(f"{name} is {value!r}, and must be an int")
+    if value < least:
+        raise ValueError(f"{name} is {value}, and must be {least} or more")
+    return value
 
 
 class _Steps(_steps.SinkSteps):
@@ -121,17 +139,24 @@ class BatchSink:
     the error. The thread calls `on_change` when there is a new batch, and when it exits.
 
     At `max_bytes` the sink detaches until the program has removed half of the batches. On a full
-    disk it does the same, and also retries after growing pauses."""
+    disk it does the same, and also retries after growing pauses.
 
-    def __init__(self, path: str, stage: str, directory: str, after: int, sources: int,
-                 max_bytes: int) -> None:
+    If `after` is a function, the thread locks the directory and then waits until the program has
+    called the function and passed its result to `resume`. The thread does not call the function
+    itself, because a database connection often belongs to the thread that opened it."""
+
+    def __init__(self, path: str, stage: str, directory: str,
+                 after: Union[int, Callable[[], object]], sources: int, max_bytes: int,
+                 partition: Optional[tuple[int, int]] = None) -> None:
         SinkStream(stage, sources, None, None)  # This only validates the arguments.
-        for name, value, least in (("after", after, 0), ("max_bytes", max_bytes, 1)):
-            if not isinstance(value, int):
-                raise TypeError(f"{name} is {value!r}, and must be an int")
-            if value < least:
-                raise ValueError(f"{name} is {value}, and must be {least} or more")
-        self._max_bytes = max_bytes
+        self._read_after = after if callable(after) else None
+        # The number of the latest batch that the program has.
+        self._taken = 0 if callable(after) else _check_number("after", after, 0)
+        self._max_bytes = _check_number("max_bytes", max_bytes, 1)
+        self._partition = _partition.parse(partition)
+        # The function that the program must call now, and whose result it must pass to `resume`.
+        self.pending_after: Optional[Callable[[], object]] = None
+        self._resumed = threading.Event()
         self._full_s = 0.0  # The latest pause for a full disk. A new batch resets it to 0.
         # True while the thread handles a commit, which may be the last commit of the input.
         self._may_be_over = False
@@ -142,7 +167,6 @@ class BatchSink:
         self._is_inherited = False
         self._error: Optional[BaseException] = None
         self._waits_for = "reading the batch directory"
-        self._taken = after  # the number of the latest batch that the program has
         self._records = 0  # The total number of records written to files.
         self._path = path
         self._stage = stage
@@ -159,6 +183,8 @@ class BatchSink:
         self._steps: Optional[_Steps] = None
         self._refused_since: Optional[float] = None
         self._since: Optional[int] = None  # The epoch after which the run began.
+        self._has_begun_run = False  # The run was begun by this sink, not by an earlier program.
+        self._has_held_partition = False
         self._closing = threading.Event()
         left_to_parent.add(self)
         self._thread = threading.Thread(target=self._run, name="weft-batches", daemon=True)
@@ -172,6 +198,12 @@ class BatchSink:
                             "another one after the fork")
         if self._closing.is_set():
             raise WeftError("these batches are closed")
+
+    def resume(self, after: object) -> None:
+        """Accepts the result of `pending_after`, and lets the thread continue."""
+        self._taken = _check_number("the result of after()", after, 0)
+        self.pending_after = None
+        self._resumed.set()
 
     def remove_previous(self) -> None:
         """Removes the previous batch, which the program has finished processing."""
@@ -222,6 +254,7 @@ class BatchSink:
     def close(self, waits: bool = True) -> None:
         """Stops the thread. The latest batch stays in the directory."""
         self._closing.set()
+        self._resumed.set()
         steps = self._steps
         if steps is not None:
             steps.shut()
@@ -262,6 +295,8 @@ class BatchSink:
             self._error = error
         finally:
             self._close_sink()
+            with contextlib.suppress(OSError):
+                self._undo_first_start()
             if self._closing.is_set():
                 self.release()
             elif self._writer is not None:
@@ -281,18 +316,65 @@ class BatchSink:
     def _prepare(self) -> None:
         directory = Directory(self._directory_path, self._stage)
         try:
-            until = time.monotonic() + LOCK_S
-            while not directory.lock():
-                if time.monotonic() >= until:
-                    raise WeftError(f"another program is reading the batches in {directory.path}; "
-                                    "each program needs its own directory")
-                self._pause(PAUSE_S)
+            has_waited = not directory.lock()
+            if has_waited:
+                self._wait_for_lock(directory)
+            _partition.check(directory, self._partition)
+            if self._read_after is not None:
+                self._wait_for_after()
+            elif has_waited and self._partition is not None:
+                _partition.check_takeover(directory, self._taken)
             self._writer = Writer(directory, self._taken)
         except BaseException:
             directory.close()
             raise
         self._directory = directory
         self.on_change()
+
+    def _wait_for_lock(self, directory: Directory) -> None:
+        """A worker of a partition waits as a standby, without a limit. Any other program waits only
+        for a predecessor that is exiting."""
+        if self._partition is not None:
+            self._stand_by(directory)
+            return
+        until = time.monotonic() + LOCK_S
+        while not directory.lock():
+            if time.monotonic() >= until:
+                raise WeftError(f"another program is reading the batches in {directory.path}; "
+                                "each program needs its own directory")
+            self._pause(PAUSE_S)
+
+    def _stand_by(self, directory: Directory) -> None:
+        self._waits_for = (f"a standby for partition {self._partition} is waiting for the worker "
+                           f"that has locked {directory.path}")
+        with contextlib.closing(_Status(self._path, self._stage, self._waits_for)) as status:
+            while not directory.lock():
+                _partition.check(directory, self._partition)
+                status.refresh()
+                self._pause(PAUSE_S)
+        if not os.path.samestat(os.fstat(directory.fd), os.stat(directory.path)):
+            raise WeftError(f"{directory.path} was replaced while this worker waited for its lock; "
+                            "start this program again")
+
+    def _wait_for_after(self) -> None:
+        self.pending_after = self._read_after
+        self.on_change()
+        self._resumed.wait()
+        if self._closing.is_set():
+            raise _Closed
+
+    def _undo_first_start(self) -> None:
+        """Removes the markers that a worker has left in an unused directory without ever being
+        accepted, so that the directory can be used with other arguments."""
+        directory = self._directory
+        is_accepted = (not isinstance(self._error, _Rejected) if self._partition is None
+                       else self._has_held_partition)
+        if directory is None or is_accepted or _partition.is_used(directory):
+            return
+        if self._has_begun_run:
+            directory.end_run()
+        if self._partition is not None:
+            _partition.unmark(directory, self._partition)
 
     def _refused(self, reason: str) -> None:
         """Pauses after a refusal, and raises WeftError once refusals have lasted for REFUSED_S. The
@@ -333,6 +415,9 @@ class BatchSink:
         except (WeftError, TimeoutError) as error:
             self._refused(str(error))
             return False
+        if self._partition is not None and not answer.get("partitions"):
+            raise _Rejected(f"node {answer['node']} does not support partitions; upgrade it to "
+                            "this version of Weft")
         latest = int(answer["decided"] or 0)  # A node without a data directory reports no epoch.
         if answer["decided"] is not None:
             reason = self._history.check(directory, writer.ready, latest,
@@ -342,6 +427,8 @@ class BatchSink:
                 self._waits_for = reason
                 self._pause(PAUSE_S)
                 return False
+        if self._partition is not None:
+            _partition.mark(directory, self._partition)
         writer.begin(int(answer["node"]))
         self._can_share = answer.get("sinks") == "shared"
         if self._sources > 0 and answer["decided"] is not None:
@@ -362,7 +449,7 @@ class BatchSink:
                 decided = int(self._ask(latest + 1, 0, BEGIN_S)["decided"])
                 if decided > latest:
                     directory.begin_run(node, decided)
-                    self._since = decided
+                    self._since, self._has_begun_run = decided, True
                     return
             self._waits_for = "waiting for the node to learn the latest epoch"
             self._pause(PAUSE_S / 5)
@@ -386,7 +473,8 @@ class BatchSink:
         self._columns = ""
         stream = SinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
                             self._on_header, is_committing=True, since=self._since,
-                            is_shared=self._can_share, ended=self._ended)
+                            is_shared=self._can_share, ended=self._ended,
+                            partition=self._partition, on_claim=self._on_claim)
         self._steps = _Steps(self._path, stream)
         self._pause(0)  # Notices a call of close() that came too early to shut down the new sink.
         try:
@@ -396,9 +484,17 @@ class BatchSink:
                 raise _Closed from error
             self._close_sink()
             writer.release()
+            if any(advice in str(error) for advice in PERMANENT_REFUSALS):
+                raise _Rejected(str(error)) from error
             if stream.is_attached or isinstance(error, LeftOutError):
                 self._refused_since = None
             self._refused(str(error))
+            return False
+        except _Unsettled as reason:
+            self._close_sink()
+            self._refused_since = None
+            self._waits_for = str(reason)
+            self._pause(PAUSE_S)
             return False
         except _AtLimit:
             self._detach(writer, math.inf, "its unprocessed batches have reached the limit of "
@@ -479,6 +575,20 @@ class BatchSink:
 
     # --- events of the sink ---
 
+    def _on_claim(self, epoch: int) -> None:
+        """Verifies that the directory has the partition's last commit. That commit may have been
+        decided only after the files were settled, so they are settled again first."""
+        directory, writer = self._directory, self._writer
+        assert directory is not None and writer is not None and self._partition is not None
+        writer.settle(self._outcome)
+        self.on_change()
+        if _partition.latest_commit(directory) >= epoch:
+            self._has_held_partition = True
+        elif writer.must_settle:
+            raise _Unsettled(f"waiting for the node to report the outcome of epoch {epoch}")
+        else:
+            raise _Rejected(_partition.outdated(directory, self._partition, epoch))
+
     def _on_mark(self, mark: Mark) -> None:
         assert self._writer is not None
         self._writer.mark(mark)
@@ -540,6 +650,8 @@ class Batches:
         self._sink.remove_previous()
         with self._changed:
             while True:
+                if self._sink.pending_after is not None:
+                    self._sink.resume(self._sink.pending_after())
                 batch = self._sink.next()
                 if batch is not None:
                     return batch

@@ -14,7 +14,8 @@ from ._batches import MAX_BYTES, Batches, BatchSink
 from ._blocking import deadline_of as _deadline
 from ._blocking import run as _run
 from ._link import socket_path
-from ._protocol import KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text
+from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text,
+                        owner_fields)
 from ._steps import Steps
 
 _Result = TypeVar("_Result")
@@ -65,6 +66,12 @@ class Node:
         """Requests a checkpoint, and returns its outcome."""
         return dict(self.call("barrier", timeout))
 
+    def owner(self, stage: str, key: Union[bytes, str],
+              timeout: Optional[float] = None) -> dict[str, Any]:
+        """Returns the `partition` of a key and the `node` that holds it. `partition` is None if the
+        stage has no fixed partitions, and `node` is None while nobody holds the key."""
+        return dict(self.call("owner", timeout, **owner_fields(stage, key)))
+
     def events(self, timeout: Optional[float] = None) -> Changes:
         """Returns an iterator over the changes of members, KV entries and checkpoints."""
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
@@ -106,17 +113,25 @@ class Node:
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
 
-    def batches(self, stage: str, directory: Union[str, os.PathLike[str]], after: int,
-                sources: int = 1, timeout: Optional[float] = None,
-                max_bytes: int = MAX_BYTES) -> Batches:
+    def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
+                after: Union[int, Callable[[], int]], sources: int = 1,
+                timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
+                partition: Optional[tuple[int, int]] = None) -> Batches:
         """Reads a stage in batches, for exactly-once delivery. The program stores the number of
         each batch in the same transaction as its results, and passes the stored number as `after`
-        when it restarts. At its first start it passes 0.
+        when it restarts. At its first start it passes 0. `after` may also be a function that reads
+        the number. It is called once the directory is locked, by the thread that requests the
+        first batch, and the sink attaches after that.
+
+        With `partition=(2, 3)`, the program always receives the same third of the keys, and the
+        stage waits while the program is away. A second program with the same directory waits as a
+        standby, and should pass a function as `after`.
 
         The batches are stored in `directory`, which belongs to this stage and to one program at a
         time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for
         each batch."""
-        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes)
+        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
+                         partition)
         return Batches(sink, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],

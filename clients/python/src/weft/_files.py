@@ -10,6 +10,7 @@ it the number of the epoch; when that has committed, the file gets its final nam
     .STAGE-EPOCH-NODE.RUN.since     the run began after this epoch
     .STAGE-EPOCH-NODE.CUT.latest    the latest commit that added a batch
     .STAGE-EPOCH-NODE.0.removed     the latest batch that was processed and removed
+    .STAGE.I-of-N.partition         the directory belongs to this partition (_partition.py)
 
 A run ends when its sources have ended. If its program is killed earlier, the next program
 resumes the run.
@@ -136,7 +137,7 @@ class Directory:
             if file is not None and name.startswith("."):
                 yield file, os.path.join(self.path, name)
 
-    def _create_marker(self, path: str) -> None:
+    def create_marker(self, path: str) -> None:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666)
         try:
             self.set_owner(fd)
@@ -157,7 +158,7 @@ class Directory:
                 if old.epoch < file.epoch:
                     os.rename(old_path, path)
             if not markers:
-                self._create_marker(path)
+                self.create_marker(path)
 
     def check_gap(self, after: int) -> None:
         """Fails if a batch later than `after` has been removed. An `after` of 0 always passes,
@@ -190,7 +191,7 @@ class Directory:
                 os.fsync(file.fileno())
 
     def begin_run(self, node: int, epoch: int) -> None:
-        self._create_marker(self.path_of(File(epoch, node, secrets.randbits(64))) + SINCE)
+        self.create_marker(self.path_of(File(epoch, node, secrets.randbits(64))) + SINCE)
         self.sync()
 
     def end_run(self) -> None:
@@ -441,8 +442,9 @@ class Writer:
 
     def _publish(self, file: File) -> None:
         self._check_free(file)
-        os.rename(self._directory.path_of(file), self._directory.final_path(file))
+        # The marker comes first, because the file may be moved away once it has its final name.
         self._directory.advance(LATEST, file)
+        os.rename(self._directory.path_of(file), self._directory.final_path(file))
         self._directory.sync()
         self._highest = max(self._highest, file.epoch)
 

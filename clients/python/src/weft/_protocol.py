@@ -19,9 +19,9 @@ _Event = TypeVar("_Event")
 
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
-POSITION = 0x47
+WORKER, POSITION = 0x46, 0x47
 ATTACHED, WAITING = 0, 1
-SOURCE, SINK, COMMITTING_SINK, SHARED_SINK = 1, 2, 3, 4
+SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
 FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
 WHOLE, KEYED, HASHED = 1, 2, 4
 DRAIN = 2  # The flag of the MARK frame that ends the input.
@@ -42,6 +42,7 @@ _FAIL = struct.Struct("<IQB")
 _RESULT = struct.Struct("<IBB")
 _OUTCOME = struct.Struct("<QQB")
 _POSITION = struct.Struct("<Q")
+_WORKER = struct.Struct("<IQ")
 _LENGTH = struct.Struct("<I")
 _KEYED = struct.Struct("<III")
 _HASHED = struct.Struct("<QI")
@@ -101,6 +102,15 @@ def check_text(text: str) -> str:
     if not isinstance(text, str):
         raise TypeError(f"expected a str, not {type(text).__name__}")
     return text
+
+
+def hash_key(key: Union[bytes, str]) -> int:
+    return fastest_xxh3()(_to_bytes(key, "a key"))
+
+
+def owner_fields(stage: str, key: Union[bytes, str]) -> dict[str, Any]:
+    """Returns the fields of the request "owner". It takes a hash, because a key may be binary."""
+    return {"stage": check_text(stage), "hash": str(hash_key(key))}
 
 
 def request(command: str, fields: dict[str, Any]) -> bytes:
@@ -465,15 +475,23 @@ class SinkStream(Stream):
                  on_outcome: Optional[Callable[[Outcome], None]],
                  on_header: Optional[Callable[[str], None]] = None,
                  is_committing: bool = False, since: Optional[int] = None,
-                 workers: int = 1, is_shared: bool = False, ended: int = 0) -> None:
+                 workers: int = 1, is_shared: bool = False, ended: int = 0,
+                 partition: Optional[tuple[int, int]] = None,
+                 on_claim: Optional[Callable[[int], None]] = None) -> None:
         """With `is_shared`, several programs of a node may each have a committing sink. `ended` is
-        then the number of sources that had ended when this sink last detached."""
+        then the number of sources that had ended when this sink last detached.
+
+        A sink with a `partition` calls `on_claim` before its first record, with the last epoch that
+        committed records to the partition."""
         number = since if workers == 1 else workers
         role = COMMITTING_SINK if is_committing else SINK
         name = "" if number is None else str(number)
         if is_shared:
             role, name = SHARED_SINK, f"{name}.+{ended}"
+        if partition is not None:
+            role, name = PARTITION_SINK, f"{partition[0]}/{partition[1]}:{name}"
         super().__init__(role, stage, WHOLE, sources, on_mark, on_outcome, name)
+        self._on_claim = None if partition is None else on_claim
         self.lost: list[str] = []
         self._on_header = on_header
         self._is_committing = is_committing
@@ -536,6 +554,9 @@ class SinkStream(Stream):
             self.output += frame(MARK, payload)
         elif tag == HEADER:
             self._report(self._on_header, payload.decode(errors="surrogateescape"))
+        elif tag == WORKER and self._on_claim is not None:
+            # The node omits an epoch of 0.
+            self._report(self._on_claim, _WORKER.unpack_from(payload.ljust(_WORKER.size, b"\0"))[1])
         elif tag == FAIL:
             self._handle_fail(payload)
 

@@ -12,6 +12,7 @@ A call that is cancelled or times out loses nothing, and the next call resumes t
 from __future__ import annotations
 
 import asyncio
+import inspect
 import math
 import os
 import time
@@ -24,7 +25,7 @@ from . import _steps
 from ._batches import MAX_BYTES, Batch, BatchSink
 from ._link import Link, socket_path
 from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, WeftError,
-                        check_text)
+                        check_text, owner_fields)
 from ._steps import Steps
 
 _Result = TypeVar("_Result")
@@ -118,6 +119,10 @@ class Node:
     async def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
         return dict(await self.call("barrier", timeout))
 
+    async def owner(self, stage: str, key: Union[bytes, str],
+                    timeout: Optional[float] = None) -> dict[str, Any]:
+        return dict(await self.call("owner", timeout, **owner_fields(stage, key)))
+
     def events(self, timeout: Optional[float] = None) -> Changes:
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
@@ -138,10 +143,13 @@ class Node:
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
 
-    def batches(self, stage: str, directory: Union[str, os.PathLike[str]], after: int,
-                sources: int = 1, timeout: Optional[float] = None,
-                max_bytes: int = MAX_BYTES) -> Batches:
-        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes)
+    def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
+                after: Union[int, Callable[[], Union[int, Awaitable[int]]]], sources: int = 1,
+                timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
+                partition: Optional[tuple[int, int]] = None) -> Batches:
+        """The asyncio version of `weft.Node.batches`. `after` may also be a coroutine function."""
+        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
+                         partition)
         return Batches(sink, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
@@ -456,6 +464,9 @@ class Batches:
         await loop.run_in_executor(None, self._sink.remove_previous)
         while True:
             changed.clear()
+            if self._sink.pending_after is not None:
+                after = self._sink.pending_after()
+                self._sink.resume(await after if inspect.isawaitable(after) else after)
             batch = self._sink.next()
             if batch is not None:
                 return batch

@@ -7,6 +7,7 @@ import contextlib
 import fcntl
 import os
 import pathlib
+import struct
 import sys
 import tempfile
 import unittest
@@ -16,9 +17,9 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[3] / "clients/python/src"))
 
 from weft import _batches, _files
-from weft._protocol import LeftOutError, NoNodeError, StreamError, WeftError
+from weft._protocol import WORKER, LeftOutError, NoNodeError, StreamError, WeftError, frame
 
-SOURCES = {"batches": 1, "endless": 0}  # by driver
+SOURCES = {"batches": 1, "endless": 0, "partition": 0}  # by driver
 
 
 def read_scripts():
@@ -36,6 +37,8 @@ def read_scripts():
 class Script:
     def __init__(self, lines, directory):
         self.given = [line.split()[1:] for line in lines if line.startswith("given ")]
+        self.partition = next((tuple(map(int, words)) for kind, *words in self.given
+                               if kind == "partition"), None)
         self.steps = lines[len(self.given):]
         self.directory = directory
         self.now_ms = 1000
@@ -56,7 +59,8 @@ class ScriptedSink(_batches.BatchSink):
 
     def __init__(self, script, after, sources):
         self.script = script
-        super().__init__("no socket", "s", script.directory, after, sources, _batches.MAX_BYTES)
+        super().__init__("no socket", "s", script.directory, after, sources, _batches.MAX_BYTES,
+                         script.partition)
 
     def _pause(self, seconds):
         if seconds == _batches.PAUSE_S:
@@ -72,7 +76,8 @@ class ScriptedSink(_batches.BatchSink):
         event = self.script.expect("ask node")
         if event in ("absent", "refused"):
             raise NoNodeError(event) if event == "absent" else WeftError(event)
-        return {"node": "1", "decided": None if event == "no disk" else event.split()[1]}
+        return {"node": "1", "decided": None if event == "no disk" else event.split()[1],
+                "partitions": not event.endswith("without partitions")}
 
     def _begin_run(self, node, latest):
         if self.script.expect("begin run") == "complete":
@@ -81,12 +86,16 @@ class ScriptedSink(_batches.BatchSink):
 
     def _receive(self, steps, stream, writer):
         event = self.script.expect("attach")
+        if event.startswith("granted "):
+            stream.receive(frame(WORKER, struct.pack("<IQ", 1, int(event.split()[1]))))
+            stream.take()
+            event = self.script.expect("receive")
         self.script.is_closed = event == "closed"
         if event == "ended with loss":
             stream.lost.append("a source was lost")
         elif event != "ended":
             raise {"refused": StreamError(event, 0), "dropped": LeftOutError(event, 0),
-                   "detached": _batches._AtLimit(), "closed": _batches._Closed()}[event]
+                   "detached": _batches._AtLimit(), "closed": _batches._Closed()}[event.split()[0]]
 
     def _detach(self, writer, seconds, reason):
         self._close_sink()
@@ -99,6 +108,9 @@ def prepare_directory(script, stack):
         numbers = [int(word) for word in words]
         if kind == "processed":
             after = numbers[0]
+            continue
+        if kind == "partition":
+            pathlib.Path(script.directory, ".s.{}-of-{}.partition".format(*numbers)).touch()
             continue
         name = (_files.File(numbers[0], 1, numbers[1]).name("s") + _files.LATEST
                 if kind == "marker" else _files.File(*numbers).name("s"))
@@ -118,7 +130,8 @@ def observe_files(script, stack):
 
     def on_unlink(path):
         file = _files.parse("s", os.path.basename(path))
-        script.expect(f"remove {file.epoch} {file.node}")
+        if file is not None:  # Markers are not steps.
+            script.expect(f"remove {file.epoch} {file.node}")
         unlink(path)
 
     stack.enter_context(mock.patch.object(_files.Writer, "_publish", on_publish))
@@ -146,7 +159,7 @@ class Replay(unittest.TestCase):
 
     def test_the_client_takes_the_steps_of_every_script(self):
         scripts = read_scripts()
-        self.assertEqual({script[0] for script in scripts}, {*SOURCES, "partition", "c-batches", "recv"})
+        self.assertEqual({script[0] for script in scripts}, {*SOURCES, "c-batches", "recv"})
         for driver, name, lines in scripts:
             if driver in SOURCES:
                 with self.subTest(name):

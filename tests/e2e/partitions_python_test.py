@@ -1,0 +1,241 @@
+"""Fixed partitions in the Python client: claims, directories, standbys and `owner`."""
+
+import asyncio
+import os
+import shutil
+import subprocess
+import sys
+import threading
+import unittest
+
+from support import ROOT
+from support.cluster import Cluster, ClusterTest, SharedClusterTest, agree, wait_until
+from support.released import THIRD, has_commit, released_weft
+
+sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
+import weft  # noqa: E402
+import weft.aio  # noqa: E402
+
+CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
+KEYS = [b"key %d" % n for n in range(60)]
+
+
+def keys_of(i, n):
+    return [key for key in KEYS if weft.partition_of(key, n) == i]
+
+
+class Arguments(unittest.TestCase):
+    def test_invalid_partitions_are_rejected_at_once(self):
+        node = weft.Node("no socket", 1)
+        for error, values in ((TypeError, ["2/3", 2, (1,), (1, 2, 3), (0.0, 2), (False, True)]),
+                              (ValueError, [(3, 3), (-1, 3), (0, 0), (0, 257)])):
+            for value in values:
+                with self.subTest(value), self.assertRaisesRegex(error, "partition is"):
+                    node.batches("s", "no directory", 0, partition=value)
+
+    def test_partition_of_is_xxh3_modulo_n(self):
+        self.assertEqual(weft.partition_of(b"", 251), 0x2D06800538D394C2 % 251)
+        self.assertEqual(weft.partition_of("é", 256), weft.partition_of(b"\xc3\xa9", 256))
+        for partitions in (0, 257):
+            self.assertRaises(ValueError, weft.partition_of, "a", partitions)
+
+
+class Partitions(SharedClusterTest):
+    """Two nodes, and a stage of its own for each test."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster()
+        cls.addClassCleanup(cls.cluster.close)
+        cls.nodes = [cls.cluster.node(n, **{"node.data_dir": f"{cls.cluster.dir}/data{n}"}).start()
+                     for n in (1, 2)]
+        agree(cls.nodes, (1, 2))
+        cls.clients = [weft.connect(node.socket) for node in cls.nodes]
+
+    def setUp(self):
+        super().setUp()
+        self.stage = self.id().split(".test_")[1].replace("partition", "part")[:60]
+
+    def directory(self, name):
+        return os.path.join(self.cluster.dir, f"{self.stage}.{name}")
+
+    def open(self, name, partition, after=0, at=0, timeout=30, sources=0):
+        batches = self.clients[at].batches(self.stage, self.directory(name), after, sources,
+                                           timeout, partition=partition)
+        self.addCleanup(batches.close)
+        return batches
+
+    def send(self, keys=KEYS):
+        with self.clients[1].source(self.stage, timeout=30) as source:
+            source.timeout = 30
+            source.send_many(keys)
+
+    def commit_one_batch(self, name="a", partition=(0, 1)):
+        """Returns the open reader, and the number of the batch that it has taken."""
+        batches = self.open(name, partition)
+        self.send([b"first"])
+        return batches, next(batches).number
+
+    def forget(self, *args):
+        wait_until("the worker has left",
+                   lambda: self.nodes[0].run("forget", *args).returncode == 0)
+
+    def wait_for_standby(self):
+        wait_until("the standby is reported", lambda: "a standby for partition 0/1"
+                   in self.nodes[0].run("info").stdout.decode())
+
+    def test_each_worker_receives_its_keys_on_any_node(self):
+        after = [0, 0, 0]
+        for places in ((0, 0, 1), (1, 0, 0)):
+            readers = [self.open(i, (i, 3), after[i], at) for i, at in enumerate(places)]
+            self.send()
+            for i, batches in enumerate(readers):
+                found = []
+                while len(found) < len(keys_of(i, 3)):
+                    batch = next(batches)
+                    found += batch
+                    after[i] = batch.number
+                self.assertEqual(found, keys_of(i, 3))
+                owner = self.clients[1].owner(self.stage, found[0])
+                self.assertEqual((owner["partition"], owner["partitions"], owner["node"]),
+                                 (i, 3, str(places[i] + 1)))
+                self.assertIn(f".{self.stage}.{i}-of-3.partition", os.listdir(self.directory(i)))
+            for batches in readers:
+                batches.close()
+
+    def test_owner_of_an_unknown_stage_is_an_error(self):
+        self.assertRaises(weft.WeftError, self.clients[0].owner, self.stage, b"\xff")
+
+    def test_directory_is_tied_to_its_partition(self):
+        self.commit_one_batch()[0].close()
+        for partition in ((0, 2), (1, 2), None):
+            with self.assertRaisesRegex(weft.StreamError, r"belongs to partition 0/1 .*\(0, 1\)"):
+                next(self.open("a", partition))
+
+    def test_directory_of_an_ordinary_reader_is_refused(self):
+        self.commit_one_batch(partition=None)[0].close()
+        with self.assertRaisesRegex(weft.StreamError, "without a partition; use a new directory"):
+            next(self.open("a", (0, 1)))
+
+    def test_other_n_is_refused_at_once_and_leaves_no_marker(self):
+        holder, _ = self.commit_one_batch()
+        for partition in ((0, 2), None):
+            with self.assertRaisesRegex(weft.StreamError, "partition"):
+                next(self.open("b", partition, at=1, timeout=8, sources=1))
+            self.assertEqual(os.listdir(self.directory("b")), [])
+        holder.close()
+        self.forget("stage", self.stage)
+        readers = [self.open(name, (i, 2)) for i, name in enumerate("bc")]
+        self.send(keys_of(0, 2)[:1])
+        self.assertEqual(list(next(readers[0])), keys_of(0, 2)[:1])
+
+    def test_outdated_directory_is_refused_until_the_loss_is_accepted(self):
+        batches, first = self.commit_one_batch()
+        shutil.copytree(self.directory("a"), self.directory("copy"),
+                        ignore=lambda _, names: [n for n in names if "-000000000000-" in n])
+        self.send([b"second"])
+        second = next(batches).number
+        batches.close()
+        for name, epoch in (("copy", first), ("empty", 0)):
+            with self.assertRaisesRegex(weft.StreamError, f"{name} is at epoch {epoch}, .* epoch "
+                                        f"{second};.* weft forget partition {self.stage} 0$"):
+                next(self.open(name, (0, 1), epoch))
+        self.assertEqual(os.listdir(self.directory("empty")), [])
+        self.forget("partition", self.stage, "0")
+        batches = self.open("empty", (0, 1))
+        self.send([b"third"])
+        self.assertEqual(list(next(batches)), [b"third"])
+
+    def test_directory_is_current_after_its_batches_are_removed(self):
+        batches, number = self.commit_one_batch()
+        batches.close()
+        for record in (b"second", b"third"):
+            with self.open("a", (0, 1), number, at=1) as batches:
+                self.send([record])
+                batch = next(batches)
+                self.assertEqual(list(batch), [record])
+                number = batch.number
+
+    def test_standby_reads_after_once_it_has_the_lock(self):
+        holder, number = self.commit_one_batch()
+        stored, callers = [0], []
+        standby = self.open("a", (0, 1), timeout=0.3,
+                            after=lambda: callers.append(threading.current_thread()) or stored[0])
+        self.wait_for_standby()
+        with self.assertRaisesRegex(TimeoutError, "standby for partition 0/1 is waiting"):
+            next(standby)
+        self.assertEqual(callers, [])
+        stored[0] = number  # The holder processes its batch, but exits before removing it.
+        holder.close()
+        sender = threading.Thread(target=self.send, args=([b"second"],))
+        sender.start()
+        standby.timeout = 30
+        self.assertEqual(list(next(standby)), [b"second"])
+        sender.join()
+        self.assertEqual(callers, [threading.current_thread()])
+
+    def test_standby_with_a_stale_number_fails(self):
+        holder, number = self.commit_one_batch()
+        standby = self.open("a", (0, 1), after=0)
+        self.wait_for_standby()
+        holder.close()
+        with self.assertRaisesRegex(weft.StreamError, f"after=0 may be out of date.* {number};"):
+            next(standby)
+
+    def test_failed_after_function_is_called_again(self):
+        batches, number = self.commit_one_batch()
+        batches.close()
+        batches = self.open("a", (0, 1), after=iter([None, -1, 0]).__next__)
+        self.assertRaisesRegex(TypeError, r"the result of after\(\) is None", next, batches)
+        self.assertRaises(ValueError, next, batches)
+        self.assertEqual(next(batches).number, number)
+
+    def test_c_program_takes_over_the_directory_and_hands_it_back(self):
+        holder, _ = self.commit_one_batch()
+        program = subprocess.Popen([CLIENT, "partition", self.nodes[0].socket, self.stage,
+                                    self.directory("a"), "0", "1"], stdout=subprocess.PIPE)
+        self.addCleanup(program.kill)
+        holder.close()
+        wait_until("the C program has begun its job",
+                   lambda: any(name.endswith(".since") for name in os.listdir(self.directory("a"))))
+        self.send([b"second"])
+        output = program.communicate(timeout=30)[0]
+        self.assertEqual((program.returncode, [line.split()[0] for line in output.splitlines()]),
+                         (0, [b"first", b"second"]))
+        batches = self.open("a", (0, 1), at=1)
+        self.send([b"third"])
+        self.assertEqual(list(next(batches)), [b"third"])
+
+    def test_asyncio(self):
+        async def after():
+            return 0
+
+        async def read(node, i):
+            async with node.batches(self.stage, self.directory(i), after, timeout=30,
+                                    partition=(i, 2)) as batches:
+                return [record async for batch in batches for record in batch]
+
+        async def main():
+            node = await weft.aio.connect(self.nodes[0].socket)
+            found = await asyncio.gather(read(node, 0), read(node, 1), asyncio.to_thread(self.send))
+            self.assertEqual(found[:2], [keys_of(0, 2), keys_of(1, 2)])
+            owner = await node.owner(self.stage, found[1][0].decode())
+            self.assertEqual((owner["partition"], owner["partitions"]), (1, 2))
+
+        asyncio.run(main())
+
+
+@unittest.skipUnless(has_commit(THIRD), "needs the repository's history")
+class EarlierRelease(ClusterTest):
+    def test_worker_asks_for_an_upgrade(self):
+        node = self.cluster.node(1, weft=released_weft(THIRD),
+                                 **{"node.data_dir": self.path("data")})
+        batches = weft.connect(node.start().socket).batches("s", self.path("b"), 0, timeout=8,
+                                                            partition=(0, 1))
+        with batches, self.assertRaisesRegex(weft.StreamError, "does not support partitions"):
+            next(batches)
+        self.assertEqual(os.listdir(self.path("b")), [])
+
+
+if __name__ == "__main__":
+    unittest.main()
