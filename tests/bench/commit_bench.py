@@ -6,8 +6,9 @@ real nodes on loopback, `weft recv --commit-to`.
 
 The same lines go from one node to a sink on another: into committed files, the same behind
 `weft pipe` with `cat`, and through a plain `recv` into one file, which is synced at the
-end. Two and four sinks share the keys of a node, in turns with one. Single lines are timed until they
-are in a file. Then three sinks take lines at a steady rate, and one of them gets kill -9, or its
+end. Two and four sinks share the keys of a node, in turns with one, and two fixed partitions
+take turns with two such sinks. Single lines are timed until they are in a file.
+Then three sinks take lines at a steady rate, and one of them gets kill -9, or its
 node does: the time counts until all lines that were sent by then are in files. At last the leader
 of three nodes gets kill -9, until the next checkpoint commits.
 """
@@ -110,39 +111,60 @@ def bench_cost(cluster, rounds):
 # --- several sinks of one node ---
 
 
+def time_sinks(nodes, path, stage, count, is_partitioned=False):
+    """Returns the seconds in which `count` sinks of the second node commit the file."""
+    from support import cluster as e2e
+
+    directories = [os.path.join(os.path.dirname(path), f"{stage}-{n}") for n in range(count)]
+    recvs = [nodes[1].spawn("recv", stage, "--commit-to", directory,
+                            *(["--partition", f"{n}/{count}"] if is_partitioned else []))
+             for n, directory in enumerate(directories)]
+    e2e.wait_until("the sinks are attached", lambda: any(
+        (s["name"], s["sinks"]) == (stage, count) for s in nodes[1].info()["stages"]), every=0.01)
+    if is_partitioned:  # Claiming a partition is part of starting a program, which is not measured.
+        e2e.wait_until("the partitions are held", lambda: all(
+            nodes[0].call("owner", stage=stage, hash=str(n))[1].get("node")
+            for n in range(count)), every=0.01)
+    begin = time.monotonic()
+    with open(path, "rb") as f:
+        sent = nodes[0].run("send", stage, "-o", "json", stdin=f, timeout=120)
+    assert [recv.wait() for recv in recvs] == [0] * count
+    took = time.monotonic() - begin
+    assert json.loads(sent.stdout)["confirmed"] == LINES, sent
+    sizes = [size_of(d) for d in directories]
+    assert sum(sizes) == LINES * LINE_BYTES and min(sizes) > 0
+    for directory in directories:
+        shutil.rmtree(directory)
+    return took
+
+
 def bench_shared(cluster, rounds):
     """Sinks that share the keys of a node, in turns with a single one."""
     nodes = start(cluster, 2)
     path = text_file(cluster.dir)
-
-    def through(count, turn):
-        stage = f"shared{count}-{turn}"
-        directories = [os.path.join(cluster.dir, f"{stage}-{n}") for n in range(count)]
-        recvs = [nodes[1].spawn("recv", stage, "--commit-to", d) for d in directories]
-        while {"name": stage, "sinks": count} not in [
-                {"name": s["name"], "sinks": s["sinks"]} for s in nodes[1].info()["stages"]]:
-            time.sleep(0.01)
-        begin = time.monotonic()
-        with open(path, "rb") as f:
-            sent = nodes[0].run("send", stage, "-o", "json", stdin=f, timeout=120)
-        assert [recv.wait() for recv in recvs] == [0] * count
-        took = time.monotonic() - begin
-        assert json.loads(sent.stdout)["confirmed"] == LINES, sent
-        sizes = [size_of(d) for d in directories]
-        assert sum(sizes) == LINES * LINE_BYTES and min(sizes) > 0
-        for directory in directories:
-            shutil.rmtree(directory)
-        return took
-
     found = {1: [], 2: [], 4: []}
     for turn in range(rounds + 1):  # the first one warms up
         for count in sorted(found, reverse=turn % 2):
-            found[count].append(through(count, turn))
+            found[count].append(time_sinks(nodes, path, f"shared{count}-{turn}", count))
     one, *others = ([LINES / 1e6 / s for s in took[1:]] for took in found.values())
     for count, rates in zip((2, 4), others):
         rows.tell(f"lines of 100 B into files of {count} sinks of a node", statistics.median(rates),
                   "M/s", "one sink", statistics.median(one),
                   statistics.median(r / o for r, o in zip(rates, one)))
+
+
+def bench_partitions(cluster, rounds):
+    """Two fixed partitions on one node, in turns with two sinks that have none."""
+    nodes = start(cluster, VOTERS)
+    path = text_file(cluster.dir)
+    found = {"fixed": [], "moving": []}
+    for turn in range(rounds + 1):  # the first one warms up
+        for kind in sorted(found, reverse=turn % 2):
+            found[kind].append(time_sinks(nodes, path, f"{kind}{turn}", 2, kind == "fixed"))
+    fixed, moving = ([LINES / 1e6 / s for s in took[1:]] for took in found.values())
+    rows.tell("lines of 100 B into files of 2 fixed partitions", statistics.median(fixed), "M/s",
+              "no partitions", statistics.median(moving),
+              statistics.median(f / m for f, m in zip(fixed, moving)))
 
 
 # --- a record that comes alone ---
@@ -253,6 +275,7 @@ def main():
     arguments = rows.begin(__doc__.splitlines()[0])
     rows.run((lambda c: bench_cost(c, arguments.rounds),
               lambda c: bench_shared(c, arguments.rounds),
+              lambda c: bench_partitions(c, arguments.rounds),
               lambda c: bench_alone(c, arguments.rounds),
               lambda c: bench_failures(c, arguments.rounds, "sink"),
               lambda c: bench_failures(c, arguments.rounds, "node"),

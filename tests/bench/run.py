@@ -146,6 +146,7 @@ TARGETS = {
     "checkpoint, 3 idle nodes, p99": (AT_MOST, 5000, 1000),
     "lines of 3 nodes, a checkpoint each second": (AT_LEAST, 0.98, 0.995),
     "lines of 100 B into committed files": (AT_LEAST, 0.9, 0.95),
+    "lines of 100 B into files of 2 fixed partitions": (AT_LEAST, 0.95, 1.0),
     "lines of 100 B through weft pipe": (AT_LEAST, 0.33, 0.5),
     "static: lines between two nodes": (AT_MOST, 1.15, 1.0),
     "static: lines, encrypted": (AT_MOST, 1.15, 1.0),
