@@ -64,6 +64,11 @@ class Pages(unittest.TestCase):
                       (ROOT / "clients/python/README.md").read_text(encoding="utf-8"))
         self.assertIn(code, (ROOT / "docs/recipes.md").read_text(encoding="utf-8"))
 
+    def test_the_recipe_shows_the_sessions_example_that_is_tested(self) -> None:
+        example = (ROOT / "docs/examples/sessions.py").read_text(encoding="utf-8")
+        self.assertIn(example.partition("\n\n")[2],
+                      (ROOT / "docs/recipes.md").read_text(encoding="utf-8"))
+
     def test_the_architecture_page_names_what_exists(self) -> None:
         page = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
         self.assertEqual(wrong_names(page, declared_names(ROOT), ROOT), [])
