@@ -348,6 +348,10 @@ static int on_granted(struct batch_sink *s, uint64_t epoch)
         return ERR_DENIED;
     }
     update_ready(s);
+    (void)pthread_mutex_lock(&s->mutex);
+    s->progress.has_held_partition = true;
+    (void)pthread_mutex_unlock(&s->mutex);
+    notify_eventfd(s->progress_fd);
     return 0;
 }
 
@@ -662,6 +666,9 @@ static int attach_batch_sink(struct batch_sink *s)
     s->records = 0;
     s->bytes = 0;
     (void)clear_header(s);
+    if (s->dir.partition.count != 0) {
+        set_reason(s, "waiting for the cluster to grant the partition");
+    }
     s->node_fd = client_release(&client);
     s->sink = open_sink(s);
     weft_sink_set_timeout(s->sink, 0);

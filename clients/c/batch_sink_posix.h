@@ -42,6 +42,7 @@ struct batch_progress {
     enum batch_sink_state state;
     /* The program may read the files up to this epoch. It starts at `after`. */
     uint64_t ready;
+    bool has_held_partition; /* The directory has passed the partition check. */
     uint64_t lost; /* The number of lost sources. */
     struct error loss; /* The message for the first lost source. */
     struct error reason; /* Why the thread has failed, or what the sink is waiting for. */

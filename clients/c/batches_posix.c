@@ -187,6 +187,19 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     return progress->lost > 0 ? WEFT_ERROR : WEFT_END;
 }
 
+int batches_check_partition(struct weft_batches *b)
+{
+    struct batch_progress progress;
+
+    if (check_usable(b) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    batch_sink_read_progress(b->sink, &progress);
+    return progress.has_held_partition || progress.state == BATCH_SINK_ENDED
+                   ? WEFT_OK
+                   : report_no_batch(b, &progress);
+}
+
 /* Opens the next file up to epoch `ready`, if there is one. */
 static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
 {

@@ -7,7 +7,7 @@
 #include "clients/protocol/client_posix.h"
 
 enum {
-    PAUSE_MS = 50,
+    PAUSE_MS = 20,
 };
 
 struct commit_partition standby_partition(const struct cli *cli)
@@ -31,7 +31,7 @@ bool standby_pause(struct standby *s)
 
     if (now_ms >= s->deadline_ms) {
         standby_end(s);
-        (void)cmd_fail(CLI_EXIT_TIMED_OUT, "timed out %s", s->reason.text);
+        (void)cmd_fail(CLI_EXIT_TIMED_OUT, "timed out: %s", s->reason.text);
         return false;
     }
     progress_wait(&s->progress, now_ms, bytes_text(s->reason.text));

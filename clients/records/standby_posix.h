@@ -1,5 +1,5 @@
 /* The standby of a partition: a `weft recv` or `weft pipe` that waits for the lock on a directory
- * which another worker is using. */
+ * which another worker is using, or for the cluster to grant the partition. */
 #pragma once
 
 #include "clients/c/files/commit_files.h"
@@ -8,7 +8,7 @@
 
 struct standby {
     struct progress progress;
-    struct error reason;
+    struct error reason; /* At first this is the wait for the lock. The caller may replace it. */
     uint64_t deadline_ms;
 };
 

@@ -268,6 +268,34 @@ class Standbys(PartitionTest):
 
 
 class Refusals(PartitionTest):
+    def test_an_outdated_pipe_passes_nothing_on(self):
+        a, = self.start_nodes(1)
+
+        def pipe(directory, program):
+            return self.start(a, "pipe", "s", "t", "--dir", self.path(directory), "--follow",
+                              "--partition", "0/1", program)
+        self.start(a, "recv", "t", "--commit-to", self.path("out"), "--follow")
+        stuck = pipe("pipe", "false")
+        self.send(a)
+        wait_until("a batch waits", lambda: glob.glob(self.path("pipe/in/*")))
+        self.kill(stuck)
+        shutil.copytree(self.path("pipe"), self.path("backup"))
+        working = pipe("pipe", "cat")
+        self.send(a)
+        wait_until("the output is committed", lambda: len(self.records("out")) >= len(self.sent))
+        self.kill(working)
+
+        outdated = pipe("backup", "cat")
+        self.assertEqual(outdated.wait(30), 1)
+        self.assertIn("weft forget partition s 0", outdated.said())
+        self.send(a, "t")
+        wait_until("later records are committed", lambda: self.sent[-1] in self.records("out"))
+        self.assertCountEqual(self.records("out"), self.sent)
+
+    def test_a_node_without_a_disk_cannot_forget_partitions(self):
+        node = self.cluster.node(1).start()
+        self.assertIn("run the command on another node", self.refused(node, "forget", "stage", "s"))
+
     def test_a_lost_directory_is_refused_until_it_is_forgotten(self):
         a, b = self.start_nodes(2)
         self.worker(a, "0/2")

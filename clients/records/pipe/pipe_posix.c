@@ -228,7 +228,7 @@ static struct runner runner_of(struct pipe *p)
             .status = {.fd = -1}};
 }
 
-static int start_thread(struct pipe *p)
+static void open_batches(struct pipe *p)
 {
     const struct cli_value *flag = p->cli->flag;
     uint32_t sources = flag[CLI_FOLLOW].given    ? 0
@@ -244,6 +244,39 @@ static int start_thread(struct pipe *p)
     batches_keep_run(p->batches);
     weft_batches_set_timeout(p->batches, 0);
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
+}
+
+/* An outdated copy of the directory contains input and output that have already been passed on. The
+ * pipe therefore neither runs its program nor sends anything until the directory is accepted. */
+static int await_partition(struct pipe *p, uint64_t deadline_ms)
+{
+    struct standby standby;
+    struct client client;
+    int code = cmd_connect(p->cli, deadline_ms, &client);
+    int rc;
+
+    if (code != CLI_EXIT_DONE) {
+        return code; /* The batches would wait for a missing node without a limit. */
+    }
+    client_close(&client);
+    open_batches(p);
+    standby_init(&standby, p->cli, p->path, deadline_ms);
+    while ((rc = batches_check_partition(p->batches)) == WEFT_AGAIN) {
+        (void)error_set(&standby.reason, 0, "%s", weft_batches_error(p->batches));
+        if (!standby_pause(&standby)) {
+            return CLI_EXIT_TIMED_OUT;
+        }
+    }
+    standby_end(&standby);
+    return rc == WEFT_OK ? CLI_EXIT_DONE
+                         : cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+}
+
+static int start_thread(struct pipe *p)
+{
+    if (p->batches == NULL) {
+        open_batches(p);
+    }
     p->stop_fd = eventfd(0, EFD_CLOEXEC);
     p->runner = runner_of(p);
     return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run_batches, p) == 0
@@ -282,7 +315,12 @@ static int send_output(struct pipe *p)
     options.files.rows.is_unchecked = true;
     options.files.spool = &p->spool;
     options.files.name = p->spool.source;
-    code = cmd_connect(p->cli, options.deadline_ms, &client);
+    code = p->cli->flag[CLI_PARTITION].given && !p->has_ended
+                   ? await_partition(p, options.deadline_ms)
+                   : CLI_EXIT_DONE;
+    if (code == CLI_EXIT_DONE) {
+        code = cmd_connect(p->cli, options.deadline_ms, &client);
+    }
     if (code == CLI_EXIT_DONE) {
         options.stop_fd = cmd_catch_signals();
         options.socket = p->socket;
@@ -304,7 +342,7 @@ static int send_output(struct pipe *p)
 }
 
 /* Rejects the directory of another partition. The batches would do so too, but only after the pipe
- * had begun to send the output that is waiting there. */
+ * had waited for the lock. */
 static int check_partition(const struct pipe *p)
 {
     struct sink_dir dir;
