@@ -281,6 +281,7 @@ bool commit_partitions_add_to_value(struct commit *c)
 void commit_partitions_install(struct commit *c)
 {
     c->claims.tables_in_transit++;
+    c->diagnosis.update_ms = 0; /* A partition that was missing may be held now. */
     commit_message_emit_action(c, (struct commit_action){.type = COMMIT_INSTALL_PARTITIONS,
                                           .partitions = c->partitions.entries});
 }
