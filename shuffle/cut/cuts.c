@@ -141,8 +141,9 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
 static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
     source->cut.records = shuffle_route_cut(source);
-    source->cut.is_final =
-            shuffle_source_has_read_all(source) && source->cut.records == source->input.records;
+    source->cut.is_final = shuffle_source_has_read_all(source) &&
+                           source->cut.records == source->input.records &&
+                           !shuffle_source_awaits_partitions(source);
     for (size_t i = 0; i < source->streams_count; i++) {
         if (needs_mark(source->streams[i])) {
             mark_stream(st, source->streams[i]);

@@ -57,6 +57,9 @@ static enum need find_source_need(
          * epoch. Nodes learn what they have missed when the next epoch begins. */
         return source->opening.retry_ms == 0 ? NONE : SOON;
     }
+    if (shuffle_source_awaits_partitions(source)) {
+        return SOON; /* The holder's node may have missed the placement. */
+    }
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 

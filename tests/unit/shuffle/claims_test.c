@@ -772,6 +772,24 @@ FIXTURE_TEST(a_worker_that_returns_after_its_peers_have_finished_finishes_too)
     finish(f, 2);
 }
 
+FIXTURE_TEST(a_source_does_not_end_before_it_has_reached_a_new_holder)
+{
+    struct fixture *f = *state;
+
+    start_stage(f);
+    put(f, SOURCE, SHUFFLE_TAG_MARK, &(struct shuffle_wire_mark){.flags = SHUFFLE_FLAG_DRAIN});
+    leave(f, 1);
+    f->st.options.streams_max = 0; /* The new sink refuses the stream for now. */
+    start_workers(f);
+    (void)run_epoch(f, SHUFFLE_OUTCOME_COMMITTED);
+    f->st.options.streams_max = 1;
+    f->now_ms += 200;
+    shuffle_streams_tick(&f->st, f->now_ms);
+    settle(f);
+    (void)run_epoch(f, SHUFFLE_OUTCOME_COMMITTED);
+    finish(f, 1);
+}
+
 FIXTURE_TEST(the_run_of_a_waiting_worker_does_not_end_that_of_the_holder)
 {
     struct fixture *f = *state;
