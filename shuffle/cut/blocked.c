@@ -125,9 +125,12 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
 
 /* ---- reports ---- */
 
-void shuffle_blocked_rebuild(struct shuffle_streams *st)
+bool shuffle_blocked_rebuild(struct shuffle_streams *st)
 {
-    shuffle_waits_clear(&st->commit->blocked);
+    struct shuffle_waits before = st->commit->blocked;
+    bool has_changed;
+
+    st->commit->blocked = (struct shuffle_waits){.items = NULL};
     st->commit->checked_ms = st->now_ms;
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if (s->mode->is_exactly_once && shuffle_source_is_established(s)) {
@@ -138,6 +141,9 @@ void shuffle_blocked_rebuild(struct shuffle_streams *st)
             sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         check_sink(st, sink);
     }
+    has_changed = !shuffle_waits_equal(&before, &st->commit->blocked);
+    shuffle_waits_clear(&before);
+    return has_changed;
 }
 
 bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st)
@@ -152,7 +158,7 @@ bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st)
     return false;
 }
 
-static void report_blocked(struct shuffle_streams *st)
+void shuffle_blocked_report(struct shuffle_streams *st)
 {
     st->commit->reported_ms = st->now_ms;
     shuffle_actions_push(&st->actions,
@@ -165,21 +171,14 @@ static void report_blocked(struct shuffle_streams *st)
 void shuffle_blocked_report_if_due(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = st->commit;
-    struct shuffle_waits before;
 
     if (commit->blocked.count == 0 && !commit->has_slow_sink &&
             !shuffle_cut_is_running(&commit->cut)) {
         return;
     }
-    if (st->now_ms >= commit->checked_ms + CHECK_MS) {
-        before = commit->blocked;
-        commit->blocked = (struct shuffle_waits){.items = NULL};
-        shuffle_blocked_rebuild(st);
-        if (!shuffle_waits_equal(&before, &commit->blocked) ||
-                st->now_ms >= commit->reported_ms + REPORT_MS) {
-            report_blocked(st);
-        }
-        shuffle_waits_clear(&before);
+    if (st->now_ms >= commit->checked_ms + CHECK_MS &&
+            (shuffle_blocked_rebuild(st) || st->now_ms >= commit->reported_ms + REPORT_MS)) {
+        shuffle_blocked_report(st);
     }
     shuffle_streams_arm(st, commit->checked_ms + CHECK_MS);
 }

@@ -18,8 +18,11 @@
 void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,
         enum shuffle_wait_code code, uint64_t node);
 
-/* Rebuilds the list of blocked stages. */
-void shuffle_blocked_rebuild(struct shuffle_streams *st);
+/* Rebuilds the list of blocked stages, and returns whether it has changed. */
+bool shuffle_blocked_rebuild(struct shuffle_streams *st);
+
+/* Asks the node to report the list to the leader. */
+void shuffle_blocked_report(struct shuffle_streams *st);
 
 /* Adds the stages of sinks that have not written their part of the running cut in time. */
 void shuffle_blocked_add_late(struct shuffle_streams *st);

@@ -197,6 +197,8 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
 void shuffle_streams_begin_commit_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order)
 {
+    bool has_changed;
+
     assert(order->cut_id != 0);
     assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
     shuffle_streams_enter(st, now_ms);
@@ -206,10 +208,14 @@ void shuffle_streams_begin_commit_cut(
     }
     copy_order(st, order);
     skip_unplaced_stages(st);
-    shuffle_blocked_rebuild(st);
+    has_changed = shuffle_blocked_rebuild(st);
     if (shuffle_blocked_has_stage_in_cut(st)) {
         fail_cut(st);
         return;
+    }
+    if (has_changed) {
+        /* Otherwise the leader would skip a stage that is ready until the last report expires. */
+        shuffle_blocked_report(st);
     }
     shuffle_cut_mark_sources(st, &st->commit->cut);
     add_source_marks(st);
