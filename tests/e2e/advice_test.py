@@ -67,6 +67,10 @@ ELSEWHERE = (
     "use --partition I/%u, or stop its workers",  # partitions_test.py
     "runs without --partition; stop that sink first",  # partitions_test.py
     "partitions; use another node",  # claims_test.c
+    "remove those of a stage that is no longer used",  # partitions_test.py
+    "stop it before you start workers with partitions",  # partitions_test.py
+    "does not know the partitions; run the command on another node",  # partitions_test.py
+    "of stage %s; stop it first",  # partitions_test.py
     "bind to %s:%u",  # SETTINGS
     "choose another directory with --dir",  # dev_test.py
     "use that cluster, or stop it first",  # dev_test.py

@@ -94,6 +94,11 @@ class PartitionTest(ClusterTest):
     def records(self, directory):
         return [line for lines in self.files(directory) for line in lines]
 
+    def wait_for_records(self, *directories):
+        wait_until("all records are in files",
+                   lambda: sum(len(self.records(d)) for d in directories) >= len(self.sent),
+                   quiet=True)
+
     def owner(self, node, key, stage="s"):
         code, answer = node.call("owner", stage=stage, key=key)
         return answer if code == 0 else {}
@@ -110,8 +115,7 @@ class PartitionTest(ClusterTest):
     def check_partitions(self, node, *directories, stage="s"):
         """Each directory has the records of its partition: all of them, once, and in order."""
         partition = {key: self.owner(node, key, stage)["partition"] for key in KEYS}
-        wait_until("all records are in files", quiet=True,
-                   condition=lambda: sum(len(self.records(d)) for d in directories) >= len(self.sent))
+        self.wait_for_records(*directories)
         for index, directory in enumerate(directories):
             expected = [line for line in self.sent if partition[line.split("\t")[0]] == index]
             self.assertTrue(expected)
@@ -221,8 +225,8 @@ class Standbys(PartitionTest):
         self.send(a)
         standby = self.worker(b, "0/1")
         self.send(a)
-        wait_until("the standby says why it waits",
-                   lambda: f"waiting for the worker that is using {self.path('p0')}" in standby.said())
+        reason = f"waiting for the worker that is using {self.path('p0')}"
+        wait_until("the standby says why it waits", lambda: reason in standby.said())
         self.assertEqual(self.holders(a), {0: 1})
         self.kill(first)
         self.send(a)
@@ -246,8 +250,8 @@ class Standbys(PartitionTest):
         a, b = self.start_nodes(2)
 
         def pipe(node, index):
-            return self.start(node, "pipe", "s", "t", "--dir", self.path(f"pipe{index}"), "--follow",
-                              "--partition", f"{index}/2", "--", "sed", f"s/$/\t{index}/")
+            return self.start(node, "pipe", "s", "t", "--dir", self.path(f"pipe{index}"),
+                              "--follow", "--partition", f"{index}/2", "--", "sed", f"s/$/\t{index}/")
         self.start(a, "recv", "t", "--commit-to", self.path("out"), "--follow")
         first = pipe(a, 0)
         pipe(b, 1)
@@ -292,6 +296,18 @@ class Refusals(PartitionTest):
         wait_until("later records are committed", lambda: self.sent[-1] in self.records("out"))
         self.assertCountEqual(self.records("out"), self.sent)
 
+    def test_a_full_table_has_room_again_after_forget_stage(self):
+        a, = self.start_nodes(1)
+        for stage in ("a", "b", "c", "d"):
+            worker = self.worker(a, "255/256", stage, stage)
+            wait_until("the stage is known", lambda stage=stage: self.owner(a, "x", stage))
+            self.kill(worker)
+        self.assertIn("weft forget stage STAGE", self.refused_worker(a, "0/1", "p0"))
+        wait_until("a stage is forgotten", lambda: a.run("forget", "stage", "a").returncode == 0)
+        self.worker(a, "0/1")
+        self.send(a)
+        self.check_partitions(a, "p0")
+
     def test_a_node_without_a_disk_cannot_forget_partitions(self):
         node = self.cluster.node(1).start()
         self.assertIn("run the command on another node", self.refused(node, "forget", "stage", "s"))
@@ -305,7 +321,8 @@ class Refusals(PartitionTest):
         shutil.copytree(self.path("p1"), self.path("backup"))
         self.send(a)
         self.check_partitions(a, "p0", "p1")
-        self.assertIn("node 2", self.refused(a, "forget", "partition", "s", "1"))
+        self.assertIn("a worker on node 2 holds partition 1/2 of stage s; stop it first",
+                      self.refused(a, "forget", "partition", "s", "1"))
         self.kill(worker)
 
         source = self.begin_send(a)
@@ -322,14 +339,14 @@ class Refusals(PartitionTest):
                          {"stage": "s", "partition": 1, "partitions": 2})
         self.worker(b, "1/2", "empty")
         self.succeeds(source)
-        wait_until("the new directory has records", lambda: self.records("empty"))
-        wait_until("no record is missing",
-                   lambda: sum(len(self.records(d)) for d in ("p0", "p1", "empty")) >= len(self.sent))
+        self.wait_for_records("p0", "p1", "empty")
         self.assertCountEqual(self.records("p0") + self.records("p1") + self.records("empty"),
                               self.sent)
         self.refused(a, "forget", "partition", "s", "2")
         self.refused(a, "forget", "partition", "unknown", "0")
 
+
+class Changes(PartitionTest):
     def test_the_number_of_partitions_changes_only_after_forget_stage(self):
         a, b = self.start_nodes(2)
         workers = [self.worker(a, "0/2"), self.worker(b, "1/2")]
@@ -374,9 +391,12 @@ class Refusals(PartitionTest):
         nobody = self.cluster.node(1)
         for partition in ("3/3", "1", "0/0", "0/257"):
             self.assertIn("must be I/N", self.refused(
-                nobody, "recv", "s", "--commit-to", self.path("d"), "--partition", partition, code=2))
-        self.assertIn("add --commit-to", self.refused(nobody, "recv", "s", "--partition", "0/1", code=2))
-        self.assertIn("such as 2 for", self.refused(nobody, "forget", "partition", "s", "2/3", code=2))
+                nobody, "recv", "s", "--commit-to", self.path("d"), "--partition", partition,
+                code=2))
+        self.assertIn("add --commit-to",
+                      self.refused(nobody, "recv", "s", "--partition", "0/1", code=2))
+        self.assertIn("such as 2 for",
+                      self.refused(nobody, "forget", "partition", "s", "2/3", code=2))
         self.assertFalse(os.path.exists(self.path("d")))
 
 
@@ -451,7 +471,8 @@ class Owners(PartitionTest):
             expected = owners(c)
             self.assertEqual(owners(a), expected)
             self.assertIsNone(self.owner(c, "x", stage)["partitions"])
-            self.assertRegex(c.run("owner", stage, "x").stdout.decode(), r"^held by node \d \(n\d\)\n$")
+            self.assertRegex(c.run("owner", stage, "x").stdout.decode(),
+                             r"^held by node \d \(n\d\)\n$")
             self.send(c, stage)
             for node, sink in sinks.items():
                 self.succeeds(sink)
@@ -468,7 +489,8 @@ class EarlierRelease(PartitionTest):
         old = self.start_node(2, weft=released_weft(THIRD))
         agree([a, old], [1, 2])
         result = subprocess.run(
-            [WEFT, "-S", old.socket, "recv", "s", "--commit-to", self.path("p1"), "--partition", "1/2"],
+            [WEFT, "-S", old.socket, "recv", "s", "--commit-to", self.path("p1"),
+             "--partition", "1/2"],
             capture_output=True, text=True, timeout=30, check=False)
         self.assertEqual(result.returncode, 1)
         self.assertIn("node 2 does not support partitions; upgrade it", result.stderr)
