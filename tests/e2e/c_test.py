@@ -197,7 +197,8 @@ class Header(unittest.TestCase):
     def test_library_exports_what_the_header_describes(self):
         with open(HEADER, encoding="utf-8") as f:
             text = re.sub(r"/\*.*?\*/", "", f.read(), flags=re.DOTALL)
-        described = set(re.findall(r"\b(weft_\w+)\(", text)) - {"weft_event_function", "weft_after_function"}
+        function_types = {"weft_event_function", "weft_after_function"}
+        described = set(re.findall(r"\b(weft_\w+)\(", text)) - function_types
         listed = subprocess.run(["nm", "--dynamic", "--defined-only", "--format=posix",
                                  os.path.join(LIBRARY, "libweft.so")],
                                 check=True, capture_output=True, text=True).stdout
