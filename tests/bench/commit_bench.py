@@ -112,19 +112,17 @@ def bench_cost(cluster, rounds):
 
 
 def time_sinks(nodes, path, stage, count, is_partitioned=False):
-    """Returns the seconds in which `count` sinks of the second node commit the file."""
+    """Returns the seconds in which `count` sinks of the second node commit the file. A first source
+    sends one line, so that neither claims nor the first placement are measured."""
     from support import cluster as e2e
 
     directories = [os.path.join(os.path.dirname(path), f"{stage}-{n}") for n in range(count)]
-    recvs = [nodes[1].spawn("recv", stage, "--commit-to", directory,
+    recvs = [nodes[1].spawn("recv", stage, "--commit-to", directory, "--sources", "2",
                             *(["--partition", f"{n}/{count}"] if is_partitioned else []))
              for n, directory in enumerate(directories)]
     e2e.wait_until("the sinks are attached", lambda: any(
         (s["name"], s["sinks"]) == (stage, count) for s in nodes[1].info()["stages"]), every=0.01)
-    if is_partitioned:  # Claiming a partition is part of starting a program, which is not measured.
-        e2e.wait_until("the partitions are held", lambda: all(
-            nodes[0].call("owner", stage=stage, hash=str(n))[1].get("node")
-            for n in range(count)), every=0.01)
+    assert nodes[0].run("send", stage, input=b"0" * (LINE_BYTES - 1) + b"\n").returncode == 0
     begin = time.monotonic()
     with open(path, "rb") as f:
         sent = nodes[0].run("send", stage, "-o", "json", stdin=f, timeout=120)
@@ -132,7 +130,7 @@ def time_sinks(nodes, path, stage, count, is_partitioned=False):
     took = time.monotonic() - begin
     assert json.loads(sent.stdout)["confirmed"] == LINES, sent
     sizes = [size_of(d) for d in directories]
-    assert sum(sizes) == LINES * LINE_BYTES and min(sizes) > 0
+    assert sum(sizes) == (LINES + 1) * LINE_BYTES and min(sizes) > 0
     for directory in directories:
         shutil.rmtree(directory)
     return took
