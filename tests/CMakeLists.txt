@@ -65,8 +65,9 @@ target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/docs/settings_text.c)
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
 weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_clients)
-set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/commits.c
-    sim/commits/directory.c sim/commits/operator.c sim/commits/progress.c sim/commits/recv.c)
+set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/check_partitions.c
+    sim/commits/commits.c sim/commits/directory.c sim/commits/operator.c sim/commits/partitions.c
+    sim/commits/progress.c sim/commits/recv.c)
 target_sources(sim_tests PRIVATE ${commits})
 
 # The stories once more, with encrypted traffic.

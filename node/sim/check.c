@@ -32,7 +32,7 @@
  * datagrams. check_checkpoints.c checks 5 to 7 and 9, check_gossip.c checks 10 and 11, and
  * check_owners.c checks 15. Scenarios have no exactly-once stages, so 13 is checked in
  * tests/sim/commits/check.c, and agreement.h in the same folder lists the invariants of the
- * voters.
+ * voters, and check_partitions.c those of fixed partitions.
  *
  * Above WORLD_SMALL_NODES nodes, invariant 1 is checked once per gossip interval and node. Checks
  * 10 and 11 use tables of fixed size: an evicted entry can hide a violation, but never causes a

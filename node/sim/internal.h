@@ -222,8 +222,9 @@ struct world_handlers {
     void (*mark)(struct world *w, struct world_program *c, const struct shuffle_wire_mark *mark);
     void (*outcome)(
             struct world *w, struct world_program *c, const struct shuffle_wire_outcome *outcome);
-    /* Called with a worker's number on its node. */
-    void (*number)(struct world *w, struct world_program *c, uint32_t number);
+    /* Called when the node has given a worker its number, or has granted its partition. */
+    void (*worker)(
+            struct world *w, struct world_program *c, const struct shuffle_wire_worker *worker);
     void (*ended)(struct world *w, struct world_program *c);
 };
 
@@ -234,6 +235,7 @@ struct world_program {
     size_t number; /* Programs are numbered in the order of their creation. */
     char stage[WORLD_STAGE_BYTES];
     char text[WORLD_TEXT_BYTES]; /* The latest message or JSON. */
+    char state_text[WORLD_TEXT_BYTES]; /* The text of the latest STATE. */
     /* Records that a source has sent, including those committed earlier under its name. */
     uint64_t sent;
     char name[WORLD_STAGE_BYTES]; /* The source's name, or an empty string. */
@@ -258,6 +260,7 @@ struct world_program {
     bool is_cut_off; /* The node has closed the connection. */
     /* It was excluded from a checkpoint, after which an exactly-once sink attaches again. */
     bool is_excluded;
+    bool is_refused; /* The node has refused its ATTACH. */
     struct world_handlers on;
     void *owner; /* The context for the handlers. */
     bool hangs;

@@ -149,10 +149,13 @@ static void on_state(struct world *w, struct world_program *c, const union messa
 
     world_trace(w, c->node, "%s %zu: state %d, %.*s", role_name(c), c->number, state->code,
             (int)state->text.size, (const char *)state->text.data);
+    (void)snprintf(c->state_text, sizeof(c->state_text), "%.*s", (int)state->text.size,
+            (const char *)state->text.data);
     if (state->code == SHUFFLE_STATE_ATTACHED) {
         c->state = WORLD_RUNNING;
         c->next_us = w->now_us;
     } else if (state->code == SHUFFLE_STATE_REFUSED) {
+        c->is_refused = true;
         world_exit_program(w, c, WORLD_FAILED, state->text);
     }
 }
@@ -276,8 +279,8 @@ static void on_outcome(struct world *w, struct world_program *c, const union mes
 
 static void on_worker(struct world *w, struct world_program *c, const union message *m)
 {
-    if (c->on.number != NULL) {
-        c->on.number(w, c, m->worker.number);
+    if (c->on.worker != NULL) {
+        c->on.worker(w, c, &m->worker);
     }
 }
 
@@ -359,14 +362,19 @@ static bool is_busy(const struct world *w, const struct world_program *c)
     return c->role == WORLD_SINK && c->next_us > w->now_us;
 }
 
+uint64_t world_key_hash(const struct world_program *source, uint64_t record)
+{
+    uint64_t key = record % source->keys;
+
+    return hash_xxh3(bytes_of(&key, sizeof(key)));
+}
+
 static void write_record(struct writer *payload, const struct world_program *c)
 {
     const uint64_t words[2] = {c->origin, c->sent};
 
     if (c->keys > 0) {
-        uint64_t key = c->sent % c->keys;
-
-        writer_u64le(payload, hash_xxh3(bytes_of(&key, sizeof(key))));
+        writer_u64le(payload, world_key_hash(c, c->sent));
     }
     writer_u32le(payload, (uint32_t)c->record_bytes);
     writer_put(payload, bytes_of(words, sizeof(words)));
@@ -516,13 +524,17 @@ size_t world_source(struct world *w, const struct world_source_options *o)
 size_t world_sink(struct world *w, const struct world_sink_options *o)
 {
     struct world_program *c = world_add_program(w, WORLD_SINK, o->node, o->stage);
+    uint8_t role = o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK;
 
     c->pace_us = o->pace_us;
     c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
-    if (o->number != 0) {
+    if (o->partitions != 0) {
+        (void)snprintf(c->name, sizeof(c->name), "%u/%u:", o->partition, o->partitions);
+        role = SHUFFLE_ROLE_PARTITION;
+    } else if (o->number != 0) {
         (void)snprintf(c->name, sizeof(c->name), "%u", o->number);
     }
-    put_attach(w, c, o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK, o->sources);
+    put_attach(w, c, role, o->sources);
     put_grant(w, c);
     return c->number;
 }

@@ -230,6 +230,9 @@ struct world_sink_options {
     /* With `commits`, the worker's previous number, and otherwise the number of workers. 0 means
      * none. */
     uint32_t number;
+    /* With `commits`, the worker claims this partition out of `partitions`, unless that is 0. */
+    uint32_t partition;
+    uint32_t partitions;
 };
 
 /* These two functions start a program on a node that is up, and return the program's number. */
@@ -239,6 +242,9 @@ size_t world_sink(struct world *w, const struct world_sink_options *o);
 size_t world_call(struct world *w, uint64_t node, const char *json);
 
 struct world_program *world_program(const struct world *w, size_t number);
+
+/* Returns the hash of a record's key. The source must have been started with `keys`. */
+uint64_t world_key_hash(const struct world_program *source, uint64_t record);
 
 /* Ends the input of a source. */
 void world_end_source(struct world *w, size_t program);

@@ -118,8 +118,7 @@ struct place {
     size_t position; /* in the file */
 };
 
-/* The committed epoch of a file, or 0. */
-static uint64_t epoch_of(const struct world *w, const struct world_recv *r, const char *name)
+uint64_t world_file_epoch(const struct world *w, const struct world_recv *r, const char *name)
 {
     struct commit_file file;
 
@@ -154,8 +153,8 @@ static void add_places(struct world *w, const struct world_program *source,
 
     for (size_t i = 0; i < entries->count; i++) {
         const struct world_file *f = entries->items[i].file;
-        struct place place = {
-                .epoch = epoch_of(w, r, entries->items[i].name), .node = r->node, .recv = r};
+        uint64_t epoch = f->is_copy ? 0 : world_file_epoch(w, r, entries->items[i].name);
+        struct place place = {.epoch = epoch, .node = r->node, .recv = r};
 
         while (place.epoch != 0 && place.position < (on_disk ? f->synced : f->count)) {
             const struct world_record *record = &f->records[place.position];
@@ -226,7 +225,7 @@ void world_check_files(struct world *w, const char *stage)
 }
 
 /* A program that remembers the last file that it has read misses none. All files of the
- * directory are of one stage and node, so their names are in the order of the epochs. */
+ * directory are of one stage, and of one node or partition, so their names are in the order of the epochs. */
 void world_check_name(struct world *w, const struct world_recv *r, const char *name)
 {
     for (size_t i = 0; i < r->directory.now.count; i++) {
@@ -344,7 +343,9 @@ void recvs_check_end(const struct recvs *all)
     struct world *w = all->w;
 
     for (size_t i = 0; i < all->count; i++) {
-        check_settled(w, all->items[i]);
+        if (!all->items[i]->is_abandoned) {
+            check_settled(w, all->items[i]);
+        }
     }
     for (size_t i = 0; i < w->programs_count; i++) {
         struct world_program *c = w->programs[i];

@@ -105,6 +105,24 @@ void world_directory_crash(struct world *w, struct world_directory *d)
     }
 }
 
+void world_directory_copy(struct world_directory *to, const struct world_directory *from)
+{
+    assert(to->files_count == 0);
+    for (size_t i = 0; i < from->now.count; i++) {
+        const struct world_entry *entry = &from->now.items[i];
+        struct world_file *copy;
+
+        world_directory_change(to, "", entry->name);
+        copy = world_directory_find(to, entry->name);
+        for (size_t k = 0; k < entry->file->count; k++) {
+            world_file_append(copy, &entry->file->records[k]);
+        }
+        copy->synced = copy->count;
+        copy->is_copy = true;
+    }
+    world_directory_sync(to);
+}
+
 void world_file_append(struct world_file *f, const struct world_record *record)
 {
     f->records = grow(f->records, f->count, sizeof(*record));

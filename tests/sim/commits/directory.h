@@ -11,6 +11,7 @@ struct world_file {
     struct world_record *records;
     size_t count;
     size_t synced; /* of these */
+    bool is_copy; /* The file was copied from another directory, which keeps the original. */
 };
 
 struct world_entry {
@@ -49,5 +50,7 @@ struct world_file *world_directory_find(const struct world_directory *d, const c
 void world_directory_change(struct world_directory *d, const char *name, const char *to);
 void world_directory_sync(struct world_directory *d);
 void world_directory_crash(struct world *w, struct world_directory *d);
+/* Copies all files into the empty directory `to`, and syncs them there. */
+void world_directory_copy(struct world_directory *to, const struct world_directory *from);
 
 void world_file_append(struct world_file *f, const struct world_record *record);

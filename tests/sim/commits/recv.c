@@ -36,6 +36,7 @@ static void schedule_at(struct world *w, struct world_recv *r, uint64_t at_ms)
 static void end(struct world *w, struct world_recv *r, const char *why)
 {
     world_trace(w, r->node, "recv of %s ends: %s", r->stage, why);
+    (void)error_set(&r->exit_reason, 0, "%s", why);
     r->is_running = false;
     r->sink = NULL;
     r->call = NULL;
@@ -91,6 +92,7 @@ static void perform(struct world *w, struct world_recv *r, const struct commit_s
     case COMMIT_PUBLISH:
         check_free(w, r, s->to);
         world_check_name(w, r, s->to);
+        world_check_holder(w, r, &s->file);
         world_directory_change(d, s->name, s->to);
         world_check_files(w, r->stage);
         r->latest = s->file.epoch > r->latest.epoch ? s->file : r->latest;
@@ -145,6 +147,10 @@ static bool on_step(struct world *w, struct world_program *c)
 {
     struct world_recv *r = c->owner;
 
+    if (r->life.step == LIFECYCLE_CHECK_PARTITION) {
+        c->next_us = w->now_us + 10 * STEP_US; /* No frame is read until the check is over. */
+        return true;
+    }
     if (!step(w, r, &r->files)) {
         return false;
     }
@@ -157,6 +163,7 @@ static void on_record(struct world *w, struct world_program *c, const struct wor
     struct world_recv *r = c->owner;
     char name[COMMIT_NAME_BYTES];
 
+    world_check_delivery(w, r, record);
     r->has_records = true;
     commit_files_records(&r->files);
     (void)step(w, r, &r->files);
@@ -169,6 +176,9 @@ static void on_mark(struct world *w, struct world_program *c, const struct shuff
     struct world_recv *r = c->owner;
     struct error err;
 
+    if (r->partitions != 0 && !r->is_granted) {
+        world_fail(w, r->node, "sends a mark to a worker before granting its partition");
+    }
     r->mark = *mark;
     c->next_us = w->now_us + r->mark_us + (r->has_records ? r->write_us : 0);
     r->has_records = false;
@@ -191,12 +201,17 @@ static void on_outcome(
     schedule_at(w, r, r->life.settle.due_ms);
 }
 
-static void on_number(struct world *w, struct world_program *c, uint32_t number)
+static void on_worker(
+        struct world *w, struct world_program *c, const struct shuffle_wire_worker *worker)
 {
     struct world_recv *r = c->owner;
 
-    r->number = number;
-    settle_set_worker(&r->life.settle, number);
+    r->number = worker->number;
+    settle_set_worker(&r->life.settle, worker->number);
+    if (r->partitions != 0) {
+        world_check_grant(w, r, worker->epoch);
+        lifecycle_granted(&r->life, worker->epoch);
+    }
     schedule_at(w, r, r->life.settle.due_ms);
 }
 
@@ -215,13 +230,16 @@ static void attach(struct world *w, struct world_recv *r)
     r->sink = world_program(w, world_sink(w, &(struct world_sink_options){.node = r->node,
                                                      .stage = r->stage,
                                                      .commits = true,
-                                                     .number = r->number}));
+                                                     .number = r->number,
+                                                     .partition = r->partition,
+                                                     .partitions = r->partitions}));
+    r->is_granted = false;
     r->sink->owner = r;
     r->sink->on = (struct world_handlers){.step = on_step,
             .record = on_record,
             .mark = on_mark,
             .outcome = on_outcome,
-            .number = on_number,
+            .worker = on_worker,
             .ended = on_end};
 }
 
@@ -233,6 +251,19 @@ bool world_recv_is_settled(const struct world_recv *r)
         }
     }
     return r->sink != NULL;
+}
+
+bool world_recv_holds_partition(const struct world_recv *r)
+{
+    return r->is_granted && r->sink != NULL && !world_has_ended(r->sink);
+}
+
+static void kill_program(struct world *w, struct world_program *c)
+{
+    if (c != NULL) {
+        c->on.ended = NULL;
+        world_exit_program(w, c, WORLD_LEFT, bytes_text("the program died"));
+    }
 }
 
 /* --- requests --- */
@@ -357,11 +388,31 @@ static void stay_attached(struct world *w, struct world_recv *r)
     if (r->sink == NULL) {
         attach(w, r);
     }
-    if (r->files.steps_first < r->files.steps_count) {
+    if (world_has_ended(r->sink) || r->files.steps_first < r->files.steps_count) {
         schedule(w, r, STEP_US); /* The command does one thing at a time. */
     } else if (run_pass(w, r)) {
         schedule_at(w, r, r->life.settle.due_ms);
     }
+}
+
+/* A pass that was running when the grant arrived is completed first, and then repeated. */
+static bool check_partition(struct world *w, struct world_recv *r)
+{
+    struct lifecycle *l = &r->life;
+
+    if (!run_pass(w, r)) {
+        return false;
+    }
+    if (l->settle.due_ms == 0) {
+        return true;
+    }
+    lifecycle_partition_checked(l, now_ms(w), r->latest.epoch);
+    r->is_granted = l->step == LIFECYCLE_ATTACH;
+    if (!r->is_granted) {
+        kill_program(w, r->sink);
+        r->sink = NULL;
+    }
+    return true;
 }
 
 /* Returns true if the next step can follow in the same turn. */
@@ -388,6 +439,8 @@ static bool perform_step(struct world *w, struct world_recv *r)
     case LIFECYCLE_ATTACH:
         stay_attached(w, r);
         break;
+    case LIFECYCLE_CHECK_PARTITION:
+        return check_partition(w, r);
     case LIFECYCLE_WAIT:
         if (has_reached(w, r, l->wake_ms)) {
             lifecycle_woken(l);
@@ -402,9 +455,9 @@ static bool perform_step(struct world *w, struct world_recv *r)
     case LIFECYCLE_UNSETTLED:
         end(w, r, "a file is still unfinished");
         break;
-    case LIFECYCLE_CHECK_PARTITION:
     case LIFECYCLE_TIMED_OUT:
     case LIFECYCLE_FAILED:
+        world_check_refusal(w, r, l->message.text);
         end(w, r, l->message.text);
         break;
     }
@@ -420,6 +473,8 @@ static void on_sink_over(struct world *w, struct world_recv *r)
         lifecycle_detached(&r->life);
     } else if (sink->state == WORLD_DONE) {
         lifecycle_input_ended(&r->life, now_ms(w), false);
+    } else if (sink->is_refused && strstr(sink->text, "partition") != NULL) {
+        lifecycle_refused(&r->life, now_ms(w), sink->text);
     } else {
         end(w, r, sink->text);
     }
@@ -450,7 +505,7 @@ static void on_turn(struct world *w, const struct world_event *event)
         }
         return;
     }
-    if (is_over(r->sink)) {
+    if (is_over(r->sink) && r->life.step != LIFECYCLE_CHECK_PARTITION) {
         /* The command notices the end of its sink only between two passes. */
         if (r->life.settle.step != SETTLE_IDLE && !run_pass(w, r)) {
             return;
@@ -479,29 +534,54 @@ struct world_recv *world_recv_beside(
         }
     }
     if (r == NULL) {
-        r = xcalloc(1, sizeof(*r));
-        r->node = node;
+        r = world_recv_add(w, stage, 0, 0);
         r->place = place;
-        (void)snprintf(r->stage, sizeof(r->stage), "%s", stage);
-        all->items = grow(all->items, all->count, sizeof(struct world_recv *));
-        all->items[all->count++] = r;
     }
+    world_recv_start(w, r, node);
+    return r;
+}
+
+struct world_recv *world_recv_add(
+        struct world *w, const char *stage, uint32_t partition, uint32_t partitions)
+{
+    struct recvs *all = recvs_of(w);
+    struct world_recv *r = xcalloc(1, sizeof(*r));
+
+    (void)snprintf(r->stage, sizeof(r->stage), "%s", stage);
+    r->partition = partition;
+    r->partitions = partitions;
+    all->items = grow(all->items, all->count, sizeof(struct world_recv *));
+    all->items[all->count++] = r;
+    return r;
+}
+
+struct world_recv *world_recv_copy(struct world *w, const struct world_recv *original)
+{
+    struct world_recv *r =
+            world_recv_add(w, original->stage, original->partition, original->partitions);
+
+    world_directory_copy(&r->directory, &original->directory);
+    r->latest = original->latest;
+    return r;
+}
+
+void world_recv_start(struct world *w, struct world_recv *r, uint64_t node)
+{
+    struct lifecycle_options options = lifecycle_recv_options();
+
     assert(!r->is_running);
+    options.partition = (struct commit_partition){r->partition, r->partitions};
+    if (r->partitions != 0) {
+        world_trace(w, node, "recv of %s starts for partition %u/%u, with epoch %" PRIu64, r->stage,
+                r->partition, r->partitions, r->latest.epoch);
+    }
+    r->node = node;
     r->is_running = true;
     r->hangs = false;
     r->number = 0;
     r->at_us = UINT64_MAX;
-    lifecycle_init(&r->life, lifecycle_recv_options(), "DIR", bytes_text(r->stage), &r->files);
+    lifecycle_init(&r->life, options, "DIR", bytes_text(r->stage), &r->files);
     (void)perform_step(w, r);
-    return r;
-}
-
-static void kill_program(struct world *w, struct world_program *c)
-{
-    if (c != NULL) {
-        c->on.ended = NULL;
-        world_exit_program(w, c, WORLD_LEFT, bytes_text("the program died"));
-    }
 }
 
 void world_recv_kill(struct world *w, struct world_recv *r)

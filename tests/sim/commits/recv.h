@@ -18,7 +18,7 @@
  *   world_free(w);
  *   recvs_close(&all);
  *
- * The files and the decided epochs are checked all the time, by check.c and agreement.c. */
+ * The files and the decided epochs are checked all the time, by check.c, check_partitions.c and agreement.c. */
 #pragma once
 
 #include "clients/c/lifecycle/lifecycle.h"
@@ -30,7 +30,16 @@ struct world_recv {
     size_t place; /* its index among the commands of the same node and stage */
     char stage[WORLD_STAGE_BYTES];
     struct world_directory directory;
+    /* The option --partition. The command has none if `partitions` is 0. */
+    uint32_t partition;
+    uint32_t partitions;
+    /* Set by a test that will not use the directory again. It may keep unfinished files. */
+    bool is_abandoned;
+    /* Set by a test after `weft forget partition` or `weft forget stage` has given up the
+     * directory. Later holders of the partition then need not have its files. */
+    bool is_forgotten;
 
+    struct error exit_reason; /* Why the latest command has exited. */
     bool is_running;
     bool hangs;
     uint64_t write_us; /* the extra time that syncing new records takes */
@@ -43,6 +52,7 @@ struct world_recv {
     struct world_program *sink; /* NULL: not attached */
     struct commit_files files;
     uint32_t number; /* on its node; 0: none yet */
+    bool is_granted; /* This sink was granted its partition, and has passed the check. */
     struct shuffle_wire_mark mark; /* to return to the node */
 
     struct lifecycle life;
@@ -68,6 +78,10 @@ struct recvs {
     /* The latest decided epoch that was checked, by node. */
     uint64_t heads[WORLD_SMALL_NODES + 1];
     struct agreement agreement;
+    /* Set by a test once this stage has that many partitions. No other kind of worker may then
+     * receive its records, and no worker of the right kind may be refused. */
+    const char *partitioned_stage;
+    uint32_t partitions;
 };
 
 /* Sets the callbacks of the world, which must have none. */
@@ -86,14 +100,28 @@ struct world_recv *world_recv(struct world *w, uint64_t node, const char *stage)
 /* Starts one of several commands on a node, each of which has its own directory. */
 struct world_recv *world_recv_beside(
         struct world *w, uint64_t node, const char *stage, size_t place);
+/* Creates an empty directory for a worker of partition I/N, or for a worker without a partition if
+ * `partitions` is 0. No command is started yet. */
+struct world_recv *world_recv_add(
+        struct world *w, const char *stage, uint32_t partition, uint32_t partitions);
+/* Copies a directory as it is at this moment, like a snapshot of its disk. */
+struct world_recv *world_recv_copy(struct world *w, const struct world_recv *original);
+/* Starts the command in this directory on a node that is up, and moves the directory there if
+ * necessary. The previous command in the directory must have exited. */
+void world_recv_start(struct world *w, struct world_recv *r, uint64_t node);
 void world_recv_kill(struct world *w, struct world_recv *r);
 void world_recv_hang(struct world *w, struct world_recv *r, bool hangs);
 
 /* Returns true if the sink is attached and all files have their final names. */
 bool world_recv_is_settled(const struct world_recv *r);
 
+/* Returns true if the command is attached, and the cluster has granted its partition. */
+bool world_recv_holds_partition(const struct world_recv *r);
+
 /* --- check.c --- */
 
+/* Returns the epoch of a file if it is committed, even if it has no final name yet, or 0. */
+uint64_t world_file_epoch(const struct world *w, const struct world_recv *r, const char *name);
 /* Checks the node's log of decided epochs. */
 void world_check_log(struct world *w, struct world_node *n);
 /* Checks an outcome that a program has received against all earlier reports of that cut. */
@@ -107,3 +135,18 @@ void world_check_name(struct world *w, const struct world_recv *r, const char *n
 void world_recv_check_source(struct world *w, size_t source);
 /* Checks that each command has settled its files at the end of a run. */
 void recvs_check_end(const struct recvs *all);
+
+/* --- check_partitions.c --- */
+
+/* Returns true if the directory contains the latest committed file of its partition. */
+bool world_recv_is_current(const struct world *w, const struct world_recv *r);
+/* Checks the epoch with which the cluster has granted the worker's partition. */
+void world_check_grant(struct world *w, const struct world_recv *r, uint64_t epoch);
+/* Checks that a record belongs to the worker that has received it. */
+void world_check_delivery(
+        struct world *w, const struct world_recv *r, const struct world_record *record);
+/* Checks a committed file of a partition just before it receives its final name. */
+void world_check_holder(
+        struct world *w, const struct world_recv *r, const struct commit_file *file);
+/* Checks that a worker that was refused has a stale directory or the wrong number of partitions. */
+void world_check_refusal(struct world *w, const struct world_recv *r, const char *reason);

@@ -1,7 +1,8 @@
 /* Exactly-once stages while sources, sinks, nodes, hosts, connections and disks fail at random
- * (P14), and while the members of the cluster change as well (P15). The simulator checks each file,
- * epoch and vote throughout the run. */
+ * (P14), while the members of the cluster change as well (P15), and with fixed partitions (P17).
+ * The simulator checks each file, epoch and vote throughout the run. */
 #include "tests/sim/commits/commits.h"
+#include "tests/sim/commits/partitions.h"
 #include "tests/sim/experiments/experiment.h"
 
 enum {
@@ -74,6 +75,28 @@ static void run_members(struct trial *t)
     end(t, &c);
 }
 
+/* The sample is the time until a stage commits again, once its missing partition is held. */
+static void run_partitions(struct trial *t)
+{
+    const struct experiment_row *row = trial_row(t);
+    struct node_options settings = any_settings(t, row->nodes);
+    struct world_options options = options_of(t, &settings);
+    struct partitions p;
+
+    partitions_begin(&p, trial_world(t, &options));
+    p.changes_members = prng_below(trial_chance(t), 3) == 0;
+    partitions_run(&p, row->ms);
+    trial_measure(t, (double)partitions_interrupt(&p));
+    partitions_end(&p);
+    world_free(p.w);
+    recvs_close(&p.all);
+}
+
+static const struct experiment_row partition_rows[] = {
+        {"15 s of faults", 3, 0, 15000, PARTITIONS_RESUME_MS, 30, false},
+        {"40 s of faults", 5, 0.1, 40000, PARTITIONS_RESUME_MS, 10, false},
+};
+
 static const struct experiment_row rows[] = {
         {"20 s of faults", 3, 0, 20000, 0, 20, false},
         {"20 s of faults", 5, 0.1, 20000, 0, 20, false},
@@ -93,5 +116,13 @@ const struct experiment commit_experiments[] = {
                          "removed, emptied and given up",
                 .run = run_members,
                 EXPERIMENT_ROWS(rows)},
+        {.name = "partitions",
+                .promise = "P17",
+                .claim = "all records of a key reach the same directory in order, "
+                         "and commits resume within a second once all partitions are held",
+                .unit = "ms",
+                .share = 1,
+                .run = run_partitions,
+                EXPERIMENT_ROWS(partition_rows)},
         {.name = NULL},
 };

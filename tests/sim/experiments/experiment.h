@@ -23,7 +23,8 @@
  * P4 healing, P5 versions that never decrease, P6 records that are acknowledged or
  * reported as lost, P8 a checkpoint that is a cut, P9 one that ends in time, P11 leaving
  * without loss, P13 a new leader after a failure, P14 each record in one committed file,
- * P15 the same while nodes are added, removed, replaced or emptied. */
+ * P15 the same while nodes are added, removed, replaced or emptied, P17 all records of a key in
+ * the directory of its fixed partition. */
 #pragma once
 
 #include "tests/sim/harness.h"
@@ -66,7 +67,7 @@ extern const struct experiment partition_experiments[]; /* P4 */
 extern const struct experiment churn_experiments[];
 extern const struct experiment record_experiments[]; /* P6, P11 */
 extern const struct experiment checkpoint_experiments[]; /* P8, P9, P13 */
-extern const struct experiment commit_experiments[]; /* P14, P15 */
+extern const struct experiment commit_experiments[]; /* P14, P15, P17 */
 extern const struct experiment packet_experiments[]; /* no IP fragments */
 
 /* --- within a trial --- */
