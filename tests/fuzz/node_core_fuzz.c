@@ -560,6 +560,9 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"kv_del\",\"key\":\"a\"}", "{\"cmd\":\"kv_ls\",\"all\":true,\"dead\":true}",
             "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}",
             "{\"cmd\":\"forget_source\",\"stage\":\"words\",\"name\":\"a\"}",
+            "{\"cmd\":\"forget_partition\",\"stage\":\"words\",\"partition\":0}",
+            "{\"cmd\":\"forget_stage\",\"stage\":\"words\"}",
+            "{\"cmd\":\"owner\",\"stage\":\"words\",\"key\":\"one\"}",
             "{\"cmd\":\"forget_node\",\"nodes\":[\"2\",\"3\"],\"force\":true}"};
     const struct shuffle_wire_call call = {
             .id = 1, .json = bytes_text(calls[fuzz_below(&f->r, COUNT_OF(calls))])};
@@ -569,6 +572,9 @@ static void call(struct fuzz *f, struct world_node *n)
 
 static void attach(struct fuzz *f, struct world_node *n)
 {
+    /* The names of committing sinks: no partition, valid partitions, and invalid ones. */
+    static const char *const names[] = {
+            "", "", "0/1:", "0/2:", "1/2:3.+1", "255/256:", "2/2:", "0/"};
     bool is_laminar = fuzz_below(&f->r, 3) == 2;
     struct shuffle_wire_attach attach = {
             .role = fuzz_is(&f->r) ? SHUFFLE_ROLE_SOURCE : SHUFFLE_ROLE_SINK,
@@ -579,7 +585,10 @@ static void attach(struct fuzz *f, struct world_node *n)
     if (f->has_disk && !is_laminar && attach.role == SHUFFLE_ROLE_SOURCE) {
         attach.name = bytes_text("a");
     } else if (f->has_disk && !is_laminar) {
-        attach.role = SHUFFLE_ROLE_COMMITTING_SINK;
+        const char *name = names[fuzz_below(&f->r, COUNT_OF(names))];
+
+        attach.role = name[0] == '\0' ? SHUFFLE_ROLE_COMMITTING_SINK : SHUFFLE_ROLE_PARTITION;
+        attach.name = bytes_text(name);
     }
     world_put(f->w, add_program(f, n), SHUFFLE_TAG_ATTACH, &attach);
 }
