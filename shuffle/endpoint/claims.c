@@ -237,20 +237,22 @@ void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms
 /* ---- runs that outlive a sink ---- */
 
 /* The workers of an evicted sink attach again one by one, and the first may finish before the last
- * is back. Each partition therefore has its own note of the sources that had ended. */
+ * is back. Each partition therefore has its own note of the sources that had ended. Workers share
+ * their count only once their sink has had a source. */
 static void suspend_run(const struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
     const struct shuffle_sink *sink = worker->sink;
     struct shuffle_stage *stage = sink->stage;
+    uint64_t ended =
+            sink->status.had_source ? shuffle_sink_ended_in_streams(sink) : worker->claim.ended;
 
     if (stage->suspended_runs == NULL) {
         stage->suspended_runs = xcalloc(SHUFFLE_PARTITIONS_MAX, sizeof(*stage->suspended_runs));
     }
-    stage->suspended_runs[worker->claim.index] =
-            (struct shuffle_suspended_run){.ended = shuffle_sink_ended_in_streams(sink),
-                    .want = sink->want,
-                    .partitions = shuffle_claims_of(sink)->partitions,
-                    .until_ms = st->now_ms + SHUFFLE_REATTACH_MS};
+    stage->suspended_runs[worker->claim.index] = (struct shuffle_suspended_run){.ended = ended,
+            .want = sink->want,
+            .partitions = shuffle_claims_of(sink)->partitions,
+            .until_ms = st->now_ms + SHUFFLE_REATTACH_MS};
 }
 
 /* Returns how many sources had ended in the worker's run, not counting those that the node counts
@@ -271,18 +273,51 @@ static uint64_t resume_run(const struct shuffle_worker *worker)
     return is_same && run.ended > worker->claim.ended ? run.ended : worker->claim.ended;
 }
 
-/* The workers of a sink share one run, which is as far advanced as the most advanced of theirs.
+/* The sink's run is as far advanced as the most advanced run of its workers.
  * Named sources are counted either by their streams or by the node, as the first worker decides. */
-static void join_run(const struct shuffle_worker *worker)
+static void join_run(struct shuffle_worker *worker)
 {
     struct shuffle_sink *sink = worker->sink;
     uint64_t ended = resume_run(worker);
 
+    worker->claim.ended = ended;
     if (ended > shuffle_sink_ended_in_streams(sink)) {
         shuffle_sink_count_ended(sink, ended - shuffle_sink_ended_in_streams(sink));
     }
     if (worker->claim.has_since && (sink->ended.counts_names || shuffle_claims_are_pending(sink))) {
         shuffle_sink_count_names_since(sink, worker->claim.since);
+    }
+}
+
+/* True if the run that the worker brought along is known to be over. The node counts named sources
+ * only since the earliest epoch of all workers, so that count says nothing about the others. */
+static bool has_finished_run(const struct shuffle_worker *worker)
+{
+    const struct shuffle_sink *sink = worker->sink;
+    bool has_named_count = worker->claim.has_since && sink->ended.counts_names &&
+                           worker->claim.since == sink->ended.names_since;
+    uint64_t named = has_named_count ? sink->ended.named_count : 0;
+
+    return named >= sink->want || worker->claim.ended >= sink->want - named;
+}
+
+/* If only the combination of several runs is over, all workers finish. Otherwise they would attach
+ * again and reach the same state. */
+void shuffle_claims_defer_unfinished(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    bool has_any_finished = false;
+
+    if (shuffle_claims_of(sink) == NULL || sink->status.had_source) {
+        return;
+    }
+    for (size_t i = 0; i < sink->workers->active_count; i++) {
+        has_any_finished |= has_finished_run(sink->workers->active[i]);
+    }
+    for (struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
+        if (has_any_finished && w->is_active && !has_finished_run(w)) {
+            suspend_run(st, w);
+            shuffle_shares_remove_partition(w);
+        }
     }
 }
 

@@ -432,7 +432,7 @@ bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
     return (is_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
 }
 
-/* Advances a sink whose run is over to ENDING, and sends it MARK DRAIN after its last record. */
+/* Advances a sink whose run is over to ENDING, and sends it MARK DRAIN after its last record. The workers of fixed partitions leave one by one after that mark, so they must first have echoed all others. */
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&
@@ -441,8 +441,10 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
         sink->state = SHUFFLE_SINK_ENDING;
     }
     if (sink->state == SHUFFLE_SINK_ENDING && sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
+            (shuffle_claims_of(sink) == NULL || sink->cut.echoes.count == 0) &&
             shuffle_sink_has_delivered_all(sink)) {
         sink->state = SHUFFLE_SINK_END_SENT;
+        shuffle_claims_defer_unfinished(st, sink);
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.records_before = sink->output.delivered_records,
                         .flags = SHUFFLE_FLAG_DRAIN});

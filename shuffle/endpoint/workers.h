@@ -41,7 +41,7 @@ struct shuffle_worker_claim {
     /* What the worker reported about its run in ATTACH; see struct shuffle_attach_parts. */
     bool has_since;
     uint64_t since;
-    uint64_t ended;
+    uint64_t ended; /* once the worker is active, this includes its suspended run */
     uint64_t reason_hash; /* identifies the reason for waiting that the worker was last sent */
     uint64_t next_status_ms; /* when that reason is repeated */
     uint64_t cut_records; /* delivered before the latest cut */

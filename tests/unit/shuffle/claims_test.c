@@ -800,9 +800,31 @@ FIXTURE_TEST(the_run_of_a_waiting_worker_does_not_end_that_of_the_holder)
     assert_int_equal(f->programs[1].marks + f->programs[2].marks, 0);
     assert_int_equal(sink_of(f)->ended.names_since, 9);
     grant(f, 1);
-    assert_int_equal(sink_of(f)->ended.names_since, 5);
-    finish(f, 1);
     finish(f, 2);
+    assert_int_equal(f->programs[1].marks, 0);
+    assert_int_equal(f->programs[1].fail_code, SHUFFLE_FAIL_NODE_LOST);
+    attach(f, 1, "0/3:9.");
+    grant(f, 0);
+    assert_int_equal(f->programs[1].marks, 0);
+}
+
+FIXTURE_TEST(a_named_source_of_an_earlier_job_ends_only_the_workers_that_resume_it)
+{
+    struct fixture *f = *state;
+
+    attach(f, 1, "0/3:9.");
+    attach(f, 2, "1/3:5.");
+    attach(f, 3, "2/3:5.");
+    for (uint32_t i = 0; i < N; i++) {
+        grant(f, i);
+    }
+    assert_int_equal(sink_of(f)->ended.names_since, 5);
+    shuffle_streams_set_ended_sources(&f->st, sink_of(f)->program.client, 1);
+    settle(f);
+    finish(f, 2);
+    finish(f, 3);
+    assert_int_equal(f->programs[1].marks, 0);
+    assert_int_equal(f->programs[1].fail_code, SHUFFLE_FAIL_NODE_LOST);
 }
 
 /* ---- limits ---- */
