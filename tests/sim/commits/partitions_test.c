@@ -169,7 +169,11 @@ CLUSTER_TEST(commits_resume_at_once_when_a_blocked_worker_is_replaced)
         world_recv_start(c->w, c->workers[1], 3);
         progress = progress_of(c->w, "orders");
         world_run(c->w, PARTITIONS_RESUME_MS);
-        assert_int_equal(progress_update(&progress), 0);
+        if (progress_update(&progress) > 0) {
+            progress_print(&progress);
+            world_fail(c->w, 0, "commits do not resume after an absence of %" PRIu64 " ms",
+                    absence_ms);
+        }
     }
     world_end_source(c->w, source);
     expect_exit(c->w, source, WORLD_DONE, DONE_MS);
