@@ -4,7 +4,8 @@
  *   2  In each epoch, a partition has at most one holder that commits records.
  *   3  A grant reports an epoch that has committed records to the partition, or 0.
  *   4  A stale directory never commits: each file directly follows the partition's previous file.
- *   5  A worker with a current directory and the right number of partitions is never refused.
+ *   5  A worker with a current directory and the right number of partitions is never refused,
+ *      except by a node that lacks the table of partitions and already has a conflicting worker.
  *
  * These checks use the files in the simulated directories, and not the cluster's table of
  * partitions. check.c verifies that each record is committed once and in the order of its source. */
@@ -132,10 +133,21 @@ void world_check_holder(struct world *w, const struct world_recv *r, const struc
     }
 }
 
+/* A node that has not caught up cannot tell which of two conflicting workers is right. It refuses
+ * the second one for the time being, and that worker gives up after LIFECYCLE_REFUSED_MS. */
+static bool is_undecidable(struct world *w, const struct world_recv *r, const char *reason)
+{
+    const struct node *n = world_node(w, r->node);
+
+    return strstr(reason, "already has a") != NULL &&
+           (n == NULL ||
+                   shuffle_partitions_of(&n->streams.partitions, bytes_text(r->stage)) == NULL);
+}
+
 void world_check_refusal(struct world *w, const struct world_recv *r, const char *reason)
 {
     if (is_of_partitioned_stage(w, r) && r->partitions == recvs_of(w)->partitions &&
-            world_recv_is_current(w, r)) {
+            world_recv_is_current(w, r) && !is_undecidable(w, r, reason)) {
         world_fail(w, r->node, "the current directory of partition %u/%u is refused: %s",
                 r->partition, r->partitions, reason);
     }
