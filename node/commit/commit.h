@@ -239,11 +239,15 @@ struct commit_partition_forget {
     /* From this time on, a partition that is still held makes the command fail. */
     uint64_t refuse_ms;
     bool is_requested;
+    /* The counters of struct commit_forgotten when the latest request was sent. */
+    uint64_t forgotten_count;
+    uint64_t forgotten_gaps;
 };
 
 /* Asks the leader to forget the last epoch of a partition, or all partitions of a stage. Repeat the
  * call several times a second, until it sets `is_done` or fails because the partition does not
- * exist or is held. */
+ * exist or is held. The command takes effect at most once. In the rare case that this node has
+ * missed the epochs that would show whether it did, the call fails and says so. */
 int commit_forget_partitions(struct commit *c, uint64_t now_ms,
         struct commit_partition_forget *forget, bool *is_done, struct error *err);
 

@@ -323,6 +323,31 @@ static bool is_forgotten(
            (!forget->is_whole_stage && first[forget->index].epoch == 0);
 }
 
+/* Returns whether this node has seen all changes since the command's latest request. */
+static bool has_seen_all_changes(
+        const struct commit *c, const struct commit_partition_forget *forget)
+{
+    return c->forgotten.gaps == forget->forgotten_gaps &&
+           c->forgotten.count - forget->forgotten_count <= COMMIT_FORGOTTEN_MAX;
+}
+
+/* Returns whether an epoch since the command's latest request has carried the command out. */
+static bool has_taken_effect(const struct commit *c, const struct commit_partition_forget *forget)
+{
+    for (uint64_t n = c->forgotten.count;
+            n > forget->forgotten_count && c->forgotten.count - n < COMMIT_FORGOTTEN_MAX; n--) {
+        const struct shuffle_partition *change =
+                &c->forgotten.changes[(n - 1) % COMMIT_FORGOTTEN_MAX];
+
+        if (strcmp(change->stage, forget->stage) == 0 &&
+                (change->count == 0 ||
+                        (!forget->is_whole_stage && change->index == forget->index))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int check_forgetting(const struct commit *c, const struct shuffle_partition *first,
         const struct commit_partition_forget *forget, struct error *err)
 {
@@ -356,6 +381,8 @@ static void request_forgetting(
         request.count = forget->count;
     }
     forget->is_requested = true;
+    forget->forgotten_count = c->forgotten.count;
+    forget->forgotten_gaps = c->forgotten.gaps;
     send_requests(c, now_ms, &request, 1);
 }
 
@@ -384,9 +411,15 @@ int commit_forget_partitions(struct commit *c, uint64_t now_ms,
     const struct shuffle_partition *held;
     int code;
 
-    *is_done = forget->is_requested && is_forgotten(first, forget);
+    *is_done = forget->is_requested && (has_taken_effect(c, forget) || is_forgotten(first, forget));
     if (*is_done) {
         return 0;
+    }
+    if (forget->is_requested && !has_seen_all_changes(c, forget)) {
+        return error_set(err, ERR_INVALID,
+                "this node has missed some commits, and cannot tell whether the command took "
+                "effect; stop the workers of stage %s, and run it again",
+                forget->stage);
     }
     if (!c->options.has_disk) {
         return error_set(err, ERR_INVALID,

@@ -306,6 +306,17 @@ static void end_sinks_that_may_be_released(struct commit *c)
     }
 }
 
+/* A change without a last holder forgets a partition or a stage. */
+static void note_forgotten(struct commit *c, const struct control_commit *value)
+{
+    for (size_t i = 0; i < value->partitions_count; i++) {
+        if (value->partitions[i].holder.node == 0) {
+            c->forgotten.changes[c->forgotten.count++ % COMMIT_FORGOTTEN_MAX] =
+                    value->partitions[i];
+        }
+    }
+}
+
 void commit_partitions_apply(struct commit *c, const struct control_commit *value)
 {
     struct shuffle_partitions before = {.items = NULL};
@@ -315,6 +326,7 @@ void commit_partitions_apply(struct commit *c, const struct control_commit *valu
         shuffle_partitions_copy(&before, &c->partitions.entries);
     }
     commit_partition_table_apply(&c->partitions, value);
+    note_forgotten(c, value);
     if (c->partitions.release_epoch == value->epoch) {
         shuffle_partitions_clear(&c->requested_partitions);
     }
@@ -335,6 +347,7 @@ void commit_partitions_replace(struct commit *c, const struct control_commit *st
     if (c->partitions.release_epoch == release_epoch) {
         return;
     }
+    c->forgotten.gaps++;
     shuffle_partitions_clear(&c->requested_partitions);
     if (c->claims.were_sent) {
         end_sinks_that_may_be_released(c);
@@ -344,6 +357,7 @@ void commit_partitions_replace(struct commit *c, const struct control_commit *st
 void commit_partitions_discard(struct commit *c)
 {
     commit_partition_table_clear(&c->partitions);
+    c->forgotten.gaps++;
     shuffle_partitions_clear(&c->requested_partitions);
     if (c->claims.were_sent) {
         end_sinks_that_may_be_released(c);

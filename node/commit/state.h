@@ -22,6 +22,8 @@ enum {
     COMMIT_LOST_MAX = 256,
     /* The number of stages that can be given extra time in a cut. */
     COMMIT_SLOW_MAX = 16,
+    /* The number of forgotten partitions and stages that a node remembers for waiting commands. */
+    COMMIT_FORGOTTEN_MAX = 16,
     /* When the table of source names is full, a name is evicted to make room. Names that users have
      * chosen are safe from eviction as long as there are at most this many of them. */
     COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
@@ -356,6 +358,16 @@ struct commit_claims {
     uint64_t review_ms;
 };
 
+/* The latest partitions and stages that this node has seen forgotten. The table alone cannot tell a
+ * command that it has taken effect, because a worker may claim the partition again at once. */
+struct commit_forgotten {
+    /* A ring of the changes, in which number n is at n modulo COMMIT_FORGOTTEN_MAX. */
+    struct shuffle_partition changes[COMMIT_FORGOTTEN_MAX];
+    uint64_t count;
+    /* How often this node has skipped epochs that may have forgotten something. */
+    uint64_t gaps;
+};
+
 /* Contact with members that belong to another history (history.c). */
 struct commit_histories {
     /* When this node next requests the state of such a member, or DEADLINE_NEVER. */
@@ -414,6 +426,7 @@ struct commit {
     struct commit_startup startup;
     struct commit_histories histories;
     struct commit_claims claims;
+    struct commit_forgotten forgotten;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
     uint64_t unanswered_since_ms;
 

@@ -71,6 +71,7 @@ ELSEWHERE = (
     "stop it before you start workers with partitions",  # partitions_test.py
     "does not know the partitions; run the command on another node",  # partitions_test.py
     "of stage %s; stop it first",  # partitions_test.py
+    "whether the command took effect; stop the workers",  # partitions_test.c
     "bind to %s:%u",  # SETTINGS
     "choose another directory with --dir",  # dev_test.py
     "use that cluster, or stop it first",  # dev_test.py

@@ -390,6 +390,76 @@ TEST_WITH(only_partitions_without_a_holder_can_be_forgotten, set_up, tear_down)
     assert_int_equal(orders(n)->count, 2);
 }
 
+/* A worker that a supervisor keeps restarting claims the partition and commits between two calls. */
+static void forget_while_a_worker_returns(struct node *n, struct commit_partition_forget request)
+{
+    bool is_done = false;
+    uint64_t epoch;
+
+    attach(n, "orders", 0, 1, 4);
+    cut(n, n->claims[0]);
+    detach_all(n);
+    for (int i = 0; i < 5 && !request.is_requested; i++) {
+        assert_int_equal(
+                commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, NULL), 0);
+        run(n, 50);
+    }
+    assert_false(is_done);
+    attach(n, "orders", 0, 1, 5);
+    assert_int_equal(orders(n)->epoch, 0);
+    cut(n, n->claims[0]);
+    epoch = n->commit.cut_epoch;
+    detach_all(n);
+
+    assert_int_equal(commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, NULL), 0);
+    assert_true(is_done);
+    run(n, 50);
+    assert_int_equal(orders(n)->epoch, epoch);
+}
+
+TEST_WITH(partition_is_forgotten_once_although_its_worker_returns, set_up, tear_down)
+{
+    forget_while_a_worker_returns(*state, (struct commit_partition_forget){.stage = "orders"});
+}
+
+TEST_WITH(stage_is_forgotten_once_although_a_worker_returns, set_up, tear_down)
+{
+    forget_while_a_worker_returns(
+            *state, (struct commit_partition_forget){.stage = "orders", .is_whole_stage = true});
+}
+
+TEST_WITH(forgetting_is_not_repeated_after_missed_epochs_but_can_be_run_again, set_up, tear_down)
+{
+    struct commit_partition_forget request = {.stage = "orders", .is_whole_stage = true};
+    struct node *n = *state;
+    struct control_commit newer = {.step = CONTROL_STATE};
+    struct shuffle_partition entry;
+    bool is_done = false;
+    struct error err;
+
+    attach(n, "orders", 0, 1, 4);
+    detach_all(n);
+    assert_int_equal(commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, NULL), 0);
+    run(n, 50);
+    assert_int_equal(commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, NULL), 0);
+    assert_true(request.is_requested);
+
+    entry = *orders(n);
+    newer.partitions = &entry;
+    newer.partitions_count = 1;
+    newer.partitions_epoch = newer.release_epoch = commit_log_head(&n->commit.log);
+    commit_partitions_replace(&n->commit, &newer);
+    run(n, 50);
+    assert_int_equal(
+            commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, &err), ERR_INVALID);
+    assert_non_null(strstr(err.text, "cannot tell whether the command took effect"));
+    assert_non_null(orders(n));
+
+    request = (struct commit_partition_forget){.stage = "orders", .is_whole_stage = true};
+    assert_int_equal(forget(n, request, NULL), 0);
+    assert_null(orders(n));
+}
+
 TEST_WITH(earlier_releases_cannot_lead_while_a_stage_is_partitioned, set_up, tear_down)
 {
     struct node *n = *state;
