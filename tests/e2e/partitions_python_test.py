@@ -33,6 +33,12 @@ class Arguments(unittest.TestCase):
                 with self.subTest(value), self.assertRaisesRegex(error, "partition is"):
                     node.batches("s", "no directory", 0, partition=value)
 
+    def test_after_is_not_a_number_with_a_partition_and_not_none_without(self):
+        node = weft.Node("no socket", 1)
+        for after, partition in ((0, (0, 1)), (7, (0, 1)), (None, None)):
+            with self.assertRaisesRegex(TypeError, f"after is {after}"):
+                node.batches("s", "no directory", after, partition=partition)
+
     def test_partition_of_is_xxh3_modulo_n(self):
         self.assertEqual(weft.partition_of(b"", 251), 0x2D06800538D394C2 % 251)
         self.assertEqual(weft.partition_of("é", 256), weft.partition_of(b"\xc3\xa9", 256))
@@ -59,9 +65,13 @@ class Partitions(SharedClusterTest):
     def directory(self, name):
         return os.path.join(self.cluster.dir, f"{self.stage}.{name}")
 
-    def open(self, name, partition, after=0, at=0, timeout=30, sources=0):
+    def open(self, name, partition, after=None, at=0, timeout=30, sources=0, **options):
+        if partition is None:
+            after = 0
+        elif isinstance(after, int):
+            after = iter([after]).__next__
         batches = self.clients[at].batches(self.stage, self.directory(name), after, sources,
-                                           timeout, partition=partition)
+                                           timeout, partition=partition, **options)
         self.addCleanup(batches.close)
         return batches
 
@@ -174,13 +184,12 @@ class Partitions(SharedClusterTest):
         sender.join()
         self.assertEqual(callers, [threading.current_thread()])
 
-    def test_standby_with_a_stale_number_fails(self):
+    def test_standby_without_a_number_repeats_the_unfinished_batch(self):
         holder, number = self.commit_one_batch()
-        standby = self.open("a", (0, 1), after=0)
+        standby = self.open("a", (0, 1), after=None)
         self.wait_for_standby()
         holder.close()
-        with self.assertRaisesRegex(weft.StreamError, f"after=0 may be out of date.* {number};"):
-            next(standby)
+        self.assertEqual(next(standby).number, number)
 
     def test_failed_after_function_is_called_again(self):
         batches, number = self.commit_one_batch()
@@ -230,7 +239,7 @@ class EarlierRelease(ClusterTest):
     def test_worker_asks_for_an_upgrade(self):
         node = self.cluster.node(1, weft=released_weft(THIRD),
                                  **{"node.data_dir": self.path("data")})
-        batches = weft.connect(node.start().socket).batches("s", self.path("b"), 0, timeout=8,
+        batches = weft.connect(node.start().socket).batches("s", self.path("b"), None, timeout=8,
                                                             partition=(0, 1))
         with batches, self.assertRaisesRegex(weft.StreamError, "does not support partitions"):
             next(batches)

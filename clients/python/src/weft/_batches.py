@@ -146,14 +146,18 @@ class BatchSink:
     itself, because a database connection often belongs to the thread that opened it."""
 
     def __init__(self, path: str, stage: str, directory: str,
-                 after: Union[int, Callable[[], object]], sources: int, max_bytes: int,
+                 after: Union[int, Callable[[], object], None], sources: int, max_bytes: int,
                  partition: Optional[tuple[int, int]] = None) -> None:
         SinkStream(stage, sources, None, None)  # This only validates the arguments.
-        self._read_after = after if callable(after) else None
-        # The number of the latest batch that the program has.
-        self._taken = 0 if callable(after) else _check_number("after", after, 0)
-        self._max_bytes = _check_number("max_bytes", max_bytes, 1)
         self._partition = _partition.parse(partition)
+        self._read_after = after if callable(after) else None
+        self._taken = 0  # The number of the latest batch that the program has.
+        if self._partition is None and not callable(after):
+            self._taken = _check_number("after", after, 0)
+        elif after is not None and not callable(after):
+            raise TypeError(f"after is {after!r}, but with a partition it must be a function that "
+                            "reads the stored batch number, or None if the program stores none")
+        self._max_bytes = _check_number("max_bytes", max_bytes, 1)
         # The function that the program must call now, and whose result it must pass to `resume`.
         self.pending_after: Optional[Callable[[], object]] = None
         self._resumed = threading.Event()
@@ -316,14 +320,11 @@ class BatchSink:
     def _prepare(self) -> None:
         directory = Directory(self._directory_path, self._stage)
         try:
-            has_waited = not directory.lock()
-            if has_waited:
+            if not directory.lock():
                 self._wait_for_lock(directory)
             _partition.check(directory, self._partition)
             if self._read_after is not None:
                 self._wait_for_after()
-            elif has_waited and self._partition is not None:
-                _partition.check_takeover(directory, self._taken)
             self._writer = Writer(directory, self._taken)
         except BaseException:
             directory.close()

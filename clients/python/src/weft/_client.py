@@ -114,7 +114,7 @@ class Node:
                     timeout)
 
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
-                after: Union[int, Callable[[], int]], sources: int = 1,
+                after: Union[int, Callable[[], int], None], sources: int = 1,
                 timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
                 partition: Optional[tuple[int, int]] = None) -> Batches:
         """Reads a stage in batches, for exactly-once delivery. The program stores the number of
@@ -125,7 +125,8 @@ class Node:
 
         With `partition=(2, 3)`, the program always receives the same third of the keys, and the
         stage waits while the program is away. A second program with the same directory waits as a
-        standby, and should pass a function as `after`.
+        standby. With a partition, `after` must therefore be a function, or None if the program
+        stores no number.
 
         The batches are stored in `directory`, which belongs to this stage and to one program at a
         time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for

@@ -97,17 +97,6 @@ def unmark(directory: Directory, partition: Partition) -> None:
         directory.sync()
 
 
-def check_takeover(directory: Directory, after: int) -> None:
-    """Raises WeftError if the previous holder of the lock may have processed a batch later than
-    `after`, a number that the program chose before it had the lock."""
-    latest = latest_commit(directory)
-    if latest > after:
-        raise WeftError(
-            f"after={after} may be out of date, because another worker used {directory.path} "
-            f"while this one waited, and may have processed the batches up to {latest}; start "
-            "this program again, or pass a function as `after`")
-
-
 def outdated(directory: Directory, partition: Partition, epoch: int) -> str:
     """Returns the message for a directory that lacks the partition's commit of `epoch`."""
     return (f"{directory.path} is at epoch {latest_commit(directory)}, but partition {partition} "

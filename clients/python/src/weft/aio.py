@@ -144,8 +144,8 @@ class Node:
                     timeout)
 
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
-                after: Union[int, Callable[[], Union[int, Awaitable[int]]]], sources: int = 1,
-                timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
+                after: Union[int, Callable[[], Union[int, Awaitable[int]]], None],
+                sources: int = 1, timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
                 partition: Optional[tuple[int, int]] = None) -> Batches:
         """The asyncio version of `weft.Node.batches`. `after` may also be a coroutine function."""
         sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
