@@ -19,6 +19,7 @@ struct weft_batches {
     void *context; /* The argument of `read_after`. */
     uint64_t current_number; /* The number of the latest batch returned, or at first `after`. */
     uint64_t lost; /* the number of lost sources */
+    bool has_partition;
     bool keeps_run; /* See batches_keep_run. */
     bool is_over; /* The program has seen the end of the input. */
     struct error error; /* The reason why the latest call failed. */
@@ -76,6 +77,7 @@ struct weft_batches *weft_batches_open_partition(const char *path, const char *s
             path, stage, sources, directory, &(struct commit_partition){partition, partitions}, 0);
 
     if (b != NULL) {
+        b->has_partition = true;
         b->read_after = read_after;
         b->context = context;
     }
@@ -187,6 +189,13 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     return progress->lost > 0 ? WEFT_ERROR : WEFT_END;
 }
 
+/* A partition's directory may be an outdated copy, so its batches wait for the grant. The grant
+ * precedes all records and needs no room. A complete job claims no partition. */
+static bool may_deliver(const struct weft_batches *b, const struct batch_progress *progress)
+{
+    return !b->has_partition || progress->has_held_partition || progress->state == BATCH_SINK_ENDED;
+}
+
 int batches_check_partition(struct weft_batches *b)
 {
     struct batch_progress progress;
@@ -195,9 +204,7 @@ int batches_check_partition(struct weft_batches *b)
         return WEFT_ERROR;
     }
     batch_sink_read_progress(b->sink, &progress);
-    return progress.has_held_partition || progress.state == BATCH_SINK_ENDED
-                   ? WEFT_OK
-                   : report_no_batch(b, &progress);
+    return may_deliver(b, &progress) ? WEFT_OK : report_no_batch(b, &progress);
 }
 
 /* Opens the next file up to epoch `ready`, if there is one. */
@@ -235,7 +242,7 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
         batch_sink_read_progress(b->sink, &progress);
         b->lost = progress.lost;
         *ready = progress.ready;
-        if (progress.ready > b->current_number) {
+        if (progress.ready > b->current_number && may_deliver(b, &progress)) {
             rc = open_next(b, progress.ready, number);
         }
         if (rc == WEFT_AGAIN) {

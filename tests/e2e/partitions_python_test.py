@@ -86,6 +86,11 @@ class Partitions(SharedClusterTest):
         self.send([b"first"])
         return batches, next(batches).number
 
+    def run_c_program(self, name):
+        return subprocess.run(
+            [CLIENT, "partition", self.nodes[0].socket, self.stage, self.directory(name), "0", "1"],
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=30, check=False)
+
     def forget(self, *args):
         wait_until("the worker has left",
                    lambda: self.nodes[0].run("forget", *args).returncode == 0)
@@ -149,12 +154,37 @@ class Partitions(SharedClusterTest):
         for name, epoch in (("copy", first), ("empty", 0)):
             with self.assertRaisesRegex(weft.StreamError, f"{name} is at epoch {epoch}, .* epoch "
                                         f"{second};.* weft forget partition {self.stage} 0$"):
-                next(self.open(name, (0, 1), epoch))
+                next(self.open(name, (0, 1)))
+        refused = self.run_c_program("copy")
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn(b"weft forget partition", refused.stdout)
+        self.assertNotIn(b"first", refused.stdout)
         self.assertEqual(os.listdir(self.directory("empty")), [])
         self.forget("partition", self.stage, "0")
         batches = self.open("empty", (0, 1))
         self.send([b"third"])
         self.assertEqual(list(next(batches)), [b"third"])
+
+    def test_full_directory_is_processed_after_a_restart(self):
+        batches, number = self.commit_one_batch()
+        batches.close()
+        sender = threading.Thread(target=self.send, args=([b"second"],))
+        sender.start()
+        batches = self.open("a", (0, 1), max_bytes=1)
+        self.assertEqual(next(batches).number, number)
+        self.assertEqual(list(next(batches)), [b"second"])
+        sender.join()
+
+    def test_complete_job_is_processed_after_a_restart(self):
+        with self.open("a", (0, 1), sources=1):
+            self.send([b"first"])
+            wait_until("the job is complete", lambda: any(
+                entry.name.endswith(".since") and entry.stat().st_size
+                for entry in list(os.scandir(self.directory("a")))))
+        shutil.copytree(self.directory("a"), self.directory("c"))
+        self.assertEqual([list(batch) for batch in self.open("a", (0, 1), sources=1)], [[b"first"]])
+        program = self.run_c_program("c")
+        self.assertEqual((program.returncode, program.stdout.split()[0]), (0, b"first"))
 
     def test_directory_is_current_after_its_batches_are_removed(self):
         batches, number = self.commit_one_batch()

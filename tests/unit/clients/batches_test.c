@@ -312,24 +312,22 @@ TEST_WITH(standby_reads_its_number_only_after_it_has_the_lock, begin, end)
     struct stored stored = {.after = 0};
     struct weft_batches *first;
     struct weft_batches *standby;
-    uint64_t number;
 
     put(".words.2-of-3.partition", BYTES(""));
     put("words-000000000001-1", BYTES(HEAD "\1\0\0\0a"));
     put("words-000000000002-1", BYTES(HEAD "\1\0\0\0b"));
     first = open_partition(2, 3, &stored);
-    assert_int_equal(weft_batches_next(first, &number), WEFT_OK);
-    assert_int_equal(number, 1);
+    expect_wait(first, "/nonexistent/s");
     standby = open_partition(2, 3, &stored);
     expect_wait(standby, "waiting for the worker that is using");
     assert_int_equal(stored.reads, 1);
 
     stored.after = 1;
     weft_batches_close(first);
-    assert_int_equal(weft_batches_next(standby, &number), WEFT_OK);
-    assert_int_equal(number, 2);
+    expect_wait(standby, "/nonexistent/s"); /* Batch 2 waits until a node grants the partition. */
     assert_int_equal(stored.reads, 2);
-    expect_record(standby, "b");
+    assert_false(exists("words-000000000001-1"));
+    assert_true(exists("words-000000000002-1"));
     weft_batches_close(standby);
 }
 
@@ -344,7 +342,8 @@ TEST_WITH(no_batch_is_delivered_while_the_number_cannot_be_read, begin, end)
     batches = open_partition(0, 1, &stored);
     assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
     stored.is_broken = false;
-    assert_int_equal(weft_batches_next(batches, &number), WEFT_OK);
+    expect_wait(batches, "/nonexistent/s");
+    assert_int_equal(stored.reads, 2);
     weft_batches_close(batches);
 }
 

@@ -221,7 +221,7 @@ class BatchSink:
         or a source was lost."""
         is_over = self._is_over  # Read this first, so that the thread's last batch is not missed.
         self.check()
-        batch = self._take()
+        batch = self._take() if self._may_deliver() else None
         if batch is None and is_over:
             if self._error is None and self._directory is not None:
                 self._directory.end_run()
@@ -237,6 +237,12 @@ class BatchSink:
 
     def timeout_message(self) -> str:
         return f"timed out before the next batch: {self._waits_for}"
+
+    def _may_deliver(self) -> bool:
+        """A partition's directory may be an outdated copy, so its batches wait for the grant. The
+        grant precedes all records and needs no room. A complete job claims no partition."""
+        return (self._partition is None or self._has_held_partition
+                or (self._is_over and self._error is None))
 
     def _take(self) -> Optional[Batch]:
         directory, writer = self._directory, self._writer
@@ -585,6 +591,7 @@ class BatchSink:
         self.on_change()
         if _partition.latest_commit(directory) >= epoch:
             self._has_held_partition = True
+            self.on_change()
         elif writer.must_settle:
             raise _Unsettled(f"waiting for the node to report the outcome of epoch {epoch}")
         else:
