@@ -162,11 +162,12 @@ static int wait_for_program(struct batch_sink *s)
     return 0;
 }
 
-void batch_sink_resume(struct batch_sink *s, uint64_t after)
+void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored)
 {
     (void)pthread_mutex_lock(&s->mutex);
     assert(s->progress.state == BATCH_SINK_LOCKED);
     s->after = after;
+    s->is_after_stored = is_stored;
     s->progress.ready = after;
     s->progress.state = BATCH_SINK_RUNNING;
     (void)pthread_mutex_unlock(&s->mutex);
@@ -180,7 +181,8 @@ static int remove_processed_batches(struct batch_sink *s)
     struct batch_files found;
     int rc = batch_files_open(&found, s->path, s->stage, &s->error);
 
-    if (rc == 0) {
+    /* Programs that store no number start at 0 every time, but pass no function. */
+    if (rc == 0 && (s->after != 0 || s->is_after_stored)) {
         rc = batch_files_check_gap(&found, s->after, &s->error);
     }
     if (rc == 0) {

@@ -54,6 +54,7 @@ struct batch_sink {
     char *path; /* The path of the batch directory. */
     /* The program has already processed the batches up to this epoch. */
     uint64_t after;
+    bool is_after_stored; /* `after` is the result of the program's function. */
     uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
 
@@ -95,7 +96,7 @@ struct batch_sink *batch_sink_open(const char *socket, const char *stage, uint32
         const char *path, struct commit_partition partition, uint64_t after);
 
 /* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
-void batch_sink_resume(struct batch_sink *s, uint64_t after);
+void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);
 
 /* Stops the thread and closes its sink. In a forked child, it only closes the inherited
  * descriptors, because the thread may have left the memory in an inconsistent state. */

@@ -162,7 +162,7 @@ static int resume_sink(struct weft_batches *b)
                 "the program could not read the number of the last batch that it has processed");
     }
     b->current_number = after;
-    batch_sink_resume(b->sink, after);
+    batch_sink_resume(b->sink, after, b->read_after != NULL);
     return error_set(&b->error, WEFT_AGAIN, "waiting for the first batch");
 }
 

@@ -248,7 +248,8 @@ struct weft_batches *weft_batches_open(const char *path, const char *stage, uint
         const char *directory, uint64_t after);
 
 /* Stores the number of the last batch that the program has processed, or 0, in `after`. Returns 0,
- * or another value if it cannot, which makes the call of weft_batches_next fail. */
+ * or another value if it cannot, which makes the call of weft_batches_next fail. That call also
+ * fails if a later batch has already been removed, even if the number is 0. */
 typedef int weft_after_function(void *context, uint64_t *after);
 
 /* Like weft_batches_open, but the program always receives the same keys, on whichever node it runs:

@@ -221,6 +221,15 @@ class Partitions(SharedClusterTest):
         holder.close()
         self.assertEqual(next(standby).number, number)
 
+    def test_lost_database_is_refused(self):
+        batches, _ = self.commit_one_batch()
+        self.send([b"second"])
+        second = next(batches).number
+        batches.close()
+        with self.assertRaisesRegex(weft.StreamError, "after 0; if its database was restored"):
+            next(self.open("a", (0, 1), after=lambda: 0))
+        self.assertEqual(next(self.open("a", (0, 1), after=None)).number, second)
+
     def test_failed_after_function_is_called_again(self):
         batches, number = self.commit_one_batch()
         batches.close()

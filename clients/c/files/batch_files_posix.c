@@ -235,7 +235,7 @@ int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct er
     if (!epoch_marker_read(f->fd, bytes_text(f->stage), EPOCH_MARKER_REMOVED, &removed)) {
         return fail_batch_file(f, "list", "", err);
     }
-    if (after == 0 || after >= removed.epoch) {
+    if (after >= removed.epoch) {
         return 0;
     }
     epoch_marker_name(&removed, EPOCH_MARKER_REMOVED, name);

@@ -88,8 +88,7 @@ void batch_files_rewind(struct batch_files *f);
  * the end of the file. */
 int batch_files_record(struct batch_files *f, struct bytes *record, struct error *err);
 
-/* Fails if a batch later than `after` has been removed, so that the program would miss it. An
- * `after` of 0 always passes, because programs that store no number use it at every start. */
+/* Fails if a batch later than `after` has been removed, so that the program would miss it. */
 int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct error *err);
 
 /* Durably removes the known files up to this epoch, and records the last one in a marker. */

@@ -347,6 +347,18 @@ TEST_WITH(no_batch_is_delivered_while_the_number_cannot_be_read, begin, end)
     weft_batches_close(batches);
 }
 
+TEST_WITH(lost_database_is_refused, begin, end)
+{
+    struct weft_batches *batches;
+
+    put(".words.0-of-1.partition", BYTES(""));
+    put(".words-000000000004-1.0.removed", BYTES(""));
+    expect_failure(open_partition(0, 1, &(struct stored){.after = 0}), "database was restored");
+    batches = open_partition(0, 1, NULL);
+    expect_wait(batches, "/nonexistent/s");
+    weft_batches_close(batches);
+}
+
 TEST_WITH(directory_of_another_partition_is_refused, begin, end)
 {
     put(".words.2-of-3.partition", BYTES(""));

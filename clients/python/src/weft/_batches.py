@@ -331,6 +331,9 @@ class BatchSink:
             _partition.check(directory, self._partition)
             if self._read_after is not None:
                 self._wait_for_after()
+            # Programs that store no number start at 0 every time, but pass no function.
+            if self._taken > 0 or self._read_after is not None:
+                directory.check_gap(self._taken)
             self._writer = Writer(directory, self._taken)
         except BaseException:
             directory.close()

@@ -161,10 +161,9 @@ class Directory:
                 self.create_marker(path)
 
     def check_gap(self, after: int) -> None:
-        """Fails if a batch later than `after` has been removed. An `after` of 0 always passes,
-        because programs that store no number use it at every start."""
+        """Fails if a batch later than `after` has been removed."""
         removed = self.marker(REMOVED)
-        if 0 < after < removed.epoch:
+        if after < removed.epoch:
             raise WeftError(
                 f"batches up to {removed.epoch} were already processed and removed, but the "
                 f"program asks for those after {after}; if its database was restored, send the "
@@ -284,7 +283,6 @@ class Writer:
 
     def __init__(self, directory: Directory, after: int) -> None:
         self._directory = directory
-        directory.check_gap(after)
         final, unfinished = directory.files()
         directory.remove([file for file in final if file.epoch <= after])
         directory.sync()  # An earlier run may have crashed before it synced the directory.
