@@ -2,6 +2,7 @@
 commands that forget partitions."""
 
 import collections
+import fcntl
 import glob
 import os
 import shutil
@@ -245,6 +246,30 @@ class Standbys(PartitionTest):
         self.kill(first)
         self.assertEqual(standby.wait(30), 1)
         self.assertIn("weft forget partition s 0", standby.said())
+
+    def test_a_standby_never_uses_the_lock_of_a_replaced_directory(self):
+        a, = self.start_nodes(1)
+
+        def lock(name):
+            os.mkdir(self.path(name))
+            fd = os.open(self.path(name), os.O_RDONLY)
+            self.addCleanup(os.close, fd)
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            return fd
+        locks = {name: lock(name) for name in ("pipe", "p0")}
+        pipe = self.start(a, "pipe", "u", "t", "--dir", self.path("pipe"), "--partition", "0/1",
+                          "cat")
+        recv = self.worker(a, "0/1")
+        wait_until("both wait", lambda: all("is using" in p.said() for p in (pipe, recv)))
+        for name, fd in locks.items():
+            os.rename(self.path(name), self.path(f"old-{name}"))
+            os.mkdir(self.path(name))
+            fcntl.flock(fd, fcntl.LOCK_UN)
+        self.assertEqual(pipe.wait(30), 1)
+        self.assertIn("was moved or replaced while this pipe waited", pipe.said())
+        self.send(a)
+        self.check_partitions(a, "p0")
+        self.assertEqual(self.records("old-p0"), [])
 
     def test_pipes_keep_their_keys_and_have_standbys(self):
         a, b = self.start_nodes(2)

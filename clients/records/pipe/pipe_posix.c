@@ -359,6 +359,15 @@ static int check_partition(const struct pipe *p)
     return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
 
+static bool is_directory_at_its_path(const struct pipe *p)
+{
+    struct stat opened;
+    struct stat named;
+
+    return fstat(p->fd, &opened) == 0 && stat(p->path, &named) == 0 &&
+           opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+}
+
 /* The pipe of a partition waits here, as a standby, while another pipe uses the directory. */
 static int lock_directory(const struct pipe *p)
 {
@@ -375,6 +384,11 @@ static int lock_directory(const struct pipe *p)
         }
     }
     standby_end(&standby);
+    if (!is_directory_at_its_path(p)) {
+        return cmd_fail(CLI_EXIT_NO,
+                "%s was moved or replaced while this pipe waited for its lock; start it again",
+                p->path);
+    }
     return CLI_EXIT_DONE;
 }
 
