@@ -80,6 +80,12 @@ class Partitions(SharedClusterTest):
             source.timeout = 30
             source.send_many(keys)
 
+    def begin_send(self, keys=KEYS):
+        """Sends in the background, for readers that attach only when they request a batch."""
+        sender = threading.Thread(target=self.send, args=(keys,))
+        sender.start()
+        return sender
+
     def commit_one_batch(self, name="a", partition=(0, 1)):
         """Returns the open reader, and the number of the batch that it has taken."""
         batches = self.open(name, partition)
@@ -100,22 +106,21 @@ class Partitions(SharedClusterTest):
                    in self.nodes[0].run("info").stdout.decode())
 
     def test_each_worker_receives_its_keys_on_any_node(self):
-        after = [0, 0, 0]
         for places in ((0, 0, 1), (1, 0, 0)):
-            readers = [self.open(i, (i, 3), after[i], at) for i, at in enumerate(places)]
+            readers = [self.open(i, (i, 3), at=at) for i, at in enumerate(places)]
             self.send()
             for i, batches in enumerate(readers):
                 found = []
                 while len(found) < len(keys_of(i, 3)):
-                    batch = next(batches)
-                    found += batch
-                    after[i] = batch.number
+                    found += next(batches)
                 self.assertEqual(found, keys_of(i, 3))
                 owner = self.clients[1].owner(self.stage, found[0])
                 self.assertEqual((owner["partition"], owner["partitions"], owner["node"]),
                                  (i, 3, str(places[i] + 1)))
                 self.assertIn(f".{self.stage}.{i}-of-3.partition", os.listdir(self.directory(i)))
             for batches in readers:
+                batches.timeout = 0
+                self.assertRaises(TimeoutError, next, batches)  # This removes the last batch.
                 batches.close()
 
     def test_owner_of_an_unknown_stage_is_an_error(self):
@@ -168,8 +173,7 @@ class Partitions(SharedClusterTest):
     def test_full_directory_is_processed_after_a_restart(self):
         batches, number = self.commit_one_batch()
         batches.close()
-        sender = threading.Thread(target=self.send, args=([b"second"],))
-        sender.start()
+        sender = self.begin_send([b"second"])
         batches = self.open("a", (0, 1), max_bytes=1)
         self.assertEqual(next(batches).number, number)
         self.assertEqual(list(next(batches)), [b"second"])
@@ -191,8 +195,9 @@ class Partitions(SharedClusterTest):
         batches.close()
         for record in (b"second", b"third"):
             with self.open("a", (0, 1), number, at=1) as batches:
-                self.send([record])
+                sender = self.begin_send([record])
                 batch = next(batches)
+                sender.join()
                 self.assertEqual(list(batch), [record])
                 number = batch.number
 
@@ -207,8 +212,7 @@ class Partitions(SharedClusterTest):
         self.assertEqual(callers, [])
         stored[0] = number  # The holder processes its batch, but exits before removing it.
         holder.close()
-        sender = threading.Thread(target=self.send, args=([b"second"],))
-        sender.start()
+        sender = self.begin_send([b"second"])
         standby.timeout = 30
         self.assertEqual(list(next(standby)), [b"second"])
         sender.join()
