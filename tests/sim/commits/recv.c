@@ -494,6 +494,9 @@ static void on_turn(struct world *w, const struct world_event *event)
     }
     r->at_us = UINT64_MAX;
     if (!w->nodes[r->node]->is_up) {
+        if (r->life.step == LIFECYCLE_CHECK_PARTITION) {
+            kill_program(w, r->sink); /* It reads no frames, so it would never notice. */
+        }
         if (r->sink == NULL || is_over(r->sink)) {
             end(w, r, r->sink == NULL ? "there is no node" : r->sink->text);
         }
