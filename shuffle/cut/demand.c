@@ -68,7 +68,7 @@ static enum need find_source_need(
         }
     }
     if (need == SOON &&
-            (source->has_replayed ||
+            (source->is_recovering ||
                     source->stage->kept_bytes >= shuffle_outstream_room(st, source->stage) / 2)) {
         need = NOW;
     }

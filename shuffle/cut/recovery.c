@@ -166,7 +166,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
         }
     }
     shuffle_route_replay(source, &uncommitted);
-    source->has_replayed |= source->spill.replay.head != NULL;
+    source->is_recovering |= source->spill.replay.head != NULL || sinks->owners.size > 0;
     if (is_ok) {
         shuffle_open_send_replace(st, source, sinks);
     } else {
@@ -177,7 +177,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
 
 void shuffle_recovery_on_source_committed(struct shuffle_source *source)
 {
-    source->has_replayed = false;
+    source->is_recovering = false;
 }
 
 /* A mark may belong to a cut for which this node receives neither Prepare nor an outcome. Usually

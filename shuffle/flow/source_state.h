@@ -145,7 +145,9 @@ struct shuffle_source {
     struct shuffle_source_cut cut;
 
     /* Written by recovery.c. */
-    bool has_replayed; /* records of a lost sink were resent since the latest commit */
+    /* Since the latest commit, the records of a lost sink were resent or a partition got a new
+     * holder. The next commit is then requested at once. */
+    bool is_recovering;
 
     /* Written by stalled.c. */
     struct shuffle_source_stall stall;
