@@ -277,6 +277,13 @@ static void withdraw_unused_stream(struct shuffle_streams *st, struct shuffle_ou
     shuffle_outstream_finish(st, out);
 }
 
+static void note_committed_records(
+        const struct shuffle_streams *st, struct shuffle_stage *stage, uint64_t epoch)
+{
+    stage->last_commit_epoch = epoch;
+    stage->last_commit_ms = st->now_ms;
+}
+
 /* If the epoch was committed, frees the source's copies of the records before the cut, and ends the
  * source if this was its final cut. In either case, tells the client the outcome. */
 static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_source *source,
@@ -290,6 +297,9 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
         struct shuffle_outstream *out = source->streams[i];
 
         if (out->has_cut_mark && is_committed) {
+            if (out->records_before_cut > out->committed_records) {
+                note_committed_records(st, source->stage, outcome->epoch);
+            }
             shuffle_outstream_committed(st, out, out->records_before_cut);
         } else if (has_source_ended && !out->is_leaving) {
             withdraw_unused_stream(st, out);
@@ -315,6 +325,9 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
 
     if (is_committed) {
+        if (sink->commit.cut_records > sink->commit.committed_records) {
+            note_committed_records(st, sink->stage, outcome->epoch);
+        }
         sink->commit.committed_records = sink->commit.cut_records;
         shuffle_claims_on_commit(sink);
     }

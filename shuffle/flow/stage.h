@@ -47,6 +47,9 @@ struct shuffle_stage {
     uint64_t longest_without_credit_ms;
     uint64_t without_credit_ms; /* the total of all completed waits for credit */
     uint64_t lost_records; /* unconfirmed records of failed sources */
+    /* The latest epoch that committed records of a local source or sink, or 0, and its time. */
+    uint64_t last_commit_epoch;
+    uint64_t last_commit_ms;
     /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
      * its count of ended sources and its `want`. */
     uint64_t evicted_ended;

@@ -95,6 +95,22 @@ static size_t count_sinks(const struct shuffle_stage *stage)
     return stage->sink == NULL ? 0 : stage->sink->workers == NULL ? 1 : stage->sink->workers->count;
 }
 
+/* A source adopts the delivery mode of the sinks, so it shows the mode only once it is
+ * established. */
+static const char *mode_name(const struct shuffle_stage *stage)
+{
+    const struct shuffle_mode *mode = stage->sink == NULL ? NULL : stage->sink->mode;
+
+    for (const struct shuffle_source *s = stage->sources; s != NULL && mode == NULL;
+            s = s->next_of_stage) {
+        mode = shuffle_source_is_established(s) ? s->mode : NULL;
+    }
+    if (mode == NULL) {
+        return "";
+    }
+    return mode->is_exactly_once ? "exactly-once" : "at-most-once";
+}
+
 static void add_partitions(const struct shuffle_streams *st, struct shuffle_stage_info *info)
 {
     const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, info->name);
@@ -130,6 +146,9 @@ bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle
             .name = bytes_text(stage->name),
             .sources = stage->sources_count,
             .sinks = count_sinks(stage),
+            .mode = mode_name(stage),
+            .last_commit_epoch = stage->last_commit_epoch,
+            .last_commit_ms = stage->last_commit_ms,
             .records_in = stage->records_in,
             .bytes_in = stage->bytes_in,
             .records_out = stage->records_out,

@@ -28,6 +28,9 @@ struct shuffle_stage_info {
     /* The largest number of unacknowledged records in one outgoing stream. */
     uint64_t unconfirmed_records;
     uint64_t waits_for; /* the node at the other end of that stream, or 0 */
+    const char *mode; /* "exactly-once", "at-most-once", or "" if no local program shows which */
+    uint64_t last_commit_epoch; /* the latest epoch that committed local records, or 0 */
+    uint64_t last_commit_ms; /* when this node learned of that commit */
 };
 
 /* Advances `info` to the next stage, in the order of their creation and with `laminar` last. Start
