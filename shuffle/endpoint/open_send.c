@@ -36,15 +36,30 @@ enum {
 /* ---- STATE 1 ---- */
 
 void shuffle_open_send_notify(
-        struct shuffle_streams *st, struct shuffle_source *source, const char *text)
+        struct shuffle_streams *st, struct shuffle_source *source, const char *reason)
 {
-    bool has_changed =
-            strncmp(source->opening.waits_for, text, sizeof(source->opening.waits_for) - 1) != 0;
+    const struct shuffle_wait *fault =
+            shuffle_waits_find(&st->sink_faults, bytes_text(source->stage->name));
+    char with_fault[2 * SHUFFLE_MESSAGE_BYTES + SHUFFLE_WAIT_BYTES];
+    const char *text = reason;
+    struct bytes kept;
+    bool has_changed;
 
+    if (fault != NULL) {
+        (void)snprintf(with_fault, sizeof(with_fault), "%s; %.*s", reason, (int)fault->text.size,
+                (const char *)fault->text.data);
+        text = with_fault;
+    }
+    kept = bytes_text(text);
+    if (kept.size >= sizeof(source->opening.waits_for)) {
+        kept = bytes_trim_partial_utf8(bytes_of(text, sizeof(source->opening.waits_for) - 1));
+    }
+    has_changed = !bytes_equal_text(kept, source->opening.waits_for);
     if (has_changed && source->opening.next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
         source->opening.next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
     }
-    (void)snprintf(source->opening.waits_for, sizeof(source->opening.waits_for), "%s", text);
+    (void)snprintf(source->opening.waits_for, sizeof(source->opening.waits_for), "%.*s",
+            (int)kept.size, text);
     if (st->now_ms >= source->opening.next_status_ms) {
         shuffle_notify_state(st, source->program.client, SHUFFLE_STATE_WAITING, text);
         source->opening.next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;

@@ -42,7 +42,7 @@ void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_sour
 /* Sends the client the reason why the source waits. An unchanged reason is repeated only every
  * SHUFFLE_STATUS_MS. */
 void shuffle_open_send_notify(
-        struct shuffle_streams *st, struct shuffle_source *source, const char *text);
+        struct shuffle_streams *st, struct shuffle_source *source, const char *reason);
 
 /* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
  * to SHUFFLE_SINKS_MAX. The result points into the scratch buffer. */

@@ -82,6 +82,7 @@ struct shuffle_streams {
     uint64_t last_sink_number;
     struct shuffle_waits waits; /* stages that are stalled, with the reason */
     struct shuffle_waits without_epochs; /* exactly-once stages that get no epochs at present */
+    struct shuffle_waits sink_faults; /* stages with a sink that cannot write, on any node */
     struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
 
     /* Streams. */

@@ -238,3 +238,12 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
     shuffle_waits_extend(&st->waits, &found, now_ms, SHUFFLE_STALLED_REPORT_MS, END_MS);
     shuffle_waits_update(&st->waits, &found, now_ms);
 }
+
+void shuffle_streams_set_sink_faults(struct shuffle_streams *st, const struct shuffle_waits *faults)
+{
+    if (!shuffle_waits_equal(&st->sink_faults, faults)) {
+        shuffle_waits_set(&st->sink_faults, faults->items, faults->count);
+        st->must_recheck = true;
+        shuffle_streams_request_turn(st);
+    }
+}

@@ -15,3 +15,8 @@ struct shuffle_streams;
 /* Rebuilds the list of stalled stages, and notifies the programs. The node calls it once a
  * second. */
 void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms);
+
+/* Replaces the list of stages that have a sink which cannot write to its disk. A waiting source of
+ * such a stage is told that cause together with its own reason for waiting. */
+void shuffle_streams_set_sink_faults(
+        struct shuffle_streams *st, const struct shuffle_waits *faults);

@@ -121,6 +121,7 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_placements_close(st);
     shuffle_waits_clear(&st->waits);
     shuffle_waits_clear(&st->without_epochs);
+    shuffle_waits_clear(&st->sink_faults);
     shuffle_partitions_clear(&st->partitions);
     shuffle_actions_close(&st->actions);
     shuffle_members_close(&st->members);
