@@ -40,6 +40,7 @@ static const char *const names[] = {
         [REQUEST_FORGET_PARTITION] = "forget_partition",
         [REQUEST_FORGET_STAGE] = "forget_stage",
         [REQUEST_OWNER] = "owner",
+        [REQUEST_PIPELINE] = "pipeline",
 };
 
 const char *request_name(enum request_command command)

@@ -37,10 +37,40 @@ enum request_command {
     REQUEST_FORGET_PARTITION, /* accepts the loss of the directory of `partition` of `stage` */
     REQUEST_FORGET_STAGE, /* removes all partitions of `stage` */
     REQUEST_OWNER, /* finds the partition and the node that hold a key of `stage` */
+    REQUEST_PIPELINE, /* describes all stages of the cluster, or only `stage` */
 };
 
 enum {
     REQUEST_SECRET_BYTES = 256, /* room for a cluster key and a comment */
+};
+
+/* The value of a number that a report leaves out. */
+#define REQUEST_UNKNOWN UINT64_MAX
+
+/* The numbers in a sink's report. Each may be REQUEST_UNKNOWN. */
+struct request_progress {
+    uint64_t partition;
+    uint64_t partitions;
+    uint64_t records; /* Records that the process has committed since it started. */
+    uint64_t batches; /* Committed batches that the program has not finished. */
+    uint64_t bytes; /* The size of those batches. */
+    uint64_t oldest_ms; /* The age of the oldest of those batches. */
+    uint64_t error_ms; /* The time since the first failure of the current series. */
+    uint64_t failures; /* Failures since the process started. */
+};
+
+/* The optional fields of REQUEST_STATUS, with which a sink reports its backlog and its errors.
+ * They are parsed, but request_format does not write them. */
+struct request_report {
+    struct bytes directory; /* Empty if the request contains no report. */
+    struct bytes kind;
+    struct bytes to; /* The stage to which a pipe sends. */
+    struct bytes error; /* Empty unless the program is failing. */
+    struct request_progress progress;
+    uint64_t worker; /* Distinguishes sinks that share a directory. It may be REQUEST_UNKNOWN. */
+    uint64_t status_ms; /* The age of the request's `value`, or REQUEST_UNKNOWN. */
+    bool is_disk_error;
+    bool is_final; /* The job has ended, so the report can be dropped. */
 };
 
 struct request {
@@ -63,6 +93,7 @@ struct request {
     bool all;
     bool dead;
     bool force;
+    struct request_report report;
 
     void *document; /* The parsed json-c object, from which the strings above are borrowed. */
     uint8_t secret[REQUEST_SECRET_BYTES]; /* holds the bytes of `key` if it is a cluster key */

@@ -4,8 +4,13 @@
 
 #include "base/hash.h"
 #include "base/keyring.h"
+#include "base/macros.h"
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
+#include "shuffle/wire/wire.h"
+
+/* The largest number in a report. Any JSON reader can represent it, and sums cannot overflow. */
+#define REPORT_NUMBER_MAX ((INT64_C(1) << 53) - 1)
 
 /* Returns the part of the input that an error message quotes. */
 static struct bytes excerpt(struct bytes text)
@@ -102,6 +107,69 @@ static int read_hash(struct request *r, struct json_object *object, struct error
                              "string of digits from 0 to 2^64-1");
 }
 
+static int read_numbers(
+        struct request_report *report, struct json_object *object, struct error *err)
+{
+    struct request_progress *p = &report->progress;
+    const struct {
+        const char *name;
+        uint64_t *number;
+    } fields[] = {{"partition", &p->partition}, {"partitions", &p->partitions},
+            {"records", &p->records}, {"batches", &p->batches}, {"bytes", &p->bytes},
+            {"oldest_ms", &p->oldest_ms}, {"error_ms", &p->error_ms}, {"failures", &p->failures},
+            {"worker", &report->worker}, {"status_ms", &report->status_ms}};
+
+    for (size_t i = 0; i < COUNT_OF(fields); i++) {
+        struct json_object *value = json_field(object, fields[i].name);
+        int64_t number = json_object_get_int64(value);
+
+        if (value != NULL && (!json_object_is_type(value, json_type_int) || number < 0 ||
+                                     number > REPORT_NUMBER_MAX)) {
+            return error_set(err, ERR_INVALID, "\"%s\" must be a whole number from 0 to 2^53-1",
+                    fields[i].name);
+        }
+        *fields[i].number = value == NULL ? REQUEST_UNKNOWN : (uint64_t)number;
+    }
+    if (p->partitions == 0 ||
+            (p->partition == REQUEST_UNKNOWN && p->partitions == REQUEST_UNKNOWN)) {
+        p->partition = p->partitions = REQUEST_UNKNOWN;
+    } else if (p->partition >= p->partitions || p->partitions > SHUFFLE_PARTITIONS_MAX) {
+        return error_set(err, ERR_INVALID,
+                "\"partition\" must be less than \"partitions\", which can be at most %d",
+                SHUFFLE_PARTITIONS_MAX);
+    }
+    return 0;
+}
+
+int request_read_report(
+        struct request_report *report, struct json_object *object, struct error *err)
+{
+    static const char *const texts[] = {"directory", "kind", "to", "error", "error_kind"};
+
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
+        struct json_object *value = json_field(object, texts[i]);
+
+        if (value != NULL && !json_object_is_type(value, json_type_string)) {
+            return error_set(err, ERR_INVALID, "\"%s\" must be a string", texts[i]);
+        }
+    }
+    *report = (struct request_report){
+            .directory = json_text(object, "directory"),
+            .kind = json_text(object, "kind"),
+            .to = json_text(object, "to"),
+            .error = json_text(object, "error"),
+            .is_disk_error = bytes_equal_text(json_text(object, "error_kind"), "disk"),
+            .is_final = json_flag(object, "is_final"),
+    };
+    if (report->directory.size > 0 && report->directory.data[0] != '/') {
+        return error_set(err, ERR_INVALID, "\"directory\" must be an absolute path");
+    }
+    if (report->to.size > 0 && !shuffle_wire_is_stage(report->to)) {
+        return error_set(err, ERR_INVALID, "\"to\" must be the name of a stage");
+    }
+    return read_numbers(report, object, err);
+}
+
 static int read_fields(struct request *r, struct json_object *object, struct error *err)
 {
     struct bytes node = json_text(object, "node");
@@ -134,6 +202,10 @@ static int read_fields(struct request *r, struct json_object *object, struct err
         return read_partition(r, object, err);
     case REQUEST_OWNER:
         return read_hash(r, object, err);
+    case REQUEST_STATUS:
+        return json_field(object, "directory") == NULL
+                       ? 0
+                       : request_read_report(&r->report, object, err);
     default:
         return check_value(r, object, err);
     }

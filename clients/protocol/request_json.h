@@ -8,3 +8,10 @@
 int request_parse(struct request *r, struct bytes json, struct error *err);
 
 void request_close(struct request *r);
+
+struct json_object;
+
+/* Reads the fields of a sink's report, or returns ERR_INVALID. The texts are borrowed from
+ * `object`. */
+int request_read_report(
+        struct request_report *report, struct json_object *object, struct error *err);

@@ -9,12 +9,14 @@
 
 #include "base/deadline.h"
 #include "base/xmalloc.h"
+#include "node/core/cluster/backlog.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/encrypt.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/key_changes.h"
 #include "node/core/cluster/keys.h"
 #include "node/core/cluster/members.h"
+#include "node/core/cluster/programs.h"
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/cluster/waits.h"
@@ -177,6 +179,7 @@ int node_init(
 void node_close(struct node *n)
 {
     local_close(&n->local);
+    node_programs_close(n);
     node_commit_close(n);
     shuffle_waits_clear(&n->waits.logged);
     placement_close(&n->placement);
@@ -418,6 +421,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     placement_tick(&n->placement, now_ms);
     node_commit_tick(n);
     node_check_waits(n);
+    node_check_backlog(n);
     node_check_keys(n);
     node_check_values(n);
     local_tick(&n->local, now_ms);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "node/core/cluster/backlog.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/keys.h"
@@ -408,6 +409,9 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
             node_event_member(n, m);
         }
         node_checkpoint_read_entry(n, m, event->entry);
+        if (!m->is_self) {
+            node_backlog_read_entry(n, event->entry);
+        }
         affects_shuffle = is_shuffle_entry(event->entry->node.key);
         break;
     case GOSSIP_BEATING:

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "node/core/cluster/programs.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/names.h"
 #include "node/core/requests/request.h"
@@ -145,6 +146,7 @@ void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, stru
 void node_remove_client(struct node *n, uint32_t client)
 {
     checkpoint_cancel_request(&n->checkpoint, client);
+    node_release_reports(n, client);
     shuffle_streams_on_client_closed(&n->streams, n->now_ms, node_program_of(client));
 }
 

@@ -92,7 +92,8 @@ enum local_wait {
     LOCAL_WAIT_FORGET_PARTITIONS, /* Waits until `forget_partitions` has been committed. */
     LOCAL_WAIT_FORGET_NODE, /* Waits until the nodes in `forget` are no longer voters. */
     /* Shows a status in `weft info` until it disconnects. `wait_text` is "STAGE TEXT", and
-     * `wait_number` is the time in milliseconds at which the status was set. */
+     * `wait_number` is the time in milliseconds at which the status was set. The text is empty
+     * if the status was a report, which the node stores elsewhere. */
     LOCAL_WAIT_STATUS,
 };
 

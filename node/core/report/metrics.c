@@ -9,9 +9,11 @@
 #include <string.h>
 
 #include "base/macros.h"
+#include "base/xmalloc.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/members.h"
+#include "node/core/cluster/programs.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/report/counters.h"
 #include "shuffle/link/info.h"
@@ -346,7 +348,7 @@ struct stage_metric {
     const char *type;
     const char *help;
     const char *direction; /* An additional label, or an empty string. */
-    size_t at; /* The offset of a uint64_t in struct shuffle_stage_info. */
+    size_t at; /* The offset of a uint64_t in the struct that describes the stage. */
     double unit;
 };
 
@@ -425,6 +427,44 @@ static void put_stages(struct writer *w, const struct node *n)
         }
     }
     put_unused_stages(w, n); /* These series belong to the last metric in the table. */
+}
+
+#define SUM_AT(field) offsetof(struct node_stage_backlog, field)
+
+static const struct stage_metric backlog_metrics[] = {
+        {"stage_backlog_batches", "gauge",
+                "Committed batches that local programs have not finished.", "", SUM_AT(batches), 1},
+        {"stage_backlog_bytes", "gauge",
+                "Size of the batches that local programs have not finished.", "", SUM_AT(bytes), 1},
+        {"stage_backlog_age_seconds", "gauge", "Age of the oldest unfinished batch.", "",
+                SUM_AT(oldest_ms), 1000},
+        {"stage_failures_total", "counter", "Failures that local programs have reported.", "",
+                SUM_AT(failures), 1},
+        {"stage_failing", "gauge", "1 while a local program reports an error.", "", SUM_AT(failing),
+                1},
+};
+
+/* A stage whose programs have never reported has no series, because its backlog is unknown. */
+static void put_backlogs(struct writer *w, const struct node *n)
+{
+    size_t count = n->programs.stages_count;
+    struct node_stage_backlog *sums = xcalloc(count, sizeof(*sums));
+    uint64_t value;
+
+    for (size_t i = 0; i < count; i++) {
+        sums[i] = node_sum_reports(n, &n->programs.stages[i]);
+    }
+    for (size_t m = 0; m < COUNT_OF(backlog_metrics); m++) {
+        const struct stage_metric *metric = &backlog_metrics[m];
+
+        put_family(w, metric->name, metric->type, metric->help);
+        for (size_t i = 0; i < count; i++) {
+            memcpy(&value, (const char *)&sums[i] + metric->at, sizeof(value));
+            put(w, "weft_%s{stage=\"%s\"} %.15g\n", metric->name, n->programs.stages[i].name,
+                    (double)value / metric->unit);
+        }
+    }
+    free(sums);
 }
 
 /* --- commits --- */
@@ -541,6 +581,7 @@ char *node_metrics(const struct node *n)
         put_shuffle(&w, n);
         put_peers(&w, n);
         put_stages(&w, n);
+        put_backlogs(&w, n);
         put_commits(&w, n);
         put_trouble(&w, n);
         put_checkpoints(&w, n);

@@ -3,7 +3,9 @@
 #include <json-c/json.h>
 #include <stdio.h>
 
+#include "node/core/cluster/backlog.h"
 #include "node/core/cluster/members.h"
+#include "node/core/cluster/programs.h"
 #include "node/core/report/counters.h"
 #include "node/core/report/report_internal.h"
 #include "shuffle/link/info.h"
@@ -166,6 +168,12 @@ static void add_stage(
     json_add_number(object, "longest_without_credit_ms", stage->longest_without_credit_ms);
     json_add_digits_or_null(object, "waits_for", stage->waits_for);
     add_wait(object, n, stage->name);
+    json_add_text_or_null(object, "mode", stage->mode);
+    json_add_digits_or_null(object, "last_commit_epoch", stage->last_commit_epoch);
+    json_add(object, "last_commit_ms",
+            stage->last_commit_epoch == 0
+                    ? NULL
+                    : json_object_new_uint64(n->now_ms - stage->last_commit_ms));
 }
 
 /* Adds the reasons why stages cannot commit as one text, such as "orders waits for node 3, which
@@ -228,17 +236,35 @@ static void add_commits(struct json_object *object, const struct node *n)
     }
 }
 
-/* Adds the programs that have reported a status. The field is omitted if there are none. */
-static void add_programs(struct json_object *object, const struct node *n)
+static void add_report(
+        struct json_object *row, const struct node *n, const struct node_report *report)
+{
+    struct request_report now = node_report_now(n, report);
+
+    json_add_text(row, "stage", report->stage);
+    json_add_text(row, "status", report->status);
+    json_add_number(row, "age_ms", n->now_ms - report->received_ms + report->status_ms);
+    node_add_report_fields(row, &now);
+    json_add_flag(row, "is_stale", node_report_is_stale(n, report));
+    json_add_flag(row, "is_gone", report->client == LOCAL_NO_CLIENT);
+}
+
+void report_add_programs(struct json_object *object, const struct node *n)
 {
     struct json_object *rows = NULL;
+    const struct node_report *report;
+    size_t next = 0;
 
+    while ((report = node_next_report(n, &next)) != NULL) {
+        rows = rows == NULL ? json_add_array(object, "programs") : rows;
+        add_report(json_append_object(rows), n, report);
+    }
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
         struct bytes text = bytes_of(c->wait_text, c->wait_text_bytes);
         struct json_object *row;
 
-        if (c->role != LOCAL_CALLER || c->wait != LOCAL_WAIT_STATUS) {
+        if (c->role != LOCAL_CALLER || c->wait != LOCAL_WAIT_STATUS || text.size == 0) {
             continue;
         }
         rows = rows == NULL ? json_add_array(object, "programs") : rows;
@@ -262,7 +288,7 @@ static void add_resources(struct json_object *object, const struct node *n)
     add_counter(loop, n, COUNTER_GOSSIP_ROUND_DELAY);
 }
 
-static void add_stages(struct json_object *array, const struct node *n)
+void report_add_stages(struct json_object *array, const struct node *n)
 {
     struct shuffle_stage_info stage = {.stage = NULL};
 
@@ -275,7 +301,7 @@ char *report_stages(const struct node *n)
 {
     struct json_object *array = json_object_new_array();
 
-    add_stages(array, n);
+    report_add_stages(array, n);
     return json_finish(array);
 }
 
@@ -295,10 +321,10 @@ char *report_info(const struct node *n)
     json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
     add_gossip(json_add_object(object, "gossip"), n);
     add_shuffle(json_add_object(object, "shuffle"), n);
-    add_stages(json_add_array(object, "stages"), n);
+    report_add_stages(json_add_array(object, "stages"), n);
     report_add_checkpoint(json_add_object(object, "checkpoint"), n);
     add_commits(object, n);
-    add_programs(object, n);
+    report_add_programs(object, n);
     add_resources(object, n);
     return json_finish(object);
 }

@@ -13,3 +13,9 @@ void report_add_voters(struct json_object *object, const struct node *n);
 
 /* Adds the fields that `weft info` shows about checkpoints. */
 void report_add_checkpoint(struct json_object *object, const struct node *n);
+
+/* Appends a row for each stage that a local program has used. */
+void report_add_stages(struct json_object *array, const struct node *n);
+
+/* Adds the field `programs`, unless no program has sent a status or a report. */
+void report_add_programs(struct json_object *object, const struct node *n);

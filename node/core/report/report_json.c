@@ -65,6 +65,8 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     json_add_text(object, "sinks", "shared");
     /* This tells the client that the node supports SHUFFLE_ROLE_PARTITION. */
     json_object_object_add(object, "partitions", json_object_new_boolean(true));
+    /* This tells the client that the request `status` accepts reports. */
+    json_add_flag(object, "reports", true);
     return json_finish(object);
 }
 
@@ -100,6 +102,14 @@ char *report_forgotten_partitions(const struct commit_partition_forget *forget)
         json_add_number(object, "partition", forget->index);
     }
     json_add_number(object, "partitions", forget->count);
+    return json_finish(object);
+}
+
+char *report_leader(uint64_t id)
+{
+    struct json_object *object = json_object_new_object();
+
+    json_add_digits_or_null(object, "id", id);
     return json_finish(object);
 }
 

@@ -93,3 +93,6 @@ char *report_kv_entries(const struct node *n, const struct report_kv_filter *fil
 char *report_source_summary(const struct shuffle_summary_row *rows, size_t count);
 
 void report_free(char *report);
+
+/* Describes the leader, for an event. `id` is 0 if there is none. */
+char *report_leader(uint64_t id);

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "node/core/cluster/backlog.h"
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/request.h"
@@ -138,14 +139,19 @@ void node_forget_partitions(struct node *n, uint32_t client, uint32_t call, cons
 bool node_continue_forgetting_partitions(struct node *n, uint32_t client)
 {
     struct commit_partition_forget *forget = &n->local.clients[client].forget_partitions;
+    struct bytes stage = bytes_text(forget->stage);
     bool is_done = false;
     struct error err;
+    int code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
 
-    if (commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err) != 0) {
+    if (code == ERR_NOT_FOUND && forget->is_whole_stage && node_knows_stale_report(n, stage)) {
+        is_done = true; /* The stage has no partitions, so only its reports are forgotten. */
+    } else if (code != 0) {
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
     }
     if (is_done) {
+        node_forget_reports(n, stage, forget->is_whole_stage ? REQUEST_UNKNOWN : forget->index);
         node_end_waiting(n, client, 0, report_forgotten_partitions(forget));
     }
     return !is_done;

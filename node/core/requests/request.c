@@ -10,6 +10,7 @@
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/keys.h"
 #include "node/core/cluster/members.h"
+#include "node/core/cluster/programs.h"
 #include "node/core/report/metrics.h"
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
@@ -509,7 +510,8 @@ void node_repeat_forgetting(struct node *n)
     }
 }
 
-/* Records a program's status, which `weft info` shows until the program disconnects. */
+/* Records a program's status, which `weft info` shows until the program disconnects. A status with
+ * a directory is a report, which goes to the table of reports instead and may outlive its program. */
 static void request_status(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];
@@ -522,7 +524,17 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
         node_answer_error(n, client, call, 2, &err);
         return;
     }
-    if (!node_begin_waiting(n, client, LOCAL_WAIT_STATUS, call)) {
+    if (!node_is_waiting(n, client, LOCAL_WAIT_STATUS) &&
+            !node_begin_waiting(n, client, LOCAL_WAIT_STATUS, call)) {
+        return;
+    }
+    if (r->report.directory.size > 0) {
+        c->wait_text_bytes = 0;
+        if (node_store_report(n, client, r, &err) != 0) {
+            node_answer_error(n, client, call, 1, &err);
+        } else {
+            node_answer_report(n, client, call, 0, report_ended_sources(n, r->key));
+        }
         return;
     }
     writer_put(&w, r->key);
@@ -586,6 +598,10 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         break;
     case REQUEST_OWNER:
         node_request_owner(n, client, call, r);
+        break;
+    case REQUEST_PIPELINE:
+        node_answer_report(
+                n, client, call, 1, report_error("this node cannot describe the pipeline"));
         break;
     case REQUEST_KEYS:
         node_answer_report(n, client, call, 0, report_keyring(n));

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/addr.h"
+#include "clients/protocol/request.h"
 #include "gossip/gossip.h"
 #include "gossip/sealing.h"
 #include "node/checkpoint/checkpoint.h"
@@ -31,6 +32,14 @@ enum {
     NODE_UNKNOWN_SENDERS_MAX = 8,
     NODE_REFUSALS_MAX = 64,
     NODE_GONE_MAX = 64,
+    /* The limit on reports, and on the stages whose failures are counted. */
+    NODE_REPORTS_MAX = 1024,
+    /* The texts of a report are truncated to these sizes, which include the final NUL. */
+    NODE_DIRECTORY_BYTES = 512,
+    NODE_REPORT_TEXT_BYTES = 256,
+    NODE_KIND_BYTES = 16,
+    /* The node remembers this many of the latest orders to forget reports. */
+    NODE_FORGOTTEN_MAX = 16,
 };
 
 /* --- temporary memory --- */
@@ -191,7 +200,76 @@ struct node_waits {
     uint64_t check_ms; /* When to check the stages again. */
 };
 
+/* The latest report of the sink that uses one directory. */
+struct node_report {
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    uint64_t key; /* Identifies the report: a hash of its stage, whole path and worker. */
+    char directory[NODE_DIRECTORY_BYTES];
+    char kind[NODE_KIND_BYTES];
+    char to[SHUFFLE_STAGE_MAX + 1];
+    char status[NODE_REPORT_TEXT_BYTES];
+    char error[NODE_REPORT_TEXT_BYTES]; /* Empty unless the program is failing. */
+    bool is_disk_error;
+    struct request_progress progress; /* The ages are those at `received_ms`. */
+    uint64_t status_ms; /* The age of `status` at `received_ms`. */
+    uint64_t received_ms;
+    uint32_t client; /* LOCAL_NO_CLIENT once the program has disconnected. */
+    /* A hash of the error that the log last reported, or 0 once it has reported the recovery. */
+    uint64_t logged_error;
+    uint64_t error_logged_ms;
+    uint64_t failing_since_ms; /* When the failure that the log has reported began. */
+};
+
+/* A stage for which a program has reported. Its counter outlives the reports. */
+struct node_reported_stage {
+    char name[SHUFFLE_STAGE_MAX + 1];
+    uint64_t failures;
+};
+
+/* The reports of local sinks, oldest first (cluster/programs.c). */
+struct node_programs {
+    struct node_report *reports;
+    size_t count;
+    struct node_reported_stage *stages;
+    size_t stages_count;
+};
+
+/* A KV entry that lists some of this node's reports. */
+struct node_report_entry {
+    uint64_t published_ms;
+    uint64_t checksum; /* Identifies the listed reports and their errors, but not their numbers. */
+};
+
+/* An order to forget the stale reports of a stage. */
+struct node_forgotten {
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    uint64_t partition; /* REQUEST_UNKNOWN for the whole stage. */
+    uint64_t at_ms;
+};
+
+/* The reports that nodes gossip (cluster/backlog_json.c). */
+struct node_backlog {
+    uint64_t check_ms; /* When to check the reports again. */
+    struct node_report_entry backlogs;
+    struct node_report_entry faults;
+    struct node_forgotten forgotten[NODE_FORGOTTEN_MAX]; /* A ring buffer. */
+    size_t forgotten_count; /* Orders since the node started. */
+};
+
 /* --- requests --- */
+
+/* The latest event about one member, as hashes of the member's name and of its description. */
+struct node_member_event {
+    uint64_t name;
+    uint64_t checksum;
+};
+
+/* What subscribers have been told, so that events report only changes (requests/events.c). */
+struct node_events {
+    struct node_member_event *members;
+    size_t members_count;
+    uint64_t leader;
+};
 
 /* The KV entries that were set with --keep (requests/values.c). */
 struct node_values {

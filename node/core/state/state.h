@@ -135,11 +135,13 @@ struct node {
     struct actions own; /* Actions of the node itself that node_next has yet to return. */
 
     /* cluster/: each part belongs to the file of the same name, unless it says otherwise. */
+    struct node_backlog backlog;
     struct node_encryption encryption;
     struct node_gone_members gone;
     struct node_health health;
     struct node_key_changes key_changes;
     struct node_key_history key_history;
+    struct node_programs programs;
     struct node_commit_watch commit_watch;
     struct node_unknown_senders unknown_senders;
     struct node_waits waits;
@@ -149,6 +151,9 @@ struct node {
 
     /* requests/answer.c */
     bool client_limit_logged; /* The limit on long-lived clients is reached, and was logged. */
+
+    /* requests/events.c */
+    struct node_events events;
 
     /* requests/remote.c */
     uint64_t last_query_number; /* The number of the latest question to another node. */

@@ -1,0 +1,302 @@
+#include "node/core/cluster/programs.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "base/xmalloc.h"
+#include "node/core/state/output.h"
+
+enum {
+    LOGGED_DIRECTORY_BYTES = 128, /* A longer path is truncated, to leave room for the error. */
+};
+
+/* --- reading --- */
+
+static uint64_t known_or_zero(uint64_t number)
+{
+    return number == REQUEST_UNKNOWN ? 0 : number;
+}
+
+bool node_report_has_backlog(const struct request_progress *progress)
+{
+    return known_or_zero(progress->batches) > 0;
+}
+
+bool node_report_is_stale(const struct node *n, const struct node_report *report)
+{
+    return report->client == LOCAL_NO_CLIENT ||
+           n->now_ms >= report->received_ms + NODE_REPORT_STALE_MS;
+}
+
+static bool needs_attention(const struct node_report *report)
+{
+    return node_report_has_backlog(&report->progress) || report->error[0] != '\0';
+}
+
+/* The report of a silent program is hidden instead of dropped, so that its failures are not counted
+ * again when the program resumes. */
+const struct node_report *node_next_report(const struct node *n, size_t *next)
+{
+    while (*next < n->programs.count) {
+        const struct node_report *report = &n->programs.reports[(*next)++];
+
+        if (needs_attention(report) || !node_report_is_stale(n, report)) {
+            return report;
+        }
+    }
+    return NULL;
+}
+
+struct request_progress node_age_progress(struct request_progress progress, uint64_t elapsed_ms)
+{
+    if (node_report_has_backlog(&progress) && progress.oldest_ms != REQUEST_UNKNOWN) {
+        progress.oldest_ms += elapsed_ms;
+    }
+    if (progress.error_ms != REQUEST_UNKNOWN) {
+        progress.error_ms += elapsed_ms;
+    }
+    return progress;
+}
+
+static uint64_t age_ms(const struct node *n, uint64_t since_ms)
+{
+    return n->now_ms > since_ms ? n->now_ms - since_ms : 0;
+}
+
+struct request_report node_report_now(const struct node *n, const struct node_report *report)
+{
+    return (struct request_report){
+            .directory = bytes_text(report->directory),
+            .kind = bytes_text(report->kind),
+            .to = bytes_text(report->to),
+            .error = bytes_text(report->error),
+            .is_disk_error = report->is_disk_error,
+            .progress = node_age_progress(report->progress, age_ms(n, report->received_ms)),
+    };
+}
+
+struct node_stage_backlog node_sum_reports(
+        const struct node *n, const struct node_reported_stage *stage)
+{
+    struct node_stage_backlog sum = {.failures = stage->failures};
+    const struct node_report *report;
+    size_t next = 0;
+
+    while ((report = node_next_report(n, &next)) != NULL) {
+        struct request_progress now;
+
+        if (strcmp(report->stage, stage->name) != 0) {
+            continue;
+        }
+        now = node_report_now(n, report).progress;
+        sum.batches += known_or_zero(now.batches);
+        sum.bytes += known_or_zero(now.bytes);
+        if (known_or_zero(now.oldest_ms) > sum.oldest_ms) {
+            sum.oldest_ms = now.oldest_ms;
+        }
+        sum.failing |= report->error[0] != '\0' ? 1 : 0;
+    }
+    return sum;
+}
+
+/* --- the log --- */
+
+/* Logs a new error at most once a minute for each report, and logs a recovery only if the error was
+ * logged. A program that fails on every other batch therefore cannot flood the log. */
+static void log_change(struct node *n, struct node_report *report)
+{
+    uint64_t error = report->error[0] == '\0' ? 0 : hash_xxh3(bytes_text(report->error)) | 1;
+    char directory[LOGGED_DIRECTORY_BYTES];
+    char text[NODE_REPORT_TEXT_BYTES];
+
+    if (error == report->logged_error ||
+            (error != 0 && !node_may_log_again(n, &report->error_logged_ms))) {
+        return;
+    }
+    (void)format_printable(bytes_text(report->directory), directory, sizeof(directory));
+    if (report->logged_error == 0) {
+        report->failing_since_ms = n->now_ms;
+    }
+    report->logged_error = error;
+    if (error != 0) {
+        node_log(n, NODE_WARNING, "the program of stage %s in %s is failing: %s", report->stage,
+                directory, format_printable(bytes_text(report->error), text, sizeof(text)));
+    } else {
+        node_log(n, NODE_NOTICE, "the program of stage %s in %s has recovered after %s",
+                report->stage, directory, format_ms(age_ms(n, report->failing_since_ms), text));
+    }
+}
+
+/* --- writing --- */
+
+/* Copies as much of the text as fits. A NUL would hide the rest, so it becomes a space. */
+static void copy_text(char *out, size_t capacity, struct bytes text)
+{
+    if (text.size >= capacity) {
+        text = bytes_trim_partial_utf8(bytes_of(text.data, capacity - 1));
+    }
+    for (size_t i = 0; i < text.size; i++) {
+        out[i] = (char)(text.data[i] == 0 ? ' ' : text.data[i]);
+    }
+    out[text.size] = '\0';
+}
+
+static void drop(struct node_programs *table, size_t index)
+{
+    table->count--;
+    memmove(&table->reports[index], &table->reports[index + 1],
+            (table->count - index) * sizeof(table->reports[0]));
+}
+
+static bool evict_stale_report(struct node *n)
+{
+    struct node_programs *table = &n->programs;
+    size_t oldest = table->count;
+
+    for (size_t i = 0; i < table->count; i++) {
+        if (node_report_is_stale(n, &table->reports[i]) &&
+                (oldest == table->count ||
+                        table->reports[i].received_ms < table->reports[oldest].received_ms)) {
+            oldest = i;
+        }
+    }
+    if (oldest == table->count) {
+        return false;
+    }
+    drop(table, oldest);
+    return true;
+}
+
+/* Finds or adds the report that a request replaces. Returns NULL if there is no room. */
+static struct node_report *report_of(struct node *n, const struct request *r)
+{
+    const uint64_t parts[] = {hash_xxh3(r->key), hash_xxh3(r->report.directory), r->report.worker};
+    uint64_t key = hash_words(parts, COUNT_OF(parts));
+    struct node_programs *table = &n->programs;
+    struct node_report *report;
+
+    for (size_t i = 0; i < table->count; i++) {
+        if (table->reports[i].key == key) {
+            return &table->reports[i];
+        }
+    }
+    if (table->count == NODE_REPORTS_MAX && !evict_stale_report(n)) {
+        return NULL;
+    }
+    table->reports = xreallocarray(table->reports, table->count + 1, sizeof(*report));
+    report = &table->reports[table->count++];
+    *report = (struct node_report){.key = key, .client = LOCAL_NO_CLIENT};
+    copy_text(report->stage, sizeof(report->stage), r->key);
+    copy_text(report->directory, sizeof(report->directory), r->report.directory);
+    return report;
+}
+
+static bool has_report(const struct node_programs *table, const char *stage)
+{
+    for (size_t i = 0; i < table->count; i++) {
+        if (strcmp(table->reports[i].stage, stage) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Finds or adds the counter of a stage that has a report. If the table of counters is full, one of
+ * its stages must have no report, because both tables have the same limit. */
+static struct node_reported_stage *stage_of(struct node_programs *table, const char *name)
+{
+    size_t at = 0;
+
+    for (size_t i = 0; i < table->stages_count; i++) {
+        if (strcmp(table->stages[i].name, name) == 0) {
+            return &table->stages[i];
+        }
+    }
+    if (table->stages_count < NODE_REPORTS_MAX) {
+        at = table->stages_count++;
+        table->stages = xreallocarray(table->stages, table->stages_count, sizeof(table->stages[0]));
+    } else {
+        while (has_report(table, table->stages[at].name)) {
+            at++;
+            assert(at < table->stages_count);
+        }
+    }
+    table->stages[at].failures = 0;
+    copy_text(table->stages[at].name, sizeof(table->stages[at].name), bytes_text(name));
+    return &table->stages[at];
+}
+
+/* A report on a new connection comes from a new process, whose count has started from zero. */
+static uint64_t new_failures(const struct node_report *last, uint32_t client, uint64_t failures)
+{
+    uint64_t counted = last->client == client ? known_or_zero(last->progress.failures) : 0;
+
+    return known_or_zero(failures) > counted ? failures - counted : 0;
+}
+
+int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err)
+{
+    const struct request_report *latest = &r->report;
+    struct node_report *report = report_of(n, r);
+
+    if (report == NULL) {
+        return error_set(err, ERR_FULL, "this node already holds the reports of %d directories",
+                NODE_REPORTS_MAX);
+    }
+    stage_of(&n->programs, report->stage)->failures +=
+            new_failures(report, client, latest->progress.failures);
+    copy_text(report->kind, sizeof(report->kind), latest->kind);
+    copy_text(report->to, sizeof(report->to), latest->to);
+    copy_text(report->status, sizeof(report->status), r->value);
+    copy_text(report->error, sizeof(report->error), latest->error);
+    report->is_disk_error = latest->is_disk_error && latest->error.size > 0;
+    report->progress = latest->progress;
+    if (latest->error.size == 0) {
+        report->progress.error_ms = REQUEST_UNKNOWN;
+    }
+    report->status_ms = known_or_zero(latest->status_ms);
+    report->received_ms = n->now_ms;
+    report->client = client;
+    log_change(n, report);
+    if (latest->is_final) {
+        drop(&n->programs, (size_t)(report - n->programs.reports));
+    }
+    return 0;
+}
+
+void node_release_reports(struct node *n, uint32_t client)
+{
+    for (size_t i = n->programs.count; i-- > 0;) {
+        struct node_report *report = &n->programs.reports[i];
+
+        if (report->client != client) {
+            continue;
+        }
+        report->client = LOCAL_NO_CLIENT;
+        if (!needs_attention(report)) {
+            drop(&n->programs, i);
+        }
+    }
+}
+
+void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partition)
+{
+    for (size_t i = n->programs.count; i-- > 0;) {
+        const struct node_report *report = &n->programs.reports[i];
+
+        if (bytes_equal_text(stage, report->stage) && node_report_is_stale(n, report) &&
+                (partition == REQUEST_UNKNOWN || partition == report->progress.partition)) {
+            drop(&n->programs, i);
+        }
+    }
+}
+
+void node_programs_close(struct node *n)
+{
+    free(n->programs.reports);
+    free(n->programs.stages);
+    n->programs = (struct node_programs){.count = 0};
+}

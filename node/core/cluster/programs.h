@@ -1,0 +1,53 @@
+/* The table of reports: the backlog and the errors of the sinks on this node.
+ *
+ * A sink reports with the request `status` (docs/requests.md), and the node keeps the latest report
+ * for each stage and directory. A report is stale once its program has disconnected, or has been
+ * silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog or an error,
+ * in which case it stays until it is replaced or forgotten.
+ *
+ * The table holds NODE_REPORTS_MAX reports. When it is full, a new report replaces the stale report
+ * that was received first, and is rejected if none is stale. The table is not stored on disk. */
+#pragma once
+
+#include "node/core/state/state.h"
+
+enum {
+    NODE_REPORT_STALE_MS = 15000,
+};
+
+/* Stores the report in a `status` request, or drops it if it is final. Returns ERR_FULL if there is
+ * no room. */
+int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err);
+
+/* Marks the reports of a client that has disconnected as stale. */
+void node_release_reports(struct node *n, uint32_t client);
+
+/* Drops the stale reports of one partition, or of the whole stage if `partition` is
+ * REQUEST_UNKNOWN. */
+void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partition);
+
+void node_programs_close(struct node *n);
+
+/* Iterates over the reports. Start with `*next` set to 0. Returns NULL after the last report. */
+const struct node_report *node_next_report(const struct node *n, size_t *next);
+
+bool node_report_is_stale(const struct node *n, const struct node_report *report);
+bool node_report_has_backlog(const struct request_progress *progress);
+
+/* Returns the numbers of a report as they are `elapsed_ms` later, if nothing else has changed. */
+struct request_progress node_age_progress(struct request_progress progress, uint64_t elapsed_ms);
+
+/* Returns the report with its current ages. The texts are borrowed from `report`. */
+struct request_report node_report_now(const struct node *n, const struct node_report *report);
+
+/* The sum of a stage's reports. Numbers that a report leaves out add nothing. */
+struct node_stage_backlog {
+    uint64_t batches;
+    uint64_t bytes;
+    uint64_t oldest_ms;
+    uint64_t failures; /* Since the node started. */
+    uint64_t failing; /* 1 if any report has an error, and otherwise 0. */
+};
+
+struct node_stage_backlog node_sum_reports(
+        const struct node *n, const struct node_reported_stage *stage);
