@@ -21,6 +21,7 @@
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/cluster/waits.h"
 #include "node/core/node_internal.h"
+#include "node/core/requests/events.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
 #include "node/core/requests/values.h"
@@ -180,6 +181,7 @@ void node_close(struct node *n)
 {
     local_close(&n->local);
     node_programs_close(n);
+    node_events_close(n);
     node_commit_close(n);
     shuffle_waits_clear(&n->waits.logged);
     placement_close(&n->placement);

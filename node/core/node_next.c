@@ -24,6 +24,7 @@
 
 #include "base/macros.h"
 #include "node/core/cluster/encrypt.h"
+#include "node/core/requests/events.h"
 #include "node/core/state/output.h"
 
 enum step {
@@ -147,6 +148,7 @@ static enum step next_of_checkpoint(struct node *n, struct node_action *action)
         node_report_blockers(n);
     }
     if (!checkpoint_next(&n->checkpoint, &next)) {
+        node_check_leader(n);
         return QUIET;
     }
     return node_perform_checkpoint_action(n, &next, action) ? RETURNED : PASSED_ON;

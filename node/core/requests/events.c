@@ -3,6 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/hash.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "node/core/cluster/members.h"
 #include "node/core/report/metrics.h"
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
@@ -50,12 +54,68 @@ static void send_event(struct node *n, const char *kind, char *report)
     free(event);
 }
 
+/* Returns a hash of the member's description, without its heartbeat and its counters. */
+static uint64_t member_checksum(const struct node *n, const struct gossip_member *m)
+{
+    char addr[ADDR_TEXT_BYTES];
+    uint64_t id;
+    const uint64_t parts[] = {m->id.generation, gossip_member_is_live(m),
+            gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended,
+            hash_xxh3(bytes_text(addr_format(&m->id.addr, addr))),
+            hash_xxh3(node_member_value(m, "node:name")),
+            hash_xxh3(node_member_value(m, "node:state")),
+            hash_xxh3(node_member_value(m, "node:version")),
+            hash_xxh3(node_member_value(m, "shuffle:addr"))};
+
+    return hash_words(parts, COUNT_OF(parts));
+}
+
+/* Records the member's description, and returns true if it differs from the previous event. */
+static bool note_member(struct node *n, const struct gossip_member *m)
+{
+    const struct node_member_event event = {hash_xxh3(m->id.node_id), member_checksum(n, m)};
+    struct node_events *events = &n->events;
+
+    for (size_t i = 0; i < events->members_count; i++) {
+        if (events->members[i].name == event.name) {
+            bool has_changed = events->members[i].checksum != event.checksum;
+
+            events->members[i] = event;
+            return has_changed;
+        }
+    }
+    if (events->members_count >= 2 * n->gossip.members.count) {
+        events->members_count = 0; /* At least half of the rows describe removed members. */
+    }
+    events->members = xreallocarray(events->members, events->members_count + 1, sizeof(event));
+    events->members[events->members_count++] = event;
+    return true;
+}
+
 void node_event_member(struct node *n, const struct gossip_member *m)
 {
-    if (m != NULL && has_listener(n) &&
-            gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
+    if (!has_listener(n)) {
+        n->events.members_count = 0;
+    } else if (m != NULL && gossip_members_newest(&n->gossip.members, m->id.node_id) == m &&
+               note_member(n, m)) {
         send_event(n, "member", report_member(n, m));
     }
+}
+
+void node_check_leader(struct node *n)
+{
+    uint64_t leader = checkpoint_leader(&n->checkpoint);
+
+    if (leader != n->events.leader) {
+        n->events.leader = leader;
+        send_event(n, "leader", report_leader(leader));
+    }
+}
+
+void node_events_close(struct node *n)
+{
+    free(n->events.members);
+    n->events = (struct node_events){.members = NULL};
 }
 
 void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry)

@@ -1,11 +1,17 @@
-/* Sends changes of members, KV entries and checkpoints to clients that subscribe to events. A
- * client that does not read its events is disconnected. */
+/* Sends changes of members, the leader, KV entries and checkpoints to clients that subscribe to
+ * events. A client that does not read its events is disconnected. */
 #pragma once
 
 #include "node/core/state/state.h"
 
-/* Reports a change of a member, other than of its heartbeat or load. `m` may be NULL. */
+/* Reports a member, unless only its heartbeat or load has changed since the last event about it.
+ * `m` may be NULL. */
 void node_event_member(struct node *n, const struct gossip_member *m);
+
+/* Reports the leader if it has changed since the previous call. */
+void node_check_leader(struct node *n);
+
+void node_events_close(struct node *n);
 
 struct report_kv_entry;
 void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry);
