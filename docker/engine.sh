@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Docker, as far as it is here: docker/demo, docker/key and docker/twenty source this. Sets
-# $root, the top of the sources, and $compose, the command. Without an engine the script
-# ends well, and says that it was skipped; anything else that is missing is a failure.
+# Shared by the scripts in this folder. Sets $root to the root of the source tree, and $compose to
+# the Compose command. If no Docker engine answers, the script reports that it was skipped and
+# exits with 0. Anything else that is missing is an error.
 
 lacks() {
     echo "${0##*/}: $*" >&2
