@@ -1,0 +1,223 @@
+"""Runs the stack of compose.yaml through failures, and checks that each order is counted once.
+
+docker/faults starts this script, with the Compose command in $COMPOSE. It works in a copy of the
+source tree without docker/secret, as a user with a fresh clone would."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path[:0] = [str(ROOT / "clients/python/src"), str(ROOT / "docs/examples/orders")]
+
+import producer
+import weft
+
+TIMEOUT = 120
+NODES = ("a", "b", "c")
+WORKERS = ("worker-0", "worker-1", "worker-2")
+COMMITTED = """import weft
+with weft.connect().source("orders", name="shop") as source:
+    print(source.committed)"""
+
+
+class Failed(AssertionError):
+    """A command has exited with an error."""
+
+
+def run(*command, **options):
+    result = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL,
+                            timeout=600, check=False, **options)
+    if result.returncode:
+        raise Failed(f"{shlex.join(command)}:\n{result.stdout}{result.stderr}")
+    return result.stdout
+
+
+def wait_until(what, condition):
+    """Tolerates failing commands, because a container may be restarting."""
+    deadline, error = time.monotonic() + TIMEOUT, ""
+    while time.monotonic() < deadline:
+        try:
+            if condition():
+                return
+        except Failed as failure:
+            error = f"; the last error was {failure}"
+        time.sleep(0.5)
+    raise AssertionError(f"timed out waiting until {what}{error}")
+
+
+class Stack(unittest.TestCase):
+    def setUp(self):
+        self.project = f"weft-faults-{os.getpid()}"
+        self.started = time.monotonic()
+        self.tree = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.tree)
+        for name in ("compose.yaml", ".dockerignore"):
+            shutil.copy(ROOT / name, self.tree)
+        for name in ("docker", "docs/examples", "clients/python/src"):
+            shutil.copytree(ROOT / name, self.tree / name, ignore=shutil.ignore_patterns("secret"))
+        self.addCleanup(self.compose, "down", "--volumes", "--timeout", "0")
+
+    def run(self, result=None):
+        try:
+            return super().run(result)
+        finally:
+            self.doCleanups()  # unittest skips them after Ctrl-C.
+
+    def compose(self, *arguments):
+        return run(*shlex.split(os.environ["COMPOSE"]), "--project-name", self.project, *arguments,
+                   cwd=self.tree, env={**os.environ, "CONSOLE_PORT": ""})
+
+    def container(self, service):
+        return run("docker", "ps", "--all", "--quiet",
+                   "--filter", f"label=com.docker.compose.project={self.project}",
+                   "--filter", f"label=com.docker.compose.service={service}").strip()
+
+    def inspect(self, service, field):
+        return run("docker", "inspect", "--format", "{{%s}}" % field, self.container(service)).strip()
+
+    def execute(self, service, *command):
+        return run("docker", "exec", self.container(service), *command)
+
+    def totals(self, worker):
+        rows = self.execute(worker, "sqlite3", "totals.db", "SELECT * FROM totals").split()
+        return {name: (int(orders), int(cents))
+                for name, orders, cents in (row.split("|") for row in rows)}
+
+    def orders(self, worker):
+        return sum(orders for orders, _ in self.totals(worker).values())
+
+    def await_progress(self, event):
+        """Waits until every worker has stored two more batches. The first may predate the event."""
+        for _ in range(2):
+            before = {}
+            for worker in WORKERS:
+                wait_until(f"{worker} has a database after {event}",
+                           lambda w=worker: before.setdefault(w, self.orders(w)) >= 0)
+            for worker in WORKERS:
+                wait_until(f"{worker} stores orders after {event}",
+                           lambda w=worker: self.orders(w) > before[w])
+        print(f"{time.monotonic() - self.started:5.0f} s  orders flow after {event}")
+
+    def await_voters(self):
+        for node in NODES:
+            wait_until(f"{node} knows three voters", lambda n=node: re.search(
+                r"voters +1, 2, 3\n", self.execute(n, "weft", "info")))
+
+    def token(self, *flags):
+        return self.compose(*flags, "run", "--rm", "-T", "secrets", "token").strip()
+
+    def check_console(self, token):
+        """Returns the fingerprint of the cluster key."""
+        address = run("docker", "port", self.container("a"), "7743/tcp").strip()
+        self.assertRegex(address, r"^127\.0\.0\.1:\d+$")
+        fetch = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
+        with fetch(f"http://{address}/", timeout=TIMEOUT) as page:
+            self.assertEqual(page.headers.get_content_type(), "text/html")
+        url = f"http://{address}/v1/info"
+        with self.assertRaises(urllib.error.HTTPError) as refusal:
+            fetch(url, timeout=TIMEOUT)
+        self.assertEqual(refusal.exception.code, 401)
+        request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"})
+        with fetch(request, timeout=TIMEOUT) as answer:
+            gossip = json.load(answer)["gossip"]
+        self.assertEqual(gossip["dialect"], "encrypted")
+        return gossip["encryption"]["key"]
+
+    def check_totals(self):
+        self.compose("stop", "producer")
+        self.assertEqual(self.inspect("producer", ".State.ExitCode"), "0")
+        count = int(self.execute("worker-0", "python3", "-c", COMMITTED))
+        expected = [{} for _ in WORKERS]
+        for order in map(json.loads, map(producer.order, range(count))):
+            totals = expected[weft.partition_of(order["customer"], len(WORKERS))]
+            orders, cents = totals.get(order["customer"], (0, 0))
+            totals[order["customer"]] = (orders + 1, cents + order["cents"])
+        wait_until(f"the workers have stored {count} orders",
+                   lambda: sum(map(self.orders, WORKERS)) >= count)
+        self.assertEqual([self.totals(worker) for worker in WORKERS], expected)
+        print(f"each of {count} orders was counted once, in its own partition")
+
+    def survive_failures(self):
+        self.compose("up", "--detach")
+        self.await_progress("the first start")
+        self.await_voters()
+        token = self.token()
+        key = self.check_console(token)
+
+        self.compose("kill", "a", "worker-1")
+        wait_until("Docker restarts the producer, which has lost its node",
+                   lambda: self.inspect("producer", ".RestartCount") != "0")
+        self.compose("start", "a", "worker-1")
+        self.await_progress("kill")
+
+        self.compose("pause", "c", "worker-0")
+        try:
+            wait_until("a finds c dead", lambda: json.loads(
+                self.execute("a", "weft", "info", "-o", "json"))["gossip"]["dead"])
+        finally:
+            self.compose("unpause", "c", "worker-0")
+        self.await_progress("pause")
+
+        self.compose("restart")
+        self.await_progress("restart")
+
+        self.compose("down")
+        self.compose("up", "--detach")
+        self.await_progress("down and up")
+        self.assertEqual(self.check_console(token), key)
+
+        self.await_voters()
+        self.compose("kill", "b")
+        self.compose("rm", "--force", "b")
+        run("docker", "volume", "rm", f"{self.project}_b-data")
+        self.compose("up", "--detach")
+        self.await_progress("the loss of a node's volume")
+        self.await_voters()
+
+        for node in NODES:
+            wait_until(f"{node} is healthy",
+                       lambda n=node: self.inspect(n, ".State.Health.Status") == "healthy")
+        self.check_totals()
+
+    def test_totals_are_exact_after_failures(self):
+        self.compose("build", "producer")
+        try:
+            self.survive_failures()
+        except AssertionError:
+            print(self.compose("logs", "--no-color", "--tail", "15"))
+            raise
+
+    def test_each_image_is_built_by_one_service(self):
+        services = re.split(r"(?m)^  (?=\S)", self.compose("config"))
+        built = [re.search(r"(?m)^    image: (.*)", service)[1]
+                 for service in services if "\n    build:" in service]
+        self.assertEqual(sorted(built), ["weft", "weft-orders"])
+
+    def test_existing_key_and_token_are_used(self):
+        flags = ("--file", "docker/compose.yaml")
+        secret = self.tree / "docker/secret"
+        secret.mkdir(mode=0o700)
+        key, token = os.urandom(32).hex(), os.urandom(32).hex()
+        (secret / "weft.key").write_text(key)
+        (secret / "admin.token").write_text(token)
+        self.compose(*flags, "run", "--rm", "-T", "secrets")
+        self.assertEqual(self.token(*flags), token)
+        self.assertEqual(self.compose(*flags, "run", "--rm", "-T", "--entrypoint", "cat", "secrets",
+                                      "/run/secrets/weft.key").strip(), key)
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    unittest.main()
