@@ -1,8 +1,9 @@
-# Three nodes that find each other through a headless service, and keep their state:
+# An encrypted cluster of three nodes, each with a worker of the example application beside it:
 #   weft keys gen > weft.key
-#   kubectl create secret generic weft --from-file=weft.key
+#   openssl rand -hex 32 > admin.token
+#   kubectl create secret generic weft --from-file=weft.key --from-file=admin.token
 #   kubectl apply -f kubernetes.yaml
-# A program beside a node is another container of the pod, which mounts the volume `run`.
+#   kubectl port-forward weft-0 7743    serves the console at http://127.0.0.1:7743
 apiVersion: v1
 kind: Service
 metadata:
@@ -72,6 +73,7 @@ spec:
             - {name: WEFT_SHUFFLE_BIND, value: "[::]:7742"}
             - {name: WEFT_ADMIN_BIND, value: "[::]:7743"}
             - {name: WEFT_SECURITY_KEY_FILE, value: /run/secrets/weft/weft.key}
+            - {name: WEFT_ADMIN_TOKEN_FILE, value: /run/secrets/weft/admin.token}
           ports:
             - {name: gossip, containerPort: 7741, protocol: UDP}
             - {name: shuffle, containerPort: 7742, protocol: TCP}
@@ -83,7 +85,7 @@ spec:
             periodSeconds: 5
           resources:
             requests: {cpu: 100m, memory: 64Mi}
-          securityContext:
+          securityContext: &restricted
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
@@ -92,6 +94,31 @@ spec:
             - {name: run, mountPath: /run/weft}
             - {name: data, mountPath: /var/lib/weft}
             - {name: key, mountPath: /run/secrets/weft, readOnly: true}
+        # Replace this container with your own program. To run only the nodes, delete it and the
+        # claim `worker`.
+        - name: worker
+          image: weft-orders # built with docs/examples/orders/Dockerfile, in your registry
+          imagePullPolicy: IfNotPresent
+          # The pod weft-2 holds partition 2. A pod beyond the last partition runs only a node.
+          command:
+            - sh
+            - -c
+            - |
+              ordinal=${POD_NAME##*-}
+              if [ "$ordinal" -lt "$PARTITIONS" ]; then
+                exec python3 /app/worker.py "$ordinal/$PARTITIONS"
+              fi
+              trap exit TERM
+              sleep infinity & wait
+          env:
+            - {name: PARTITIONS, value: "3"} # at most `replicas`; do not change it when you scale
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          resources:
+            requests: {cpu: 100m, memory: 64Mi}
+          securityContext: *restricted
+          volumeMounts:
+            - {name: run, mountPath: /run/weft}
+            - {name: worker, mountPath: /data}
       volumes:
         - name: run
           emptyDir: {}
@@ -106,3 +133,9 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 1Gi}
+    - metadata:
+        name: worker
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 5Gi} # Unprocessed batches can take up 4 GiB.

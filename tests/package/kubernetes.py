@@ -53,8 +53,9 @@ def main() -> None:
     pod = container(manifest)
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory() as folder:
-        with open(f"{folder}/weft.key", "wb") as key:
-            subprocess.run([weft, "keys", "gen"], check=True, stdout=key)
+        for name in ("weft.key", "admin.token"):
+            with open(f"{folder}/{name}", "wb") as secret:
+                subprocess.run([weft, "keys", "gen"], check=True, stdout=secret)
         environment = settings(pod, folder)
         subprocess.run([weft, "check-config", "/dev/null"], check=True, env=environment)
         with subprocess.Popen([weft, "run", "-c", "/dev/null"], env=environment) as node:
