@@ -170,6 +170,20 @@ static bool evict_stale_report(struct node *n)
     return true;
 }
 
+/* A sink that shares its directory may get another worker number when it restarts, so its first
+ * report also replaces those that exited programs have left for the directory. */
+static void drop_predecessors(struct node_programs *table, const struct request *r)
+{
+    for (size_t i = table->count; i-- > 0;) {
+        const struct node_report *report = &table->reports[i];
+
+        if (report->client == LOCAL_NO_CLIENT && bytes_equal_text(r->key, report->stage) &&
+                bytes_equal_text(r->report.directory, report->directory)) {
+            drop(table, i);
+        }
+    }
+}
+
 /* Finds or adds the report that a request replaces. Returns NULL if there is no room. */
 static struct node_report *report_of(struct node *n, const struct request *r)
 {
@@ -183,6 +197,7 @@ static struct node_report *report_of(struct node *n, const struct request *r)
             return &table->reports[i];
         }
     }
+    drop_predecessors(table, r);
     if (table->count == NODE_REPORTS_MAX && !evict_stale_report(n)) {
         return NULL;
     }
