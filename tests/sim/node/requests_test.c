@@ -163,6 +163,36 @@ TEST(events_report_entries_checkpoints_and_members)
     story_end(w);
 }
 
+TEST(restart_of_a_member_causes_one_event_for_each_state)
+{
+    struct world *w = begin_with_disks(2, NULL);
+    size_t events = call(w, 1, "{\"cmd\":\"events\"}");
+
+    world_run(w, 10);
+    world_apply(w, 2, WORLD_KILL);
+    world_run(w, 20 * INTERVAL_MS);
+    assert_int_equal(count_events(w, events, "{\"member\":", "\"live\":false"), 1);
+    world_restart(w, 2, true);
+    world_run(w, 20 * INTERVAL_MS);
+    /* The member appears, becomes live, and becomes active. Gossip may combine these steps. */
+    assert_in_range(count_events(w, events, "{\"member\":", "\"id\":\"2\""), 1, 3);
+    story_end(w);
+}
+
+TEST(change_of_leader_causes_one_event)
+{
+    struct world *w = begin_with_disks(2, NULL);
+    size_t events;
+
+    world_run(w, 20 * INTERVAL_MS);
+    events = call(w, 2, "{\"cmd\":\"events\"}");
+    world_run(w, 10);
+    world_apply(w, 1, WORLD_KILL);
+    world_run(w, 40 * INTERVAL_MS);
+    assert_int_equal(count_events(w, events, "{\"leader\":", "{\"id\":\"2\"}"), 1);
+    story_end(w);
+}
+
 TEST(info_of_another_node_is_forwarded_or_times_out)
 {
     struct world *w = story_begin(2, NULL);
