@@ -32,6 +32,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     assert(bytes_is_utf8(r.key) && bytes_is_utf8(r.value));
     assert(bytes_is_utf8(r.prefix));
+    if (r.report.directory.size > 0) {
+        const struct request_progress *p = &r.report.progress;
+
+        assert(r.report.directory.data[0] == '/');
+        assert(bytes_is_utf8(r.report.directory) && bytes_is_utf8(r.report.error));
+        assert(p->partition < p->partitions || p->partitions == REQUEST_UNKNOWN);
+    }
     ask_again(&r);
     request_close(&r);
     return 0;

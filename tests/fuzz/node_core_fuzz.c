@@ -138,6 +138,10 @@ static void introduce(struct fuzz *f)
 
 /* --- records that are possible --- */
 
+#define REPORT_FIELDS                                                                              \
+    "\"directory\":\"/w\",\"partition\":0,\"partitions\":2,\"batches\":3,\"oldest_ms\":20000,"     \
+    "\"error\":\"full\",\"error_kind\":\"disk\",\"failures\":1"
+
 static uint64_t any_id(struct fuzz *f)
 {
     return 1 + fuzz_below(&f->r, STRANGER);
@@ -234,7 +238,7 @@ static const char *request(struct fuzz *f)
 
 static void gossip(struct fuzz *f)
 {
-    switch (fuzz_below(&f->r, 12)) {
+    switch (fuzz_below(&f->r, 14)) {
     case 0:
         introduce(f);
         break;
@@ -272,6 +276,17 @@ static void gossip(struct fuzz *f)
         break;
     case 11: /* a LaminarDB member, from now on */
         say_key(f, "weft:protocol", bytes_text("0"));
+        break;
+    case 12: {
+        const char *key = fuzz_is(&f->r) ? "load:backlog" : "load:faults";
+
+        say_key(f, key,
+                fuzz_is(&f->r) ? bytes_text("[{\"stage\":\"words\"," REPORT_FIELDS "}]")
+                               : fuzz_bytes(&f->r, 128));
+        break;
+    }
+    case 13:
+        say_key(f, fuzz_is(&f->r) ? "load:forget:words" : "load:forget:words/0", bytes_text("1"));
         break;
     }
 }
@@ -563,7 +578,10 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"forget_partition\",\"stage\":\"words\",\"partition\":0}",
             "{\"cmd\":\"forget_stage\",\"stage\":\"words\"}",
             "{\"cmd\":\"owner\",\"stage\":\"words\",\"key\":\"one\"}",
-            "{\"cmd\":\"forget_node\",\"nodes\":[\"2\",\"3\"],\"force\":true}"};
+            "{\"cmd\":\"forget_node\",\"nodes\":[\"2\",\"3\"],\"force\":true}",
+            "{\"cmd\":\"pipeline\"}", "{\"cmd\":\"metrics\"}", "{\"cmd\":\"events\"}",
+            "{\"cmd\":\"status\"," REPORT_FIELDS ",\"key\":\"words\"}",
+            "{\"cmd\":\"status\",\"key\":\"words\",\"directory\":\"/w\",\"is_final\":true}"};
     const struct shuffle_wire_call call = {
             .id = 1, .json = bytes_text(calls[fuzz_below(&f->r, COUNT_OF(calls))])};
 
