@@ -333,6 +333,7 @@ class HttpMetrics(ClusterTest):
         self.addCleanup(sink.kill)
         sent = nodes[0].run("send", "words", input=b"weft\n" * 1000)
         self.assertEqual(sent.returncode, 0, sent.stderr)
+        self.assertEqual(nodes[1].call("status", key="words", directory="/w", batches=1)[0], 0)
         self.prometheus = Prometheus(
             self.cluster.dir, [f"127.0.0.1:{port_of(n)}" for n in (*nodes, other)],
             nodes[0].settings["admin.token_file"])
