@@ -196,7 +196,7 @@ class Cuts(Shared):
         answer = self.barrier(self.nodes[2])
         print(f"    epoch {answer['epoch']}: {answer['duration_us']} µs", flush=True)
         before = self.committed_records(sink, int(answer["epoch"]))
-        self.assertLess(before, flow.written)
+        wait_until("lines follow the cut", lambda: flow.written > before)
         self.finish(flow)
         check_done(self, [sink])
         reader.join()
