@@ -60,6 +60,7 @@ ELSEWHERE = (
     "open another one after the fork",  # client.c of c_test.py
     "start the worker with that partition, or choose another directory",  # partitions_test.py
     "choose a new directory for partition",  # partitions_test.py
+    "while this pipe waited for its lock; start it again",  # partitions_test.py
     "use the directory that received them",  # partitions_test.py
     "add --commit-to DIR, with a separate directory",  # partitions_test.py
     "does not support partitions; upgrade it",  # partitions_test.py
