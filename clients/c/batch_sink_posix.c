@@ -26,6 +26,8 @@ enum {
     LOCK_MS = 5000, /* how long to wait for an exiting program to unlock the directory */
     FULL_MS = 1000, /* the first pause for a full disk */
     FULL_MAX_MS = 30000,
+    /* A sink that attaches again reports a full disk for this long, unless it commits records. */
+    RECOVERY_MS = 10000,
 };
 
 /* A function of the thread returns 0, this value, or a negative code with a message in `error`. */
@@ -215,7 +217,13 @@ static int prepare(struct batch_sink *s)
     if (rc == 0 && s->dir.partition.count != 0) {
         rc = wait_for_program(s);
     }
-    return rc == 0 ? remove_processed_batches(s) : rc;
+    if (rc == 0) {
+        rc = remove_processed_batches(s);
+    }
+    if (rc == 0 && s->dir.partition.count == 0) {
+        status_reporter_start(&s->reporter);
+    }
+    return rc;
 }
 
 /* --- records --- */
@@ -502,6 +510,9 @@ static int on_no_room(struct batch_sink *s)
     struct error why;
     int rc;
 
+    if (!s->is_at_limit) {
+        committer_report_full_disk(&s->committer);
+    }
     explain_detached(s, &why);
     set_reason(s, why.text);
     status_report(&s->status, s->socket, s->stage, why.text);
@@ -510,6 +521,7 @@ static int on_no_room(struct batch_sink *s)
     s->error.text[0] = '\0';
     rc = wait_for_room(s, why.text);
     status_close(&s->status);
+    status_end_failures(&s->reporter, STATUS_SINK, RECOVERY_MS);
     s->was_detached = true;
     s->is_at_limit = false;
     s->files.is_full = false;
@@ -737,6 +749,11 @@ static void *run_sink_thread(void *context)
     if (rc < 0) {
         set_reason(s, s->error.text);
     }
+    if (rc < 0 && status_is_disk_full(&s->error)) {
+        committer_report_full_disk(&s->committer);
+    } else if (rc == 0) {
+        status_reporter_start(&s->reporter); /* A complete job claims no partition. */
+    }
     set_state(s, rc < 0 ? BATCH_SINK_FAILED : BATCH_SINK_ENDED);
     return NULL;
 }
@@ -765,6 +782,7 @@ static void close_files(struct batch_sink *s)
 
 static void free_sink(struct batch_sink *s)
 {
+    status_reporter_close(&s->reporter, false);
     close_files(s);
     free(s->header);
     free(s->head);
@@ -774,8 +792,19 @@ static void free_sink(struct batch_sink *s)
     free(s);
 }
 
-struct batch_sink *batch_sink_open(const char *socket, const char *stage, uint32_t sources,
-        const char *path, struct commit_partition partition, uint64_t after)
+static void init_reporter(struct batch_sink *s, struct status_subject subject)
+{
+    subject.socket = s->socket;
+    subject.stage = s->stage;
+    subject.batches = s->path;
+    if (subject.directory == NULL) {
+        subject.directory = s->path;
+    }
+    status_reporter_init(&s->reporter, &subject);
+}
+
+struct batch_sink *batch_sink_open(
+        const struct status_subject *subject, uint32_t sources, uint64_t after)
 {
     struct lifecycle_options options = lifecycle_batch_options(sources);
     struct batch_sink *s = calloc(1, sizeof(*s));
@@ -784,9 +813,9 @@ struct batch_sink *batch_sink_open(const char *socket, const char *stage, uint32
     if (s == NULL) {
         return NULL;
     }
-    s->socket = copy(socket, &is_copied);
-    s->stage = copy(stage, &is_copied);
-    s->path = copy(path, &is_copied);
+    s->socket = copy(subject->socket, &is_copied);
+    s->stage = copy(subject->stage, &is_copied);
+    s->path = copy(subject->batches, &is_copied);
     s->sources = sources;
     s->after = after;
     s->progress.ready = after;
@@ -799,8 +828,9 @@ struct batch_sink *batch_sink_open(const char *socket, const char *stage, uint32
     sink_dir_init(&s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
     commit_files_bind(&s->files, &s->dir);
     s->files.blank_bytes = BATCH_HEAD_BYTES;
-    options.partition = partition;
-    committer_init(&s->committer, options, s->socket, &s->files);
+    options.partition = subject->partition;
+    init_reporter(s, *subject);
+    committer_init(&s->committer, options, s->socket, &s->files, &s->reporter);
     (void)error_set(&s->progress.reason, 0, "%s", READING);
     (void)pthread_mutex_init(&s->mutex, NULL);
     if (!is_copied || s->progress_fd < 0 || s->close_fd < 0 || s->resume_fd < 0 ||
@@ -817,11 +847,13 @@ void batch_sink_close(struct batch_sink *s, bool is_child)
         if (s->node_fd >= 0) {
             (void)close(s->node_fd);
         }
+        status_reporter_close(&s->reporter, true);
         close_files(s);
         return;
     }
     notify_eventfd(s->close_fd);
     (void)pthread_join(s->thread, NULL);
+    status_reporter_stop(&s->reporter, false);
     (void)pthread_mutex_destroy(&s->mutex);
     free_sink(s);
 }

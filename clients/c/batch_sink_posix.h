@@ -82,6 +82,7 @@ struct batch_sink {
     struct client status; /* The connection that tells the node why the sink is detached. */
     struct error error;
 
+    struct status_reporter reporter;
     pthread_t thread;
     pthread_mutex_t mutex; /* protects `progress` */
     struct batch_progress progress;
@@ -90,10 +91,12 @@ struct batch_sink {
     int resume_fd; /* An eventfd that becomes readable when batch_sink_resume has set `after`. */
 };
 
-/* Starts the thread. The strings are copied, and `socket` may be NULL. Returns NULL if memory, file
- * descriptors or threads are exhausted. With a partition, `after` must be 0. */
-struct batch_sink *batch_sink_open(const char *socket, const char *stage, uint32_t sources,
-        const char *path, struct commit_partition partition, uint64_t after);
+/* Starts the thread, which writes to `subject->batches`. That path, the socket and the stage are
+ * copied, and the other strings are borrowed. If `subject->directory` is NULL, the reports name the
+ * batch directory. Returns NULL if memory, file descriptors or threads are exhausted. With a
+ * partition, `after` must be 0. */
+struct batch_sink *batch_sink_open(
+        const struct status_subject *subject, uint32_t sources, uint64_t after);
 
 /* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
 void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);

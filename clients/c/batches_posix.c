@@ -20,17 +20,18 @@ struct weft_batches {
     uint64_t current_number; /* The number of the latest batch returned, or at first `after`. */
     uint64_t lost; /* the number of lost sources */
     bool has_partition;
-    bool keeps_run; /* See batches_keep_run. */
+    bool keeps_run; /* See batches_open_for_pipe. */
     bool is_over; /* The program has seen the end of the input. */
     struct error error; /* The reason why the latest call failed. */
 };
 
 /* --- life cycle --- */
 
-/* `partition` is NULL for a sink without one. */
-static struct weft_batches *open_batches(const char *path, const char *stage, uint32_t sources,
-        const char *directory, const struct commit_partition *partition, uint64_t after)
+static struct weft_batches *open_batches(
+        const struct status_subject *subject, bool has_partition, uint32_t sources, uint64_t after)
 {
+    const struct commit_partition *partition = &subject->partition;
+    const char *stage = subject->stage;
     struct weft_batches *b = calloc(1, sizeof(*b));
 
     if (b == NULL) {
@@ -38,15 +39,16 @@ static struct weft_batches *open_batches(const char *path, const char *stage, ui
     }
     b->process = getpid();
     b->timeout_ms = -1;
+    b->has_partition = has_partition;
     b->current_number = after;
     b->files = (struct batch_files){.fd = -1, .file_fd = -1};
-    if (directory == NULL || stage == NULL || !shuffle_wire_is_stage(bytes_text(stage))) {
+    if (subject->batches == NULL || stage == NULL || !shuffle_wire_is_stage(bytes_text(stage))) {
         (void)error_set(&b->error, 0,
                 "batches need a directory and a stage name of 1 to 64 letters, digits, dots, "
                 "dashes or underscores");
         return b;
     }
-    if (partition != NULL &&
+    if (has_partition &&
             (partition->index >= partition->count || partition->count > SHUFFLE_PARTITIONS_MAX)) {
         (void)error_set(&b->error, 0,
                 "there is no partition %" PRIu32 "/%" PRIu32
@@ -54,8 +56,7 @@ static struct weft_batches *open_batches(const char *path, const char *stage, ui
                 partition->index, partition->count, SHUFFLE_PARTITIONS_MAX);
         return b;
     }
-    b->sink = batch_sink_open(path, stage, sources, directory,
-            partition != NULL ? *partition : (struct commit_partition){0}, after);
+    b->sink = batch_sink_open(subject, sources, after);
     if (b->sink == NULL) {
         (void)error_set(
                 &b->error, 0, "cannot start the sink: out of memory, file descriptors or threads");
@@ -66,18 +67,24 @@ static struct weft_batches *open_batches(const char *path, const char *stage, ui
 struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
         const char *directory, uint64_t after)
 {
-    return open_batches(path, stage, sources, directory, NULL, after);
+    struct status_subject subject = {
+            .socket = path, .stage = stage, .kind = "batches", .batches = directory};
+
+    return open_batches(&subject, false, sources, after);
 }
 
 struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
         uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
         weft_after_function *read_after, void *context)
 {
-    struct weft_batches *b = open_batches(
-            path, stage, sources, directory, &(struct commit_partition){partition, partitions}, 0);
+    struct status_subject subject = {.socket = path,
+            .stage = stage,
+            .kind = "batches",
+            .batches = directory,
+            .partition = {partition, partitions}};
+    struct weft_batches *b = open_batches(&subject, true, sources, 0);
 
     if (b != NULL) {
-        b->has_partition = true;
         b->read_after = read_after;
         b->context = context;
     }
@@ -119,11 +126,19 @@ uint64_t weft_batches_lost(const struct weft_batches *b)
     return b == NULL ? 0 : b->lost;
 }
 
-void batches_keep_run(struct weft_batches *b)
+struct weft_batches *batches_open_for_pipe(const struct status_subject *subject, uint32_t sources)
 {
+    struct weft_batches *b = open_batches(subject, subject->partition.count != 0, sources, 0);
+
     if (b != NULL) {
         b->keeps_run = true;
     }
+    return b;
+}
+
+struct status_reporter *batches_reporter(const struct weft_batches *b)
+{
+    return b == NULL || b->sink == NULL ? NULL : &b->sink->reporter;
 }
 
 bool batches_are_over(const struct weft_batches *b)
@@ -176,6 +191,7 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     case BATCH_SINK_LOCKED:
         return resume_sink(b);
     case BATCH_SINK_FAILED:
+        status_reporter_stop(&b->sink->reporter, false);
         b->error = progress->reason;
         return WEFT_ERROR;
     case BATCH_SINK_ENDED:
@@ -183,6 +199,10 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     }
     if (!b->keeps_run && batch_sink_end(b->sink, &b->error) != 0) {
         return WEFT_ERROR;
+    }
+    /* The program may exit without closing the batches, so the last report is sent now. */
+    if (!b->keeps_run) {
+        status_reporter_stop(&b->sink->reporter, true);
     }
     b->is_over = true;
     b->error = progress->loss;

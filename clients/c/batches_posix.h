@@ -3,10 +3,16 @@
 
 #include <stdbool.h>
 
+#include "clients/c/status_posix.h"
 #include "clients/c/weft.h"
 
-/* Keeps the run marker (run_file_posix.h) at the end of the input. The caller then removes it. */
-void batches_keep_run(struct weft_batches *b);
+/* Opens the batches of a pipe, whose strings must outlive them. At the end of the input, these
+ * batches keep their run marker (run_file_posix.h), which the caller removes, and keep reporting.
+ * Returns NULL if there is no memory. */
+struct weft_batches *batches_open_for_pipe(const struct status_subject *subject, uint32_t sources);
+
+/* Returns NULL if the batches could not be opened. */
+struct status_reporter *batches_reporter(const struct weft_batches *b);
 
 /* True after the last batch, even if a source was lost. */
 bool batches_are_over(const struct weft_batches *b);

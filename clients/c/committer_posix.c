@@ -11,9 +11,9 @@ enum {
 };
 
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
-        struct commit_directory *own_files)
+        struct commit_directory *own_files, struct status_reporter *reporter)
 {
-    *c = (struct committer){.socket = socket, .own_files = own_files};
+    *c = (struct committer){.socket = socket, .own_files = own_files, .reporter = reporter};
     lifecycle_init(
             &c->lifecycle, options, own_files->dir->path, own_files->dir->stage, &own_files->files);
     commit_files_bind(&c->earlier_files, own_files->dir);
@@ -32,6 +32,7 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
             getrandom(&random, sizeof(random), 0) != sizeof(random)) {
         return false;
     }
+    c->committed_records = 0;
     lifecycle_node_answered(&c->lifecycle, &node, random);
     return true;
 }
@@ -113,10 +114,19 @@ static int lock_file(struct committer *c, struct error *err)
     return 0;
 }
 
+static void count_marked_records(struct committer *c)
+{
+    status_add_records(c->reporter, c->marked_records);
+    c->marked_records = 0;
+}
+
 static int finish_file(struct committer *c, enum shuffle_outcome_code code, struct error *err)
 {
     int rc;
 
+    if (code == SHUFFLE_OUTCOME_COMMITTED && c->lifecycle.settle.file.cut_id == c->marked_cut_id) {
+        count_marked_records(c);
+    }
     commit_files_settle(&c->earlier_files.files, &c->lifecycle.settle.file, code);
     rc = commit_files_perform(&c->earlier_files, err);
     if (rc == 0) {
@@ -201,13 +211,30 @@ int committer_check_partition(struct committer *c, uint64_t epoch, struct error 
         lifecycle_partition_checked(&c->lifecycle, client_now_ms(),
                 dir->latest.epoch > dir->highest_epoch ? dir->latest.epoch : dir->highest_epoch);
     }
+    if (c->lifecycle.has_held_partition) {
+        status_reporter_start(c->reporter);
+    }
     return rc;
+}
+
+static void count_records(struct committer *c, const struct weft_event *event)
+{
+    if (event->type == WEFT_MARK) {
+        c->marked_cut_id = event->checkpoint;
+        c->marked_records = event->records - c->committed_records;
+    } else if (event->type == WEFT_COMMITTED && event->checkpoint == c->marked_cut_id &&
+               c->marked_records > 0) {
+        c->committed_records += c->marked_records;
+        count_marked_records(c);
+        status_end_failures(c->reporter, STATUS_SINK, 0);
+    }
 }
 
 int committer_on_event(struct committer *c, const struct weft_event *event, struct error *err)
 {
     int rc;
 
+    count_records(c, event);
     if (event->type == WEFT_MARK) {
         rc = commit_files_mark(&c->own_files->files, event->checkpoint, event->epoch, err);
     } else if (event->type == WEFT_COMMITTED || event->type == WEFT_ABORTED) {
@@ -218,6 +245,12 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
         return 0;
     }
     return rc == 0 ? commit_files_perform(c->own_files, err) : rc;
+}
+
+void committer_report_full_disk(struct committer *c)
+{
+    status_add_failure(c->reporter, STATUS_SINK, NULL);
+    status_reporter_start(c->reporter);
 }
 
 /* --- stopping --- */

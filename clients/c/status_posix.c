@@ -1,8 +1,30 @@
 #include "clients/c/status_posix.h"
 
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
+#include "base/text/write_json.h"
 #include "clients/c/stream_posix.h"
+#include "clients/c/thread_posix.h"
+#include "clients/protocol/fields.h"
+
+enum {
+    TICK_MS = 1000, /* The minimum time between two reports. */
+    REPEAT_MS = 5000, /* The maximum time between two reports. */
+    STOP_MS = 500, /* How long a reporter that is stopping waits for the node. */
+    SLICE_MS = 50, /* While it waits for an answer, the thread checks this often for a stop. */
+    MEASURE_PAUSE_FACTOR = 50, /* The pause after a measurement, as a multiple of its duration. */
+    /* Room for a path, two messages and the other fields, even if every byte is escaped. */
+    REPORT_BYTES = 6 * (PATH_MAX + 2 * sizeof(struct error) + 512),
+};
+
+/* --- a single text --- */
 
 /* The text may quote a path that is not UTF-8. Showing its beginning is better than nothing. */
 void status_report(struct client *c, const char *socket, const char *stage, const char *text)
@@ -22,4 +44,404 @@ void status_close(struct client *c)
         (void)shutdown(c->fd, SHUT_RDWR);
     }
     client_close(c);
+}
+
+/* --- facts --- */
+
+static struct status_facts *begin_change(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    return &r->facts;
+}
+
+static void end_change(struct status_reporter *r, bool has_changed)
+{
+    r->facts.version += has_changed;
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_add_records(struct status_reporter *r, uint64_t records)
+{
+    begin_change(r)->records += records;
+    end_change(r, records > 0);
+}
+
+void status_set_worker(struct status_reporter *r, uint64_t worker)
+{
+    begin_change(r)->worker = worker;
+    end_change(r, true);
+}
+
+void status_set_text(struct status_reporter *r, const char *text)
+{
+    struct status_facts *facts = begin_change(r);
+    bool differs = strcmp(facts->text.text, text) != 0;
+
+    if (differs) {
+        (void)error_set(&facts->text, 0, "%s", text);
+        facts->text_since_ms = client_now_ms();
+    }
+    end_change(r, differs);
+}
+
+void status_add_failure(struct status_reporter *r, enum status_part part, const char *message)
+{
+    struct status_facts *facts = begin_change(r);
+    struct status_series *series = &facts->series[part];
+    uint64_t now_ms = client_now_ms();
+
+    if (series->ends_ms <= now_ms) {
+        series->began_ms = now_ms;
+    }
+    series->ends_ms = UINT64_MAX;
+    series->is_disk_full = message == NULL;
+    (void)error_set(&series->latest, 0, "%s", message == NULL ? "" : message);
+    facts->failures++;
+    end_change(r, true);
+}
+
+void status_end_failures(struct status_reporter *r, enum status_part part, uint64_t delay_ms)
+{
+    struct status_series *series = &begin_change(r)->series[part];
+    uint64_t ends_ms = client_now_ms() + delay_ms;
+    bool is_earlier = ends_ms < series->ends_ms;
+
+    if (is_earlier) {
+        series->ends_ms = ends_ms;
+    }
+    end_change(r, is_earlier);
+}
+
+static bool ends_with(const char *text, const char *end)
+{
+    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+bool status_is_disk_full(const struct error *err)
+{
+    return ends_with(err->text, strerror(ENOSPC)) || ends_with(err->text, strerror(EDQUOT));
+}
+
+/* --- the backlog --- */
+
+static bool is_same_time(struct timespec a, struct timespec b)
+{
+    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+/* Timestamps are coarse, so a change just after a measurement may leave the directory's timestamp
+ * as it was. Each timestamp is therefore measured twice. */
+static bool needs_measuring(struct status_reporter *r)
+{
+    struct stat directory = {0};
+    bool is_same = stat(r->subject.batches, &directory) == 0 && r->is_backlog_known &&
+                   is_same_time(directory.st_mtim, r->modified);
+    bool was_settled = r->is_backlog_settled;
+
+    r->modified = directory.st_mtim;
+    r->is_backlog_settled = is_same;
+    return !is_same || !was_settled;
+}
+
+static void measure_backlog(struct status_reporter *r, bool is_last)
+{
+    struct batch_usage before = r->backlog;
+    uint64_t began_ms = client_now_ms();
+
+    if (r->subject.batches == NULL ||
+            (!is_last && (began_ms < r->measure_due_ms || !needs_measuring(r)))) {
+        return;
+    }
+    r->is_backlog_known =
+            batch_files_measure(r->subject.batches, r->subject.stage, 0, &r->backlog, NULL) == 0;
+    r->measure_due_ms = began_ms + MEASURE_PAUSE_FACTOR * (client_now_ms() - began_ms);
+    if (before.files != r->backlog.files || before.bytes != r->backlog.bytes ||
+            before.oldest_unix_ms != r->backlog.oldest_unix_ms) {
+        r->report_due_ms = 0;
+    }
+}
+
+static uint64_t oldest_age_ms(const struct batch_usage *backlog)
+{
+    struct timespec now;
+    uint64_t now_ms;
+
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return backlog->files > 0 && now_ms > backlog->oldest_unix_ms ? now_ms - backlog->oldest_unix_ms
+                                                                  : 0;
+}
+
+/* --- the report --- */
+
+static void put_text(struct writer *w, const char *prefix, const char *text)
+{
+    json_write(w, prefix);
+    json_write_text(w, bytes_text(text));
+}
+
+static void put_number(struct writer *w, const char *prefix, uint64_t number)
+{
+    json_write(w, prefix);
+    json_write_number(w, number);
+}
+
+/* A failure of the sink takes precedence, because a full disk may also fail the program. */
+static void put_error(struct writer *w, const char *directory, const struct status_facts *facts)
+{
+    uint64_t now_ms = client_now_ms();
+    const struct status_series *series =
+            &facts->series[facts->series[STATUS_SINK].ends_ms > now_ms ? STATUS_SINK
+                                                                       : STATUS_PROGRAM];
+    struct error full;
+
+    if (series->ends_ms > now_ms) {
+        (void)error_set(&full, 0, "the disk that holds %.300s is full", directory);
+        put_text(w, ",\"error\":", series->is_disk_full ? full.text : series->latest.text);
+        put_text(w, ",\"error_kind\":", series->is_disk_full ? "disk" : "program");
+        put_number(w, ",\"error_ms\":", now_ms - series->began_ms);
+    }
+}
+
+static void put_subject(struct writer *w, const struct status_reporter *r)
+{
+    const struct status_subject *subject = &r->subject;
+
+    put_text(w, ",\"key\":", subject->stage);
+    put_text(w, ",\"directory\":", r->directory);
+    put_text(w, ",\"kind\":", subject->kind);
+    if (subject->to != NULL) {
+        put_text(w, ",\"to\":", subject->to);
+    }
+    if (subject->partition.count != 0) {
+        put_number(w, ",\"partition\":", subject->partition.index);
+        put_number(w, ",\"partitions\":", subject->partition.count);
+    }
+}
+
+static void queue_report(struct status_reporter *r, const struct status_facts *facts)
+{
+    char json[REPORT_BYTES];
+    struct writer w = writer_of(json, sizeof(json));
+
+    json_write(&w, "{\"cmd\":\"status\"");
+    put_subject(&w, r);
+    put_text(&w, ",\"value\":", facts->text.text);
+    if (facts->text.text[0] != '\0') {
+        put_number(&w, ",\"status_ms\":", client_now_ms() - facts->text_since_ms);
+    }
+    if (facts->worker > 1) {
+        put_number(&w, ",\"worker\":", facts->worker);
+    }
+    put_number(&w, ",\"records\":", facts->records);
+    if (r->subject.batches == NULL || r->is_backlog_known) {
+        put_number(&w, ",\"batches\":", r->backlog.files);
+        put_number(&w, ",\"bytes\":", r->backlog.bytes);
+        put_number(&w, ",\"oldest_ms\":", oldest_age_ms(&r->backlog));
+    }
+    put_error(&w, r->directory, facts);
+    put_number(&w, ",\"failures\":", facts->failures);
+    json_write(&w, facts->is_final ? ",\"is_final\":true}" : "}");
+    client_call_json(&r->node, writer_bytes(&w));
+}
+
+/* --- the connection --- */
+
+static bool is_stopped(struct status_reporter *r)
+{
+    bool result;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    result = r->is_stopped;
+    (void)pthread_mutex_unlock(&r->mutex);
+    return result;
+}
+
+/* Waits without a limit until the reporter is stopped, because a slow node would take a closed
+ * connection to mean that the program has exited. */
+static bool await_answer(struct status_reporter *r, struct client_answer *answer)
+{
+    int rc;
+
+    client_flush(&r->node);
+    do {
+        if (r->stop_deadline_ms == 0 && is_stopped(r)) {
+            r->stop_deadline_ms = client_now_ms() + STOP_MS;
+        }
+        rc = client_wait_answer(&r->node, client_now_ms() + SLICE_MS, answer, NULL);
+    } while (rc == CLIENT_TIMED_OUT &&
+             (r->stop_deadline_ms == 0 || client_now_ms() < r->stop_deadline_ms));
+    return rc == 0;
+}
+
+static void close_if_ended(struct client *c)
+{
+    if (c->fd >= 0 && (client_receive(c, NULL) != 0 || c->ended)) {
+        status_close(c);
+    }
+}
+
+/* Returns true if there is a connection to a node that accepts reports. */
+static bool connect_for_reports(struct status_reporter *r)
+{
+    struct client_answer answer;
+
+    close_if_ended(&r->node);
+    if (r->node.fd >= 0 || client_now_ms() < r->connect_due_ms ||
+            stream_connect(&r->node, r->subject.socket, NULL) != 0) {
+        return r->node.fd >= 0;
+    }
+    r->report_due_ms = 0;
+    client_call(&r->node, &(struct request){.command = REQUEST_OUTCOME});
+    if (!await_answer(r, &answer)) {
+        status_close(&r->node);
+    } else if (!bytes_equal_text(fields_find(answer.json, "reports"), "true")) {
+        status_close(&r->node);
+        r->connect_due_ms = client_now_ms() + REPEAT_MS;
+    }
+    return r->node.fd >= 0;
+}
+
+/* An old node counts the age of a text from its arrival, so each text is sent only once. */
+static void send_text_only(struct status_reporter *r, const struct status_facts *facts)
+{
+    close_if_ended(&r->old_node);
+    if (facts->text.text[0] == '\0') {
+        status_close(&r->old_node);
+    } else if (r->old_node.fd < 0 || facts->text_since_ms != r->sent_text_since_ms) {
+        status_report(&r->old_node, r->subject.socket, r->subject.stage, facts->text.text);
+        r->sent_text_since_ms = facts->text_since_ms;
+    }
+}
+
+static struct status_facts read_facts(struct status_reporter *r)
+{
+    struct status_facts facts;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    facts = r->facts;
+    (void)pthread_mutex_unlock(&r->mutex);
+    return facts;
+}
+
+static void report_if_due(struct status_reporter *r, bool is_last)
+{
+    bool is_connected = connect_for_reports(r);
+    struct status_facts facts = read_facts(r);
+    struct client_answer answer;
+
+    if (!is_connected) {
+        if (client_now_ms() < r->connect_due_ms) {
+            send_text_only(r, &facts);
+        }
+        return;
+    }
+    status_close(&r->old_node);
+    measure_backlog(r, is_last);
+    if (is_last || facts.version != r->sent_version || client_now_ms() >= r->report_due_ms) {
+        r->sent_version = facts.version;
+        r->report_due_ms = client_now_ms() + REPEAT_MS - TICK_MS / 2;
+        queue_report(r, &facts);
+        if (!await_answer(r, &answer)) {
+            status_close(&r->node);
+        }
+    }
+}
+
+/* --- the thread --- */
+
+/* The directory does not exist if the disk was too full to create it. */
+static void find_absolute_path(struct status_reporter *r)
+{
+    const char *path = r->subject.directory;
+    size_t size = 0;
+
+    if (realpath(path, r->directory) != NULL) {
+        return;
+    }
+    if (path[0] != '/' && getcwd(r->directory, sizeof(r->directory)) != NULL) {
+        size = strlen(r->directory);
+    }
+    (void)snprintf(
+            r->directory + size, sizeof(r->directory) - size, "%s%s", size > 0 ? "/" : "", path);
+}
+
+/* Returns false if the reporter has been stopped. */
+static bool await_tick(struct status_reporter *r)
+{
+    struct timespec until;
+    bool is_running;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_sec += TICK_MS / 1000;
+    (void)pthread_mutex_lock(&r->mutex);
+    while (!r->is_stopped && pthread_cond_timedwait(&r->stopping, &r->mutex, &until) == 0) {
+    }
+    is_running = !r->is_stopped;
+    (void)pthread_mutex_unlock(&r->mutex);
+    return is_running;
+}
+
+static void *run_reporter(void *context)
+{
+    struct status_reporter *r = context;
+
+    find_absolute_path(r);
+    do {
+        report_if_due(r, false);
+    } while (await_tick(r));
+    report_if_due(r, true);
+    status_close(&r->node);
+    status_close(&r->old_node);
+    return NULL;
+}
+
+/* --- life cycle --- */
+
+void status_reporter_init(struct status_reporter *r, const struct status_subject *subject)
+{
+    pthread_condattr_t monotonic;
+
+    *r = (struct status_reporter){.subject = *subject, .node = {.fd = -1}, .old_node = {.fd = -1}};
+    (void)pthread_mutex_init(&r->mutex, NULL);
+    (void)pthread_condattr_init(&monotonic);
+    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&r->stopping, &monotonic);
+    (void)pthread_condattr_destroy(&monotonic);
+}
+
+void status_reporter_start(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    if (!r->is_started && !r->is_stopped) {
+        r->is_started = thread_start(&r->thread, run_reporter, r);
+    }
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_reporter_stop(struct status_reporter *r, bool is_final)
+{
+    bool is_running;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    is_running = r->is_started && !r->is_stopped;
+    r->is_stopped = true;
+    r->facts.is_final = is_final;
+    r->facts.text.text[0] = '\0';
+    (void)pthread_cond_signal(&r->stopping);
+    (void)pthread_mutex_unlock(&r->mutex);
+    if (is_running) {
+        (void)pthread_join(r->thread, NULL);
+    }
+}
+
+void status_reporter_close(struct status_reporter *r, bool is_child)
+{
+    if (is_child) {
+        descriptor_close(&r->node.fd);
+        descriptor_close(&r->old_node.fd);
+        return;
+    }
+    (void)pthread_cond_destroy(&r->stopping);
+    (void)pthread_mutex_destroy(&r->mutex);
 }

@@ -21,6 +21,7 @@ struct driver {
     const struct cli *cli;
     struct recv_options options;
     struct committer committer;
+    struct status_reporter reporter;
     struct progress progress; /* Shows what the history check is waiting for. */
     uint64_t request_deadline_ms;
     /* The exit code of a sink that has reported an error and continued, as after a lost source. */
@@ -44,8 +45,11 @@ static void show_resumed(const struct run_file *run)
             sink_dir_prefix(run->dir, &run->marker), run->marker.name);
 }
 
-static int fail_with(const struct error *err)
+static int fail_with(struct driver *d, const struct error *err)
 {
+    if (status_is_disk_full(err)) {
+        committer_report_full_disk(&d->committer);
+    }
     return cmd_fail(CLI_EXIT_NO, "%s", err->text);
 }
 
@@ -75,7 +79,7 @@ static int begin_run(struct driver *d, struct client *client)
     if (c->run.is_resumed && !was_resumed) {
         show_resumed(&c->run);
     }
-    return rc < 0 ? fail_with(&err) : CLI_EXIT_DONE;
+    return rc < 0 ? fail_with(d, &err) : CLI_EXIT_DONE;
 }
 
 static bool waits_for_history(const struct lifecycle *l)
@@ -103,7 +107,7 @@ static int on_node_answer(
         progress_clear(&d->progress);
     }
     if (rc != 0) {
-        return fail_with(&err);
+        return fail_with(d, &err);
     }
     return c->lifecycle.step == LIFECYCLE_BEGIN_RUN ? begin_run(d, client) : CLI_EXIT_DONE;
 }
@@ -150,7 +154,7 @@ static int settle_step(struct driver *d)
     struct error err;
 
     if (committer_settle(&d->committer, &err) != 0) {
-        return fail_with(&err);
+        return fail_with(d, &err);
     }
     lifecycle_settled(&d->committer.lifecycle, client_now_ms());
     return CLI_EXIT_DONE;
@@ -196,7 +200,7 @@ static int claim_directory(struct driver *d)
         }
     }
     standby_end(&standby);
-    return rc == SINK_LOCKED ? CLI_EXIT_DONE : fail_with(&err);
+    return rc == SINK_LOCKED ? CLI_EXIT_DONE : fail_with(d, &err);
 }
 
 static int run_lifecycle(struct driver *d)
@@ -226,13 +230,14 @@ static int run_lifecycle(struct driver *d)
             code = settle_step(d);
             break;
         case LIFECYCLE_ENDED:
-            return run_file_end(&d->committer.run, &err) == 0 ? d->deferred_exit : fail_with(&err);
+            return run_file_end(&d->committer.run, &err) == 0 ? d->deferred_exit
+                                                              : fail_with(d, &err);
         case LIFECYCLE_UNSETTLED:
-            return fail_with(&d->committer.left);
+            return fail_with(d, &d->committer.left);
         case LIFECYCLE_TIMED_OUT:
             return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out %s", l->message.text);
         case LIFECYCLE_FAILED:
-            return fail_with(&l->message);
+            return fail_with(d, &l->message);
         case LIFECYCLE_READ_DIRECTORY:
         case LIFECYCLE_PROBE:
         case LIFECYCLE_CHECK_CUT:
@@ -277,10 +282,17 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
             suffix->given ? suffix->text : "");
     commit_files_bind(&files, &dir);
     life.partition = standby_partition(cli);
-    committer_init(&d.committer, life, socket, &files);
+    status_reporter_init(&d.reporter, &(struct status_subject){.socket = socket,
+                                              .stage = options->stage,
+                                              .kind = "recv",
+                                              .directory = dir.path,
+                                              .partition = life.partition});
+    committer_init(&d.committer, life, socket, &files, &d.reporter);
     d.options.committer = &d.committer;
     code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_lifecycle(&d))
-                                          : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+                                          : fail_with(&d, &err);
+    status_reporter_stop(&d.reporter, code == CLI_EXIT_DONE);
+    status_reporter_close(&d.reporter, false);
     committer_abandon_claim(&d.committer);
     /* A partition keeps its marker in a file, because not every copy preserves attributes. */
     if (code == CLI_EXIT_DONE && life.partition.count == 0) {

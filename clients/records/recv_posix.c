@@ -90,6 +90,14 @@ static struct settle *settle_of(const struct recv *r)
     return &r->options->committer->lifecycle.settle;
 }
 
+static void fail_files(struct recv *r, const struct error *err)
+{
+    if (status_is_disk_full(err)) {
+        committer_report_full_disk(r->options->committer);
+    }
+    fail_now(r, bytes_text(err->text));
+}
+
 /* Files accept a write of any size, so no record waits. */
 static void write_files(struct recv *r)
 {
@@ -99,7 +107,7 @@ static void write_files(struct recv *r)
     while (output_fill(&r->output),
             (b = output_pending(&r->output)).size > 0 || output_has_records(&r->output)) {
         if (b.size > 0 && commit_files_write(r->files, b, &err) != 0) {
-            fail_now(r, bytes_text(err.text));
+            fail_files(r, &err);
             return;
         }
         output_written(&r->output, b.size);
@@ -113,7 +121,7 @@ static bool apply_event_to_files(struct recv *r, const struct weft_event *event)
     struct error err;
 
     if (committer_on_event(r->options->committer, event, &err) != 0) {
-        fail_now(r, bytes_text(err.text));
+        fail_files(r, &err);
         return false;
     }
     return true;
@@ -140,7 +148,7 @@ static void follow_rotation(struct recv *r)
     if (now_ms >= r->rotation_due_ms && sink_dir_must_follow(dir)) {
         r->rotation_due_ms = now_ms + RECV_ROTATION_MS;
         if (sink_dir_follow(dir, &err) != 0) {
-            fail_now(r, bytes_text(err.text));
+            fail_files(r, &err);
         }
     }
     if (dir->rotation.text[0] != '\0') {
@@ -160,7 +168,7 @@ static void settle_if_due(struct recv *r)
         return;
     }
     if (committer_settle(r->options->committer, &err) != 0) {
-        fail_now(r, bytes_text(err.text));
+        fail_files(r, &err);
     }
     report_lost_file(r);
 }
@@ -282,10 +290,12 @@ static void on_number(struct recv *r, const struct weft_event *event)
 
     settle_set_worker(settle_of(r), event->records);
     if (c->lifecycle.options.partition.count == 0) {
+        status_set_worker(c->reporter, event->records);
+        status_reporter_start(c->reporter);
         return;
     }
     if (committer_check_partition(c, event->epoch, &err) != 0) {
-        fail_now(r, bytes_text(err.text));
+        fail_files(r, &err);
     } else if (c->lifecycle.step != LIFECYCLE_ATTACH) {
         r->flags |= RECV_CHECK_FAILED;
         r->state = ENDED;

@@ -45,7 +45,8 @@ class Piped(Files):
             self.sinks_on(node, on, key="weft:commits")
 
     def status(self, number):
-        return [row["status"] for row in self.nodes[number - 1].info().get("programs", ())]
+        return [row["status"] for row in self.nodes[number - 1].info().get("programs", ())
+                if row.get("status")]
 
 
 class OneNode(Piped):
@@ -94,7 +95,8 @@ class Pipes(Piped):
         self.pipes_on(2)
         self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
         wait_until("it has run for a while", lambda: any(
-            row["age_ms"] >= 300 for row in self.nodes[1].info().get("programs", ())))
+            row.get("status") and row["age_ms"] >= 300
+            for row in self.nodes[1].info().get("programs", ())))
         self.assertRegex(self.nodes[0].run("info", "--node", "2").stdout.decode(),
                          rf"\n{self.stage()}, for [\d.]+ m?s: sleep is running\n")
         pipe.process.terminate()

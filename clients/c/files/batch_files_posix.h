@@ -61,7 +61,10 @@ int batch_files_list(struct batch_files *f, struct error *err);
 
 /* The disk usage of the committed files of a directory. */
 struct batch_usage {
+    uint64_t files;
     uint64_t bytes;
+    /* The time at which the oldest file received its final name. Valid only if there are files. */
+    uint64_t oldest_unix_ms;
     /* The name of the middle file among the readable files, or "" if there are none. Once this file
      * is gone, the program has removed half of the batches. */
     char middle[COMMIT_NAME_BYTES];

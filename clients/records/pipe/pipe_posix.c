@@ -220,12 +220,11 @@ static struct runner runner_of(struct pipe *p)
                                    .stop_fd = p->stop_fd},
             .path = p->path,
             .fd = p->fd,
-            .socket = p->socket,
+            .reporter = batches_reporter(p->batches),
             .spool = &p->spool,
             .set_aside = &p->set_aside,
             .part_bytes = p->part_bytes,
-            .signal_fd = p->signal_fd,
-            .status = {.fd = -1}};
+            .signal_fd = p->signal_fd};
 }
 
 static void open_batches(struct pipe *p)
@@ -234,14 +233,15 @@ static void open_batches(struct pipe *p)
     uint32_t sources = flag[CLI_FOLLOW].given    ? 0
                        : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
                                                  : 1;
-    struct commit_partition partition = standby_partition(p->cli);
-    const char *stage = p->cli->arguments[0];
+    struct status_subject subject = {.socket = p->socket,
+            .stage = p->cli->arguments[0],
+            .kind = "pipe",
+            .directory = p->path,
+            .batches = p->in,
+            .to = p->cli->arguments[1],
+            .partition = standby_partition(p->cli)};
 
-    p->batches = partition.count == 0
-                         ? weft_batches_open(p->socket, stage, sources, p->in, 0)
-                         : weft_batches_open_partition(p->socket, stage, sources, p->in,
-                                   partition.index, partition.count, NULL, NULL);
-    batches_keep_run(p->batches);
+    p->batches = batches_open_for_pipe(&subject, sources);
     weft_batches_set_timeout(p->batches, 0);
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
 }
@@ -330,6 +330,9 @@ static int send_output(struct pipe *p)
     if (code == CLI_EXIT_DONE) {
         code = send_run(client_release(&client), &options);
         stop_thread(p);
+    }
+    if (code == CLI_EXIT_DONE && batches_are_over(p->batches)) {
+        status_reporter_stop(batches_reporter(p->batches), true);
     }
     weft_batches_close(p->batches);
     code = code == CLI_EXIT_DONE ? finish_job(p) : code;

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/text/format.h"
-#include "clients/c/status_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/records/send_posix.h"
 #include "shuffle/wire/record.h"
@@ -46,11 +45,6 @@ bool runner_is_interrupted(const struct runner *r)
 static const char *program_of(const struct runner *r)
 {
     return r->filter.command[0];
-}
-
-static void show_status(struct runner *r, const struct error *status)
-{
-    status_report(&r->status, r->socket, r->filter.cli->arguments[0], status->text);
 }
 
 /* --- the output file --- */
@@ -312,15 +306,12 @@ static int prepare_retry(struct runner *r, uint64_t failures, int pause_ms, stru
 {
     struct error status;
 
-    (void)error_set(&status, 0, "%s; retrying in %d s", err->text, pause_ms / 1000);
-    show_status(r, &status);
-    report_failure(r, status.text, failures);
-    if (wait_for_stop(r, pause_ms)) {
-        return FILTER_STOPPED;
-    }
+    /* The node's text omits the pause, so that its age counts from the first failure. */
     (void)error_set(&status, 0, "%s; retrying", err->text);
-    show_status(r, &status);
-    return rewind_input(r, err);
+    status_set_text(r->reporter, status.text);
+    (void)error_set(&status, 0, "%s; retrying in %d s", err->text, pause_ms / 1000);
+    report_failure(r, status.text, failures);
+    return wait_for_stop(r, pause_ms) ? FILTER_STOPPED : rewind_input(r, err);
 }
 
 static enum runner_result run_with_retries(struct runner *r)
@@ -336,6 +327,10 @@ static enum runner_result run_with_retries(struct runner *r)
         if (rc == FILTER_DONE) {
             note_unread(r);
             return RUNNER_DONE;
+        }
+        if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {
+            status_add_failure(
+                    r->reporter, STATUS_PROGRAM, status_is_disk_full(&err) ? NULL : err.text);
         }
         failures += rc == FILTER_FAILED;
         if (rc == FILTER_FAILED && max->given && failures >= max->number) {
@@ -383,12 +378,9 @@ static bool wait_for_room(struct runner *r)
                     ? ""
                     : ", together with the input that was set aside,",
             format_bytes(r->part_bytes, limit));
+    status_set_text(r->reporter, status.text);
     while (!(is_ready = has_room(r)) && !wait_for_stop(r, WAIT_MS)) {
-        if (r->status.fd < 0) {
-            show_status(r, &status);
-        }
     }
-    status_close(&r->status);
     return is_ready;
 }
 
@@ -401,8 +393,11 @@ enum runner_result runner_run(struct runner *r)
         return RUNNER_STOPPED;
     }
     (void)error_set(&status, 0, "%s is running", program_of(r));
-    show_status(r, &status);
+    status_set_text(r->reporter, status.text);
     result = run_with_retries(r);
-    status_close(&r->status);
+    status_set_text(r->reporter, "");
+    if (result != RUNNER_STOPPED) {
+        status_end_failures(r->reporter, STATUS_PROGRAM, 0);
+    }
     return result;
 }

@@ -9,7 +9,7 @@
  * Either way the result is the synced file DIR/output, which the caller renames. */
 #pragma once
 
-#include "clients/protocol/client_posix.h"
+#include "clients/c/status_posix.h"
 #include "clients/records/pipe/filter_posix.h"
 #include "clients/records/pipe/set_aside_posix.h"
 #include "clients/records/spool/spool_posix.h"
@@ -34,12 +34,11 @@ struct runner {
     struct filter filter; /* the runner sets its `out_fd` */
     const char *path; /* the pipe's directory */
     int fd; /* the pipe's directory, opened */
-    const char *socket; /* path of the node's socket */
+    struct status_reporter *reporter; /* Tells the node what the program is doing. */
     const struct spool *spool;
     const struct set_aside *set_aside;
     uint64_t part_bytes; /* a third of --max-bytes */
     int signal_fd; /* a signalfd, which only the main thread reads */
-    struct client status; /* tells `weft info` what the program is doing */
     struct filter_outcome outcome; /* the outcome of the latest run */
     struct runner_unread unread;
 };
