@@ -22,6 +22,7 @@ from ._history import History
 from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
                         WeftError)
+from ._reporter import Reporter
 
 PAUSE_S = 0.1  # The pause before an operation is retried.
 SETTLE_S = 0.5  # The pause between two requests for the same outcome.
@@ -32,6 +33,8 @@ REFUSED_S = 10.0  # How long to retry after a refusal, because the node may be s
 LOCK_S = 5.0  # How long to wait for an exiting program to unlock the directory.
 FULL_S = 1.0  # The first pause after the disk was found to be full.
 FULL_MAX_S = 30.0
+# A sink that attaches again reports a full disk for this long, unless it commits records.
+RECOVERY_S = 10.0
 MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
 # The protocol has no code for a permanent refusal, so the advice in its text identifies it.
 PERMANENT_REFUSALS = ("weft forget stage", "without --partition")
@@ -91,6 +94,10 @@ def _check_number(name: str, value: object, least: int) -> int:
     if value < least:
         raise ValueError(f"{name} is {value}, and must be {least} or more")
     return value
+
+
+def _is_disk_full(error: OSError) -> bool:
+    return error.errno in (errno.ENOSPC, errno.EDQUOT)
 
 
 class _Steps(_steps.SinkSteps):
@@ -189,6 +196,11 @@ class BatchSink:
         self._since: Optional[int] = None  # The epoch after which the run began.
         self._has_begun_run = False  # The run was begun by this sink, not by an earlier program.
         self._has_held_partition = False
+        self._reporter = Reporter(path, stage, self._directory_path, self._partition)
+        # The latest mark, and the records that its commit adds. A sink that detaches before the
+        # outcome arrives counts these records when it settles their file.
+        self._marked_checkpoint = self._marked_records = 0
+        self._committed_records = 0  # The records of the current attachment that were committed.
         self._closing = threading.Event()
         left_to_parent.add(self)
         self._thread = threading.Thread(target=self._run, name="weft-batches", daemon=True)
@@ -225,6 +237,7 @@ class BatchSink:
         if batch is None and is_over:
             if self._error is None and self._directory is not None:
                 self._directory.end_run()
+            self._reporter.stop(is_final=self._error is None)
             self.release()
             if self._error is not None:
                 raise StreamError(str(self._error), self._records) from self._error
@@ -263,6 +276,8 @@ class BatchSink:
 
     def close(self, waits: bool = True) -> None:
         """Stops the thread. The latest batch stays in the directory."""
+        if not self._is_inherited:
+            self._reporter.stop()
         self._closing.set()
         self._resumed.set()
         steps = self._steps
@@ -292,8 +307,11 @@ class BatchSink:
     def _run(self) -> None:
         try:
             self._prepare()
+            if self._partition is None:
+                self._reporter.start()
             while not self._attach():
                 pass
+            self._reporter.start()  # A complete job claims no partition.
             self._settle_last()
         except _Closed:
             pass
@@ -301,6 +319,8 @@ class BatchSink:
             self._error = WeftError(f"cannot write batches to {self._directory_path}: "
                                    f"{error.strerror or error}")
             self._error.__cause__ = error
+            if _is_disk_full(error):
+                self._reporter.add_full_disk()
         except BaseException as error:
             self._error = error
         finally:
@@ -403,12 +423,21 @@ class BatchSink:
                      time.monotonic() + seconds, lambda: "the node is not responding")
         return dict(answer)
 
+    def _count_records(self, checkpoint: int, state: str) -> int:
+        """Reports and returns the records that this outcome has newly committed."""
+        if state != "committed" or checkpoint != self._marked_checkpoint:
+            return 0
+        records, self._marked_records = self._marked_records, 0
+        self._reporter.add_records(records)
+        return records
+
     def _outcome(self, epoch: int, checkpoint: int, seconds: float = ANSWER_S) -> str:
         try:
             answer = self._ask(epoch, checkpoint, seconds)
         except (WeftError, TimeoutError):
             return "unknown"
         state = str(answer["outcome"])
+        self._count_records(checkpoint, state)
         is_forgotten = state == "unknown" and epoch <= int(answer["decided"])
         return "forgotten" if is_forgotten else state
 
@@ -481,6 +510,7 @@ class BatchSink:
         if end != 0:
             return True
         self._columns = ""
+        self._committed_records = 0
         stream = SinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
                             self._on_header, is_committing=True, since=self._since,
                             is_shared=self._can_share, ended=self._ended,
@@ -511,12 +541,14 @@ class BatchSink:
                          f"{self._max_bytes:,} bytes in {self._directory_path}")
             return False
         except OSError as error:
-            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or self._may_be_over:
+            if not _is_disk_full(error) or self._may_be_over:
                 raise
+            self._reporter.add_full_disk()
             self._full_s = min(2 * self._full_s or FULL_S, FULL_MAX_S)
             writer.measure()
             self._detach(writer, self._full_s,
                          f"the disk that holds {self._directory_path} is full")
+            self._reporter.end_full_disk(RECOVERY_S)
             return False
         finally:
             self.lost += stream.lost
@@ -594,6 +626,7 @@ class BatchSink:
         self.on_change()
         if _partition.latest_commit(directory) >= epoch:
             self._has_held_partition = True
+            self._reporter.start()
             self.on_change()
         elif writer.must_settle:
             raise _Unsettled(f"waiting for the node to report the outcome of epoch {epoch}")
@@ -603,11 +636,17 @@ class BatchSink:
     def _on_mark(self, mark: Mark) -> None:
         assert self._writer is not None
         self._writer.mark(mark)
+        self._marked_checkpoint = mark.checkpoint
+        self._marked_records = mark.records - self._committed_records
 
     def _on_outcome(self, outcome: Outcome) -> None:
         assert self._writer is not None
         self._may_be_over = outcome.state == "committed"
         ready = self._writer.ready
+        records = self._count_records(outcome.checkpoint, outcome.state)
+        if records > 0:
+            self._committed_records += records
+            self._reporter.end_full_disk(0)
         self._writer.outcome(outcome)
         self._may_be_over = False
         if self._writer.ready > ready:
