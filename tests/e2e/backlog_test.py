@@ -1,0 +1,177 @@
+"""Exactly-once sinks report their directories, and a settled report matches the files."""
+
+import glob
+import os
+import subprocess
+import sys
+import unittest
+
+import batch_room_test as room
+from continued_runs_test import CLIENT
+from pipe_test import OneNode
+from support import ROOT
+from support.cluster import wait_until
+from support.programs import DONE, NO
+from support.released import THIRD, has_commit, released_weft
+
+
+class Reports(OneNode):
+    on_small_disk = room.Room.on_small_disk
+
+    def report(self, directory):
+        rows = [row for row in self.nodes[0].info().get("programs", ())
+                if row.get("directory") == os.path.realpath(directory)]
+        return rows[0] if rows else {}
+
+    def await_report(self, directory, **fields):
+        wait_until(f"the report has {fields}", lambda: self.report(directory) and all(
+            self.report(directory).get(name) == value for name, value in fields.items()))
+        return self.report(directory)
+
+    def await_backlog(self, directory, count, batches=None, **fields):
+        pattern = os.path.join(batches or directory, f"{self.stage()}-*")
+        wait_until("the batches are there", lambda: len(glob.glob(pattern)) == count)
+        size = sum(map(os.path.getsize, glob.glob(pattern)))
+        return self.await_report(directory, batches=count, bytes=size, **fields)
+
+    def await_full_disk(self, directory):
+        return self.await_report(directory, error_kind="disk",
+                                 error=f"the disk that holds {os.path.realpath(directory)} is full")
+
+    def launch(self, launcher, *args):
+        process = subprocess.Popen([*launcher, *self.nodes[0].command(*args)])
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+
+class Python(Reports):
+    """The program keeps its first batch until `go_on`."""
+
+    command = room.RoomOfBatches.command
+    start = room.RoomOfBatches.start
+    go_on = room.RoomOfBatches.go_on
+
+    def test_report_follows_the_directory(self):
+        directory = self.path("batches")
+        self.start(0, 2**30, directory)
+        self.await_backlog(directory, 0, kind="batches", records=0, oldest_ms=0)
+        self.feed(b"a\nb\n")
+        self.feed(b"c\n")
+        self.assertGreater(self.await_backlog(directory, 2, records=3)["oldest_ms"], 0)
+        self.nodes[0].kill()
+        self.nodes[0].start()
+        self.await_backlog(directory, 2, records=3, is_stale=False)
+        self.feed(b"d\n")
+        self.go_on()
+        self.await_backlog(directory, 0, records=4, oldest_ms=0)
+
+    def test_finished_job_leaves_no_report(self):
+        directory = self.path("batches")
+        program = self.start(1, 2**30, directory)
+        self.feed(b"a\n")
+        self.await_backlog(directory, 1)
+        self.go_on()
+        self.assertEqual(program.wait(30), 0)
+        self.assertEqual(self.report(directory), {})
+
+    def test_full_disk_is_reported_until_there_is_room(self):
+        disk = self.path("disk")
+        program = self.start(0, 2**30, f"{disk}/batches", self.on_small_disk(disk, 2**16))
+        self.pipes_on(1)
+        self.source(self.nodes[0]).write([b"x" * 1000] * 200)
+        self.await_full_disk(f"{disk}/batches")
+        os.unlink(f"/proc/{program.pid}/root{disk}/filler")
+        self.await_report(f"{disk}/batches", error=None, records=200)
+
+
+class C(Python):
+    command = [CLIENT, "batches"]
+
+
+class Exceptions(Reports):
+    BLOCKING = """if True:
+        for batch in weft.connect(path).batches(stage, directory, 0, sources=0):
+            raise KeyError"""
+    ASYNCIO = """if True:
+        async def main():
+            node = await weft.aio.connect(path)
+            async for batch in node.batches(stage, directory, 0, sources=0):
+                raise KeyError
+        asyncio.run(main())"""
+
+    def check(self, code):
+        directory = self.path("batches")
+        program = subprocess.Popen(
+            [sys.executable, "-c",
+             "import asyncio, sys, weft, weft.aio\npath, stage, directory = sys.argv[1:]\n" + code,
+             self.nodes[0].socket, self.stage(), directory], stderr=subprocess.PIPE,
+            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
+        self.addCleanup(program.kill)
+        self.pipes_on(1)
+        self.source(self.nodes[0]).write([b"a"])
+        self.assertIn(b"KeyError", program.communicate(timeout=30)[1])
+        self.await_backlog(directory, 1, records=1, is_stale=True)
+
+    def test_blocking_program_leaves_its_backlog(self):
+        self.check(self.BLOCKING)
+
+    def test_asyncio_program_leaves_its_backlog(self):
+        self.check(self.ASYNCIO)
+
+
+class Commands(Reports):
+    def test_recv_counts_records_and_a_standby_is_silent(self):
+        args = ("--commit-to", self.dirs[0], "--follow", "--partition", "0/1")
+        active = self.recv(self.nodes[0], *args)
+        self.await_report(self.dirs[0], records=0)
+        self.assertEqual(self.send(self.nodes[0], b"a\nb\n").returncode, DONE)
+        standby = self.recv(self.nodes[0], *args)
+        wait_until("the standby waits", lambda: "waiting for the worker" in standby.said())
+        self.await_report(self.dirs[0], kind="recv", records=2, batches=0, partition=0,
+                          partitions=1)
+        active.end()
+        self.await_report(self.dirs[0], records=0, is_stale=False)
+
+    def test_recv_reports_the_full_disk_that_ends_it(self):
+        disk = self.path("disk")
+        recv = self.launch(self.on_small_disk(disk, 2**16),
+                           "recv", self.stage(), "--commit-to", f"{disk}/out")
+        self.pipes_on(1)
+        self.source(self.nodes[0]).write([b"x" * 1000] * 200)
+        self.assertEqual(recv.wait(30), NO)
+        self.await_full_disk(f"{disk}/out")
+
+    def test_pipe_counts_from_its_first_failure(self):
+        directory, works = self.path("pipe1"), self.path("works")
+        self.output()
+        self.pipe(1, "test", "-e", works, flags=["--follow"])
+        self.feed(b"a\n")
+        self.await_report(directory, error="test exited with 1", error_kind="program")
+        self.feed(b"b\n")
+        self.await_backlog(directory, 2, f"{directory}/in", kind="pipe", to=f"{self.stage()}.out")
+        wait_until("it has failed again", lambda: self.report(directory)["failures"] >= 2)
+        self.assertGreaterEqual(self.report(directory)["error_ms"], 1000)  # the first pause
+        self.path("works", "")
+        self.await_backlog(directory, 0, f"{directory}/in", error=None, records=2)
+
+
+@unittest.skipUnless(has_commit(THIRD), "it needs the history of the repository")
+class ReleasedNode(Reports):
+    def test_pipe_sends_only_its_text(self):
+        node = self.nodes[0]
+        node.kill()
+        node.settings["node.data_dir"] = self.path("released")
+        current, node.weft = node.weft, released_weft(THIRD)
+        node.start()
+        node.weft = current
+        self.output()
+        self.pipe(1, "false", flags=["--follow"])
+        self.feed(b"a\n")
+        wait_until("the text is older than the first pause", lambda: [
+            (row["status"], row["age_ms"] > 1500) for row in node.info().get("programs", ())
+        ] == [("false exited with 1; retrying", True)])
+
+
+if __name__ == "__main__":
+    unittest.main()
