@@ -168,13 +168,13 @@ static void finish_giving_up(struct send *s)
 }
 
 /* Shows why the source cannot start. If the stage has no sink, also suggests the command that
- * starts a sink. */
+ * starts a sink, unless a sink has left because its disk is full. */
 static void show_missing_sink(struct send *s, const char *text)
 {
     const struct files_options *files = &s->options->files;
     struct error sentence;
 
-    if (strstr(text, "no node has one") == NULL) {
+    if (strstr(text, "no node has one") == NULL || strstr(text, "cannot store records") != NULL) {
         (void)error_set(&sentence, 0, "%s", text);
     } else {
         (void)error_set(&sentence, 0, "%s; start one with: weft recv %s%s", text, files->stage,

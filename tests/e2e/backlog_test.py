@@ -141,6 +141,9 @@ class Commands(Reports):
         self.source(self.nodes[0]).write([b"x" * 1000] * 200)
         self.assertEqual(recv.wait(30), NO)
         self.await_full_disk(f"{disk}/out")
+        late = self.source(self.nodes[0])
+        wait_until("a new source names the cause", lambda: "cannot store records" in late.said())
+        self.assertNotIn("start one with", late.said())
 
     def test_pipe_counts_from_its_first_failure(self):
         directory, works = self.path("pipe1"), self.path("works")
