@@ -22,6 +22,7 @@
 #include "node/core/cluster/waits.h"
 #include "node/core/node_internal.h"
 #include "node/core/requests/events.h"
+#include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
 #include "node/core/requests/values.h"
@@ -180,6 +181,7 @@ int node_init(
 void node_close(struct node *n)
 {
     local_close(&n->local);
+    node_gathering_close(n);
     node_programs_close(n);
     node_events_close(n);
     node_commit_close(n);
@@ -431,6 +433,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_answer_members(n); /* A member's suspension may have ended. */
     node_retry_clients(n);
     node_expire_queries(n);
+    node_continue_gathering(n);
 }
 
 /* Rounds up, because a tick before the deadline would do nothing and be repeated at once. */
@@ -449,6 +452,7 @@ uint64_t node_deadline_ms(const struct node *n)
 
     cores = deadline_earlier(cores, placement_deadline_ms(&n->placement));
     cores = deadline_earlier(cores, node_commit_deadline_ms(n));
+    cores = deadline_earlier(cores, node_gathering_deadline_ms(n));
     return deadline_earlier(
             cores, deadline_earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
 }

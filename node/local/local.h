@@ -84,6 +84,7 @@ enum local_wait {
     LOCAL_WAIT_CHECKPOINT, /* Waits for the outcome of the checkpoint that it requested. */
     LOCAL_WAIT_KV_CHANGES, /* Watches the KV entries whose names begin with `wait_text`. */
     LOCAL_WAIT_NODE, /* Waits for `wait_node` to answer query number `wait_number`. */
+    LOCAL_WAIT_PIPELINE, /* Waits for the view of the stage in `wait_text`, or of all stages. */
     LOCAL_WAIT_EVENTS, /* Subscribes to changes of members, KV entries and checkpoints. */
     LOCAL_WAIT_DISK, /* Waits until change `wait_number` of the persistent KV entries is on disk. */
     /* Waits until the source name in `wait_text` is removed. `wait_number` is the latest epoch at

@@ -6,13 +6,13 @@
 #include <string.h>
 
 #include "node/core/cluster/health.h"
+#include "node/core/pipeline/summary_json.h"
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
+#include "node/core/requests/pipeline.h"
 
 enum {
     ANSWER_MS = 3000, /* A query needs a timeout, because earlier releases never answer. */
-    /* The limit on an answer's size, which is low because it uses the memory for urgent frames. */
-    INFO_BYTES = 256 * 1024,
 };
 
 static const char error_head[] = "{\"error\"";
@@ -56,8 +56,10 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
         node_count_invalid_control(n);
         return;
     }
-    info = number == 0 ? report_state(n->state) : report_info(n);
-    if (strlen(info) > INFO_BYTES) {
+    info = number == 0                    ? report_state(n->state)
+           : number >= NODE_QUERY_SUMMARY ? pipeline_summary_write(n, NODE_QUERY_ANSWER_BYTES)
+                                          : report_info(n);
+    if (strlen(info) > NODE_QUERY_ANSWER_BYTES) {
         report_free(info);
         info = report_error("the answer is too large to forward; query that node directly");
     }
@@ -84,6 +86,10 @@ void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
     }
     node_note_connected(n);
     text = bytes_skip(text, at + 1);
+    if (number >= NODE_QUERY_SUMMARY) {
+        node_receive_summary(n, peer, number, text);
+        return;
+    }
     json = calloc(1, text.size + 1);
     assert(json != NULL);
     if (text.size > 0) {

@@ -6,6 +6,15 @@
 
 #include "node/core/state/state.h"
 
+/* A query whose number has this bit asks for the node's summary (pipeline/summary_json.h). Earlier
+ * releases see an ordinary number, and answer with their whole `info`. */
+#define NODE_QUERY_SUMMARY (UINT64_C(1) << 63)
+
+enum {
+    /* The limit on an answer's size, which is low because it uses the memory for urgent frames. */
+    NODE_QUERY_ANSWER_BYTES = 256 * 1024,
+};
+
 /* Asks the peer for its `info` on behalf of a client, which waits for the answer. */
 void node_query_member(struct node *n, uint32_t client, uint64_t peer);
 /* Answers a query that a peer has sent to this node. */

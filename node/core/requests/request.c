@@ -17,6 +17,7 @@
 #include "node/core/requests/events.h"
 #include "node/core/requests/names.h"
 #include "node/core/requests/partitions.h"
+#include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/values.h"
 #include "node/core/requests/voters.h"
@@ -600,8 +601,7 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         node_request_owner(n, client, call, r);
         break;
     case REQUEST_PIPELINE:
-        node_answer_report(
-                n, client, call, 1, report_error("this node cannot describe the pipeline"));
+        node_request_pipeline(n, client, call, r);
         break;
     case REQUEST_KEYS:
         node_answer_report(n, client, call, 0, report_keyring(n));

@@ -155,6 +155,10 @@ struct node {
     /* requests/events.c */
     struct node_events events;
 
+    /* requests/pipeline.c */
+    struct node_gathering *gathering; /* NULL unless summaries are being gathered. */
+    uint64_t gatherings_count;
+
     /* requests/remote.c */
     uint64_t last_query_number; /* The number of the latest question to another node. */
 

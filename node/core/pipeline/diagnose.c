@@ -1,0 +1,330 @@
+#include "node/core/pipeline/diagnose.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "node/core/pipeline/complete.h"
+
+enum {
+    /* Shorter waits are normal: workers start and finish one after another, and a sink takes time
+     * to sync its files. */
+    EXPLAINED_WAIT_MS = 2000, /* for a wait whose cause is known to be a fault */
+    OTHER_WAIT_MS = 5000,
+    RECENT_COMMIT_MS = 10000, /* An exactly-once stage without a more recent commit is idle. */
+};
+
+/* The faults in ascending order of precedence. */
+enum fault {
+    FAULT_NONE,
+    FAULT_BEHIND,
+    FAULT_ERROR,
+    FAULT_WAIT,
+    FAULT_MISSING,
+    FAULT_EXITED,
+    FAULT_ABANDONED,
+    FAULT_STRANDED,
+    FAULT_DISK,
+};
+
+struct finding {
+    enum fault fault;
+    const struct pipeline_sink *sink; /* NULL for FAULT_NONE and FAULT_WAIT. */
+};
+
+const char *pipeline_state_name(enum pipeline_state state)
+{
+    static const char *const names[] = {[PIPELINE_IDLE] = "idle",
+            [PIPELINE_OK] = "ok",
+            [PIPELINE_BEHIND] = "behind",
+            [PIPELINE_FAILING] = "failing",
+            [PIPELINE_STALLED] = "stalled"};
+
+    return names[state];
+}
+
+/* --- finding the fault --- */
+
+static bool has_waited(const struct pipeline_stage *stage, uint64_t duration_ms)
+{
+    return stage->wait.node != 0 && stage->wait.duration_ms >= duration_ms;
+}
+
+static bool is_gone(enum pipeline_presence presence)
+{
+    return presence == PIPELINE_DEAD || presence == PIPELINE_LEFT;
+}
+
+static enum fault fault_of(const struct pipeline_stage *stage, const struct pipeline_sink *sink)
+{
+    bool has_error = sink->error.size > 0;
+    bool is_waiting = has_waited(stage, EXPLAINED_WAIT_MS);
+
+    if (has_error && sink->is_disk_error && !sink->is_stale) {
+        return FAULT_DISK;
+    }
+    if (sink->backlog.batches > 0 && is_gone(sink->presence)) {
+        return FAULT_STRANDED;
+    }
+    if (sink->backlog.batches > 0 && sink->is_stale && sink->presence == PIPELINE_ANSWERED) {
+        return FAULT_ABANDONED;
+    }
+    if (has_error && sink->is_stale && is_waiting) {
+        return FAULT_EXITED;
+    }
+    if (sink->is_missing && is_waiting) {
+        return FAULT_MISSING;
+    }
+    if (has_error) {
+        return FAULT_ERROR;
+    }
+    return sink->backlog.oldest_ms > PIPELINE_BEHIND_MS ? FAULT_BEHIND : FAULT_NONE;
+}
+
+/* Of several sinks with the same fault, the one with the oldest batch is chosen. */
+static struct finding find_fault(const struct pipeline_stage *stage)
+{
+    struct finding found = {has_waited(stage, OTHER_WAIT_MS) ? FAULT_WAIT : FAULT_NONE, NULL};
+
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        const struct pipeline_sink *sink = &stage->sinks[i];
+        enum fault fault = fault_of(stage, sink);
+
+        if (fault > found.fault ||
+                (fault == found.fault && found.sink != NULL &&
+                        sink->backlog.oldest_ms > found.sink->backlog.oldest_ms)) {
+            found = (struct finding){fault, sink};
+        }
+    }
+    return found;
+}
+
+/* --- describing it --- */
+
+static void say(struct pipeline_diagnosis *d, const char *format, ...)
+        __attribute__((format(printf, 2, 3)));
+
+/* Appends to the cause. */
+static void say(struct pipeline_diagnosis *d, const char *format, ...)
+{
+    size_t size = strlen(d->cause);
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(d->cause + size, sizeof(d->cause) - size, format, arguments);
+    va_end(arguments);
+}
+
+static void say_text(struct pipeline_diagnosis *d, const char *before, struct bytes text)
+{
+    if (text.size > 0) {
+        say(d, "%s%.*s", before, (int)text.size, (const char *)text.data);
+    }
+}
+
+/* Appends, for example, "41 batches (88 MiB) are". */
+static void say_batches(struct pipeline_diagnosis *d, const struct pipeline_backlog *backlog)
+{
+    char count[FORMAT_TEXT_BYTES];
+    char size[FORMAT_TEXT_BYTES];
+
+    say(d, backlog->batches == 1 ? "%s batch (%s) is" : "%s batches (%s) are",
+            format_count(backlog->batches, count), format_bytes(backlog->bytes, size));
+}
+
+/* Appends, for example, "the worker in /data/w1 on node 3". */
+static void say_program(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)
+{
+    say(d, "the %s",
+            bytes_equal_text(sink->kind, "pipe")   ? "pipe"
+            : bytes_equal_text(sink->kind, "recv") ? "sink"
+                                                   : "worker");
+    say_text(d, " in ", sink->directory);
+    say(d, " on node %" PRIu64, sink->node);
+}
+
+static const char *presence_text(enum pipeline_presence presence)
+{
+    return presence == PIPELINE_DEAD   ? "is dead"
+           : presence == PIPELINE_LEFT ? "has left the cluster"
+                                       : "is not answering";
+}
+
+static bool contains(struct bytes text, const char *part)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (bytes_starts_with(bytes_skip(text, i), bytes_text(part))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void describe_disk(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)
+{
+    say(d, "the disk");
+    say_text(d, " of ", sink->directory);
+    if (contains(sink->error, "No space left") || contains(sink->error, "is full")) {
+        say(d, " on node %" PRIu64 " is full", sink->node);
+    } else {
+        say(d, " on node %" PRIu64 " cannot be written", sink->node);
+        say_text(d, ": ", sink->error);
+    }
+    say(d, "%s", sink->is_stale ? "; its program has stopped, and must be started again" : "");
+}
+
+static void describe_missing(struct pipeline_diagnosis *d, const struct pipeline_stage *stage,
+        const struct pipeline_sink *sink)
+{
+    size_t missing = 0;
+
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        missing += stage->sinks[i].is_missing ? 1 : 0;
+    }
+    say(d, "partition %" PRIu32 "/%" PRIu32 " has no worker", sink->partition, stage->partitions);
+    if (sink->node == 0) {
+        say(d, ", and no node has held it yet");
+    } else {
+        say(d, "; it was last held by node %" PRIu64, sink->node);
+    }
+    if (sink->presence != PIPELINE_ANSWERED) {
+        say(d, ", which %s", presence_text(sink->presence));
+    }
+    if (missing > 1) {
+        say(d, " (%zu partitions are missing in all)", missing);
+    }
+}
+
+/* Returns the first node that the reason for a wait mentions, or 0. Reasons exist only as texts,
+ * because they also come from the leader and from earlier releases. */
+static uint64_t find_mentioned_node(const char *text)
+{
+    static const char word[] = " node ";
+
+    for (const char *at = strstr(text, word); at != NULL; at = strstr(at + 1, word)) {
+        const char *digits = at + sizeof(word) - 1;
+        uint64_t id;
+
+        if (bytes_to_u64(bytes_of(digits, strspn(digits, "0123456789")), &id)) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+static void describe_wait(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_wait *wait)
+{
+    uint64_t mentioned = find_mentioned_node(wait->text);
+    enum pipeline_presence presence = pipeline_presence_of(n, view, mentioned);
+
+    d->node = mentioned != 0 ? mentioned : wait->node;
+    if (presence != PIPELINE_ANSWERED) {
+        say(d, "node %" PRIu64 " %s, and ", mentioned, presence_text(presence));
+    }
+    say(d, "node %" PRIu64 " %s %s", wait->node,
+            bytes_starts_with(bytes_text(wait->text), bytes_text("waiting ")) ? "is" : "reports:",
+            wait->text);
+}
+
+static void describe_error(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)
+{
+    char duration[FORMAT_TEXT_BYTES];
+
+    if (sink->is_disk_error) {
+        describe_disk(d, sink);
+        return;
+    }
+    say_program(d, sink);
+    if (sink->is_stale) {
+        say(d, " has stopped after an error");
+    } else {
+        say(d, " has been failing for %s", format_ms(sink->error_ms, duration));
+    }
+    say_text(d, ": ", sink->error);
+}
+
+/* A pipe falls behind through no fault of its own if its second stage does not accept records. */
+static void describe_behind(struct pipeline_diagnosis *d, const struct pipeline_view *view,
+        const struct pipeline_sink *sink)
+{
+    const struct pipeline_stage *next = pipeline_view_find(view, sink->to);
+    char age[FORMAT_TEXT_BYTES];
+
+    say_program(d, sink);
+    if (next != NULL && find_fault(next).fault >= FAULT_WAIT) {
+        say(d, " is held up by the stalled stage %s: ", next->name);
+    } else {
+        say(d, " is not keeping up: ");
+    }
+    say_batches(d, &sink->backlog);
+    say(d, " waiting, the oldest for %s", format_ms(sink->backlog.oldest_ms, age));
+}
+
+static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_view *view,
+        const struct pipeline_stage *stage, struct finding found)
+{
+    const struct pipeline_sink *sink = found.sink;
+
+    d->node = sink->node;
+    switch (found.fault) {
+    case FAULT_STRANDED:
+        say(d, "node %" PRIu64 " %s, and ", sink->node, presence_text(sink->presence));
+        say_batches(d, &sink->backlog);
+        say(d, " stranded on it");
+        break;
+    case FAULT_ABANDONED:
+        say_program(d, sink);
+        say(d, " has stopped, and ");
+        say_batches(d, &sink->backlog);
+        say(d, " stranded in its directory");
+        say_text(d, "; its last error was: ", sink->error);
+        break;
+    case FAULT_MISSING:
+        describe_missing(d, stage, sink);
+        break;
+    case FAULT_DISK:
+    case FAULT_EXITED:
+    case FAULT_ERROR:
+        describe_error(d, sink);
+        break;
+    case FAULT_BEHIND:
+        describe_behind(d, view, sink);
+        break;
+    case FAULT_WAIT:
+    case FAULT_NONE:
+        break;
+    }
+}
+
+/* Where the time of the last commit is unknown, an attached source counts as activity. */
+static bool is_active(const struct pipeline_stage *stage)
+{
+    if (stage->backlog.batches > 0) {
+        return true;
+    }
+    return stage->last_commit_epoch != 0 ? stage->last_commit_ms <= RECENT_COMMIT_MS
+                                         : stage->total.sources > 0 && stage->total.records_in > 0;
+}
+
+void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
+        const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
+{
+    struct finding found = find_fault(stage);
+
+    result->node = 0;
+    result->cause[0] = '\0';
+    result->state = found.fault >= FAULT_WAIT     ? PIPELINE_STALLED
+                    : found.fault == FAULT_ERROR  ? PIPELINE_FAILING
+                    : found.fault == FAULT_BEHIND ? PIPELINE_BEHIND
+                    : is_active(stage)            ? PIPELINE_OK
+                                                  : PIPELINE_IDLE;
+    if (found.sink != NULL) {
+        describe_sink(result, view, stage, found);
+    } else if (found.fault == FAULT_WAIT) {
+        describe_wait(result, n, view, &stage->wait);
+    }
+}

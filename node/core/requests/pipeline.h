@@ -1,0 +1,27 @@
+/* The request `pipeline`: a scatter-gather query that collects the summaries of all live members.
+ *
+ * One gathering runs at a time, and answers all clients that asked before it ended, so the cost does
+ * not grow with the number of clients. It has at most NODE_GATHER_QUERIES_MAX queries outstanding,
+ * gives up on a member after NODE_GATHER_QUERY_MS, and ends after NODE_GATHER_MS at the latest. Each
+ * summary is merged into the view (pipeline/view.h) as it arrives, and is not kept. */
+#pragma once
+
+#include "clients/protocol/request.h"
+#include "node/core/state/state.h"
+
+enum {
+    NODE_GATHER_QUERIES_MAX = 32,
+    NODE_GATHER_QUERY_MS = 1000,
+    NODE_GATHER_MS = 2000,
+};
+
+void node_request_pipeline(struct node *n, uint32_t client, uint32_t call, const struct request *r);
+
+/* Handles a peer's answer to the query with that number. An unexpected answer is ignored. */
+void node_receive_summary(struct node *n, uint64_t peer, uint64_t number, struct bytes text);
+
+/* Handles timeouts. Call it at the time that node_gathering_deadline_ms returns. */
+void node_continue_gathering(struct node *n);
+uint64_t node_gathering_deadline_ms(const struct node *n);
+
+void node_gathering_close(struct node *n);

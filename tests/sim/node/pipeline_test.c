@@ -1,0 +1,362 @@
+/* The request `pipeline`: gathering from the members, and the diagnosis of each fault. */
+#include "tests/sim/node/requests.h"
+
+#include "base/macros.h"
+#include "base/text/read_json.h"
+#include "node/core/pipeline/answer_json.h"
+#include "node/core/pipeline/complete.h"
+#include "node/core/pipeline/summary_json.h"
+#include "node/core/report/report_json.h"
+#include "node/core/requests/pipeline.h"
+#include "node/core/requests/remote.h"
+
+#define PIPELINE "{\"cmd\":\"pipeline\"}"
+#define STAGE(name) "{\"cmd\":\"pipeline\",\"stage\":\"" name "\"}"
+#define BACKLOG "\"batches\":41,\"bytes\":92274688,\"oldest_ms\":20000"
+#define NO_BACKLOG "\"batches\":0,\"bytes\":0,\"oldest_ms\":0"
+
+/* Starts a program that reports these fields about the directory /data/STAGE. */
+static size_t report(struct world *w, uint64_t node, const char *stage, const char *fields)
+{
+    char json[512];
+    size_t program;
+
+    (void)snprintf(json, sizeof(json),
+            "{\"cmd\":\"status\",\"key\":\"%s\",\"directory\":\"/data/%s\",\"records\":7,%s}",
+            stage, stage, fields);
+    program = call(w, node, json);
+    world_run(w, 10);
+    return program;
+}
+
+static void add_summary(struct pipeline_view *view, uint64_t node, const char *summary)
+{
+    pipeline_view_add_member(view, node);
+    assert_true(pipeline_summary_read(view, node, bytes_text(summary)));
+    pipeline_view_member(view, node)->has_answered = true;
+}
+
+/* Checks a part of the answer that node 1 would give if node 2 had sent this summary. */
+static void expect_from_summary(struct world *w, const char *summary, const char *part)
+{
+    struct pipeline_view *view = pipeline_view_new(0);
+    char *answer;
+
+    add_summary(view, 2, summary);
+    pipeline_complete(view, world_node(w, 1));
+    answer = pipeline_answer(world_node(w, 1), view, NULL);
+    assert_contains(answer, part);
+    report_free(answer);
+    pipeline_view_free(view);
+}
+
+/* --- gathering --- */
+
+TEST(pipeline_adds_up_the_programs_of_all_nodes)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    const char *json;
+
+    expect_answer(w, 1, PIPELINE, 0, "\"unanswered\":[],\"is_truncated\":false,\"stages\":[]");
+    world_sink(w, &(struct world_sink_options){.node = 2, .stage = "s"});
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "s"});
+    world_source(w,
+            &(struct world_source_options){.node = 3, .stage = "s", .sinks = 2, .pace_us = 10000});
+    world_run(w, 8000);
+    json = expect_answer(w, 1, STAGE("s"), 0, "\"sources\":1,\"sinks\":2,");
+    assert_contains(
+            json, "\"mode\":\"at-most-once\",\"partitions\":null,\"state\":\"ok\",\"cause\":null");
+    assert_contains(json, "\"backlog\":null");
+    assert_int_equal(times(json, "\"is_stale\""), 2);
+    expect_answer(w, 1, STAGE("t"), 1, "there is no stage t; weft stages");
+    expect_answer(w, 1, STAGE("a b"), 2, "the name of a stage must be");
+    story_end(w);
+}
+
+TEST(pipeline_gives_up_on_a_paused_node_and_answers_all_waiting_clients)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    size_t first;
+    size_t second;
+
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "s", .commits = true});
+    world_run(w, 3000);
+    expect_answer(w, 1, PIPELINE, 0, "\"unanswered\":[]");
+    world_apply(w, 3, WORLD_PAUSE);
+    first = call(w, 1, PIPELINE);
+    world_run(w, NODE_GATHER_QUERY_MS / 2);
+    second = call(w, 1, STAGE("t"));
+    world_run(w, NODE_GATHER_QUERY_MS / 2 - 10);
+    expect_silence(w, first);
+    world_run(w, 20);
+    assert_contains(expect_reply(w, first, 0, "\"unanswered\":[\"3\"]"), "\"backlog\":null");
+    expect_reply(w, second, 1, "in the part of the cluster that could be queried");
+    world_apply(w, 3, WORLD_RESUME);
+    expect_answer(w, 1, PIPELINE, 0, "\"unanswered\":[]");
+    world_apply(w, 3, WORLD_PAUSE);
+    (void)call(w, 1, PIPELINE);
+    world_run(w, 10); /* The node is closed while it is still gathering. */
+    story_end(w);
+}
+
+TEST(pipeline_asks_more_nodes_than_it_may_ask_at_once)
+{
+    enum {
+        NODES = NODE_GATHER_QUERIES_MAX + 8
+    };
+    struct world *w = begin_with_disks(NODES, NULL);
+    size_t program;
+
+    for (uint64_t node = 1; node <= NODES; node++) {
+        report(w, node, "s", "\"batches\":1,\"bytes\":10,\"oldest_ms\":0");
+    }
+    expect_answer(w, 1, PIPELINE, 0, "\"backlog\":{\"batches\":40,\"bytes\":400,");
+    for (uint64_t node = 2; node < NODES; node++) {
+        world_apply(w, node, WORLD_PAUSE);
+    }
+    program = call(w, 1, PIPELINE);
+    world_run(w, NODE_GATHER_MS + 10);
+    assert_contains(expect_reply(w, program, 0, "\"38\",\"39\"],"), "\"batches\":2,");
+    story_end(w);
+}
+
+/* --- the diagnosis --- */
+
+TEST(pipeline_names_a_slow_worker_a_failing_program_and_a_full_disk)
+{
+    struct world *w = begin_with_disks(2, NULL);
+
+    report(w, 2, "idle", NO_BACKLOG);
+    report(w, 2, "busy", "\"batches\":2,\"bytes\":9,\"oldest_ms\":1000");
+    report(w, 2, "slow", "\"kind\":\"batches\"," BACKLOG);
+    report(w, 2, "bad", "\"kind\":\"pipe\",\"error\":\"exit 1\",\"error_ms\":300000," BACKLOG);
+    report(w, 2, "full", "\"error\":\"No space left on device\",\"error_kind\":\"disk\"," BACKLOG);
+    report(w, 2, "held", "\"kind\":\"pipe\",\"to\":\"full\"," BACKLOG);
+    expect_answer(w, 1, STAGE("idle"), 0, "\"state\":\"idle\",\"cause\":null");
+    expect_answer(w, 1, STAGE("busy"), 0, "\"state\":\"ok\",\"cause\":null");
+    expect_answer(w, 1, STAGE("slow"), 0,
+            "\"behind\",\"cause\":\"the worker in /data/slow on node 2 is not keeping up: 41 "
+            "batches (88.0 MiB) are waiting, the oldest for 20.");
+    expect_answer(w, 1, STAGE("bad"), 0,
+            "\"failing\",\"cause\":\"the pipe in /data/bad on node 2 has been failing for 5m 00s: "
+            "exit 1\",\"cause_node\":\"2\",\"error\":\"exit 1\"");
+    expect_answer(w, 1, STAGE("full"), 0,
+            "\"stalled\",\"cause\":\"the disk of /data/full on node 2 is full\"");
+    expect_answer(w, 1, STAGE("held"), 0, "is held up by the stalled stage full");
+    world_run(w, 16000);
+    expect_answer(w, 1, STAGE("busy"), 0,
+            "\"stalled\",\"cause\":\"the worker in /data/busy on node 2 has stopped, and 2 batches "
+            "(9 B) are stranded in its directory\"");
+    story_end(w);
+}
+
+TEST(pipeline_shows_the_batches_that_are_stranded_on_a_dead_node)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "s", .commits = true});
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "t", .commits = true});
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "u"});
+    report(w, 3, "s", BACKLOG);
+    world_run(w, 3000);
+    world_apply(w, 3, WORLD_LOSE);
+    world_run(w, 10000);
+    assert_int_equal(times(expect_answer(w, 2, STAGE("s"), 0,
+                                   "\"stalled\",\"cause\":\"node 3 is dead, and 41 batches (88.0 "
+                                   "MiB) are stranded on it\",\"cause_node\":\"3\""),
+                             "\"live\":false"),
+            1);
+    expect_answer(w, 2, STAGE("t"), 0, "\"backlog\":null");
+    expect_answer(w, 2, STAGE("u"), 1, "there is no stage u");
+    story_end(w);
+}
+
+static void start_worker(struct world *w, uint64_t node, uint32_t partition)
+{
+    world_sink(w, &(struct world_sink_options){.node = node,
+                          .stage = "s",
+                          .commits = true,
+                          .partition = partition,
+                          .partitions = 3});
+}
+
+TEST(pipeline_names_a_missing_partition_and_its_last_holder)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    start_worker(w, 1, 0);
+    world_run(w, 5000);
+    expect_answer(w, 2, PIPELINE, 0,
+            "partition 1/3 has no worker, and no node has held it yet (2 partitions are missing in "
+            "all)");
+    start_worker(w, 2, 1);
+    start_worker(w, 3, 2);
+    world_run(w, 8000);
+    expect_answer(w, 2, PIPELINE, 0, "\"partitions\":3,\"state\":\"idle\"");
+    world_apply(w, 3, WORLD_LOSE);
+    world_run(w, 12000);
+    assert_int_equal(times(expect_answer(w, 2, PIPELINE, 0,
+                                   "partition 2/3 has no worker; it was last held by node 3, which "
+                                   "is dead\",\"cause_node\":\"3\""),
+                             "\"is_missing\":true"),
+            1);
+    story_end(w);
+}
+
+TEST(pipeline_reports_a_source_without_a_sink_only_after_some_seconds)
+{
+    struct world *w = begin_with_disks(2, NULL);
+
+    attach_source(w, 2, "s");
+    world_run(w, 2000);
+    expect_answer(w, 1, PIPELINE, 0, "\"state\":\"idle\"");
+    world_run(w, 5000);
+    expect_answer(w, 1, PIPELINE, 0,
+            "\"stalled\",\"cause\":\"node 2 is waiting for a sink of stage s: no node has "
+            "one\",\"cause_node\":\"2\"");
+    story_end(w);
+}
+
+#define EXITED                                                                                     \
+    "\"programs\":[{\"stage\":\"s\",\"directory\":\"/"                                             \
+    "d\",\"kind\":\"recv\",\"error\":\"boom\",\"is_stale\":true}]"
+
+TEST(pipeline_prefers_the_error_of_a_stopped_program_to_the_wait_that_it_causes)
+{
+    struct world *w = begin_with_disks(1, NULL);
+
+    expect_from_summary(w, "{\"stages\":[]," EXITED "}", "\"state\":\"failing\"");
+    expect_from_summary(w,
+            "{\"stages\":[],\"programs\":[{\"stage\":\"s\",\"directory\":\"/"
+            "d\",\"error\":\"read-only\",\"error_kind\":\"disk\",\"is_stale\":true}]}",
+            "the disk of /d on node 2 cannot be written: read-only; its program has stopped");
+    expect_from_summary(w,
+            "{\"stages\":[{\"name\":\"s\",\"obstacle\":\"waiting\",\"obstacle_ms\":9000}]," EXITED
+            "}",
+            "\"stalled\",\"cause\":\"the sink in /d on node 2 has stopped after an error: boom\"");
+    story_end(w);
+}
+
+/* --- the answers of other nodes --- */
+
+TEST(pipeline_shows_an_unknown_backlog_for_earlier_releases)
+{
+    struct world *w = begin_with_disks(1, NULL);
+
+    expect_from_summary(w,
+            "{\"stages\":[{\"name\":\"s\",\"sinks\":1,\"mode\":\"exactly-once\"}],\"programs\":[{"
+            "\"stage\":\"s\",\"status\":\"x\"}]}",
+            "\"backlog\":null");
+    expect_from_summary(w,
+            "{\"stages\":[{\"name\":\"s\",\"sinks\":2}],\"programs\":[{\"stage\":\"s\","
+            "\"directory\":\"/d\"," BACKLOG "}]}",
+            "\"is_partial\":true");
+    expect_from_summary(w,
+            "{\"stages\":[{\"name\":\"s\",\"obstacle\":\"waits for a node on node 9\"}]}",
+            "\"node 9 is dead, and node 2 reports: waits for a node on node "
+            "9\",\"cause_node\":\"9\"");
+    story_end(w);
+}
+
+TEST(pipeline_rejects_or_bounds_malformed_summaries)
+{
+    static const char *const invalid[] = {
+            "", "[]", "{\"error\":\"x\"}", "{\"stages\":7}", "{\"stages\":["};
+    struct pipeline_view *view = pipeline_view_new(0);
+    const struct pipeline_stage *stage;
+    char summary[256];
+
+    for (size_t i = 0; i < COUNT_OF(invalid); i++) {
+        assert_false(pipeline_summary_read(view, 2, bytes_text(invalid[i])));
+    }
+    add_summary(view, 2,
+            "{\"stages\":[1,null,{\"name\":\"a "
+            "b\"},{\"name\":7}],\"programs\":[[],{\"directory\":\"/\"}]}");
+    assert_int_equal(view->stages_count, 0);
+    for (uint64_t node = 3; node < 40; node++) {
+        add_summary(view, node,
+                "{\"stages\":[{\"name\":\"s\",\"sinks\":18446744073709551615,\"partitions\":999}]"
+                "}");
+    }
+    stage = pipeline_view_find(view, bytes_text("s"));
+    assert_true(stage->total.sinks == UINT64_MAX);
+    assert_int_equal(stage->partitions, 0);
+    assert_true(view->sink_rows < PIPELINE_SINK_ROWS_MAX && stage->rows_left_out > 0);
+    assert_false(view->is_truncated);
+    for (uint64_t node = 40; node < 40 + PIPELINE_STAGES_MAX; node++) {
+        (void)snprintf(
+                summary, sizeof(summary), "{\"stages\":[{\"name\":\"n%" PRIu64 "\"}]}", node);
+        add_summary(view, node, summary);
+    }
+    assert_int_equal(view->stages_count, PIPELINE_STAGES_MAX);
+    assert_true(view->is_truncated);
+    pipeline_view_free(view);
+}
+
+/* --- limits --- */
+
+TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
+{
+    enum {
+        STAGES = 512,
+        NODES = 140
+    };
+    struct world *w = begin_with_disks(1, NULL);
+    struct pipeline_view *view = pipeline_view_new(0);
+    struct pipeline_sink sink = {.has_backlog = true};
+    struct json_object *answer;
+    struct json_object *first;
+    char name[16];
+    char *text;
+
+    for (uint64_t node = 2; node < 2 + NODES; node++) {
+        for (size_t i = 0; i < STAGES; i++) {
+            (void)snprintf(name, sizeof(name), "s%zu", i);
+            sink.node = node;
+            sink.error = bytes_text(node == 1 + NODES && i == 0 ? "exit 1" : "");
+            pipeline_view_add_node(view, pipeline_view_stage(view, bytes_text(name)),
+                    &(struct pipeline_node){.id = node, .sinks = 1});
+            pipeline_view_add_sink(view, pipeline_view_stage(view, bytes_text(name)), &sink);
+        }
+    }
+    pipeline_complete(view, world_node(w, 1));
+    text = pipeline_answer(world_node(w, 1), view, NULL);
+    assert_true(strlen(text) < 2 << 20);
+    assert_int_equal(times(text, "\"sources\":0,\"sinks\":140,"), STAGES);
+    answer = json_parse(bytes_text(text));
+    first = json_item(json_field(answer, "stages"), 0);
+    assert_true(bytes_equal_text(json_text(first, "cause_node"), "141"));
+    assert_int_equal(json_count(json_field(first, "sink_rows")), 8);
+    assert_true(bytes_equal_text(
+            json_text(json_item(json_field(first, "sink_rows"), 7), "error"), "exit 1"));
+    assert_int_equal(json_number(first, "rows_left_out"), 2 * (NODES - 8));
+    json_close(answer);
+    report_free(text);
+    pipeline_view_free(view);
+    story_end(w);
+}
+
+TEST(summary_of_512_stages_fits_and_a_cut_one_keeps_its_faults)
+{
+    struct world *w = begin_with_disks(1, NULL);
+    char name[16];
+    char *summary;
+
+    for (size_t i = 0; i < 512; i++) {
+        (void)snprintf(name, sizeof(name), "stage-%zu", i);
+        attach_sink(w, 1, name);
+    }
+    for (size_t i = 0; i < 500; i++) {
+        (void)snprintf(name, sizeof(name), "stage-%zu", i);
+        report(w, 1, name, i == 499 ? "\"error\":\"exit 1\"" : NO_BACKLOG);
+    }
+    summary = pipeline_summary_write(world_node(w, 1), NODE_QUERY_ANSWER_BYTES);
+    assert_contains(summary, "\"is_truncated\":false");
+    report_free(summary);
+    summary = pipeline_summary_write(world_node(w, 1), 2048);
+    assert_true(strlen(summary) <= 2048);
+    expect_from_summary(w, summary, "\"is_truncated\":true");
+    expect_from_summary(w, summary, "\"state\":\"failing\"");
+    report_free(summary);
+    story_end(w);
+}
