@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <strings.h>
 
 #include "base/addr_posix.h"
 #include "base/macros.h"
@@ -305,10 +304,13 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
 {
     const char *prefix = argument(call, "prefix");
     const char *keep = argument(call, "keep");
+    const char *stage =
+            call->resource->command == REQUEST_PIPELINE ? argument(call, "stage") : NULL;
     struct request request = {.command = call->resource->command,
             .key = admin_resource_key(call->resource, path),
             .value = bytes_of(call->body, call->body_bytes),
             .prefix = bytes_text(prefix == NULL ? "" : prefix),
+            .stage = bytes_text(stage == NULL ? "" : stage),
             .keep = keep != NULL && strcasecmp(keep, "true") == 0};
     struct error err;
     unsigned status;
@@ -323,6 +325,10 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     }
     if (keep != NULL && !request.keep && strcasecmp(keep, "false") != 0) {
         return respond_error(call, MHD_HTTP_BAD_REQUEST, "keep must be true or false");
+    }
+    if (stage != NULL && !shuffle_wire_is_stage(request.stage)) {
+        return respond_error(call, MHD_HTTP_BAD_REQUEST,
+                "stage must be 1 to 64 letters, digits, dots, dashes or underscores");
     }
     status = read_node(call, &request.node, &err);
     if (status != 0) {
