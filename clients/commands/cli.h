@@ -30,6 +30,7 @@ enum cli_verb_id {
     CLI_DEV,
     CLI_RUN,
     CLI_MEMBERS,
+    CLI_STAGES,
     CLI_INFO,
     CLI_KV_GET,
     CLI_KV_SET,

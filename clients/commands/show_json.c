@@ -515,10 +515,36 @@ static void put_obstacles(FILE *out, struct json_object *stages)
     }
 }
 
+/* Prints what a sink has reported about its directory. */
+static void put_report(FILE *out, struct json_object *report)
+{
+    print_template(out, report, "{stage} in {directory}: ");
+    if (json_field(report, "batches") == NULL) {
+        (void)fputs("backlog unknown", out);
+    } else if (json_number(report, "batches") == 0) {
+        (void)fputs("no backlog", out);
+    } else {
+        print_template(out, report, "backlog of {batches} batch");
+        (void)fputs(json_number(report, "batches") == 1 ? "" : "es", out);
+        print_template(out, report, "[ ({bytes})][, waiting for {oldest_ms}]");
+    }
+    print_template(out, report,
+            json_flag(report, "is_stale") ? "; last report {report_age_ms} ago\n" : "\n");
+}
+
 static void put_programs(FILE *out, struct json_object *programs)
 {
     for (size_t i = 0; i < json_count(programs); i++) {
-        print_template(out, json_item(programs, i), "{stage}, for {age_ms}: {status}\n");
+        struct json_object *program = json_item(programs, i);
+
+        if (has_value(program, "directory")) {
+            put_report(out, program);
+        }
+        if (has_value(program, "status") || !has_value(program, "directory")) {
+            print_template(out, program, "{stage}, for {age_ms}: {status}\n");
+        } else if (has_value(program, "error")) {
+            print_template(out, program, "{stage}, for {error_ms}: {error}\n");
+        }
     }
 }
 

@@ -131,6 +131,15 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "With --wait, the command waits indefinitely unless you also give --timeout. After a "
         "timeout, it prints the members that it knows and exits with code 5.",
         "weft members --wait 3 --timeout 30s"},
+    [CLI_STAGES] = {"stages", "[STAGE]", 0, 1, 10000, 0,
+        "show the rate, backlog and faults of all stages",
+        "Queries all nodes twice, about a second apart, and prints a row for each stage of the "
+        "cluster. If a stage is behind, failing or stalled, the cause follows the table. With "
+        "STAGE, it also prints a row for each sink and each named source of that stage.\n\n"
+        "The backlog is the number of committed batches that programs have not finished. A "
+        "question mark means that a value is unknown. The exit code is 1 if STAGE does not exist; "
+        "a fault of a stage does not change the exit code.",
+        "weft stages"},
     [CLI_INFO] = {"info", "", 0, 0, 5000, BIT(CLI_CHECKPOINTS) | BIT(CLI_NODE),
         "show a node's status, stages and counters",
         "",
@@ -255,8 +264,10 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "Afterwards the stage can be used with another number of partitions, or with none. First "
         "let its sources finish, and stop all its workers. Keys will belong to other partitions, "
         "so redistribute your workers' state and give them new directories. The progress of "
-        "named sources is kept.\n\n"
-        "The exit code is 1 if the stage has no partitions or a worker holds one.",
+        "named sources is kept. The command also removes the backlogs and errors that stopped "
+        "programs of the stage have reported.\n\n"
+        "The exit code is 1 if the stage has neither partitions nor such reports, or if a worker "
+        "holds a partition.",
         "weft forget stage orders"},
     [CLI_BARRIER] = {"barrier", "", 0, 0, 12000, 0,
         "take a checkpoint of the cluster, and wait for the result",
@@ -359,7 +370,8 @@ static const struct {
     {"Run nodes", BIT(CLI_DEV) | BIT(CLI_RUN) | BIT(CLI_LEAVE) | BIT(CLI_FORGET_NODE) | BIT(CLI_CHECK_CONFIG)},
     {"Send and process records", BIT(CLI_SEND) | BIT(CLI_RECV) | BIT(CLI_PIPE) | BIT(CLI_OWNER) |
         BIT(CLI_FORGET_SOURCE) | BIT(CLI_FORGET_PARTITION) | BIT(CLI_FORGET_STAGE)},
-    {"Inspect the cluster", BIT(CLI_MEMBERS) | BIT(CLI_INFO) | BIT(CLI_HEALTH)},
+    {"Inspect the cluster", BIT(CLI_MEMBERS) | BIT(CLI_STAGES) | BIT(CLI_INFO) |
+        BIT(CLI_HEALTH)},
     {"Share small values between nodes (the KV store)",
         BIT(CLI_KV_GET) | BIT(CLI_KV_SET) | BIT(CLI_KV_DEL) | BIT(CLI_KV_LS) | BIT(CLI_KV_WATCH)},
     {"Manage encryption", BIT(CLI_KEYS_GEN) | BIT(CLI_KEYS_LIST) | BIT(CLI_KEYS_ADD) | BIT(CLI_KEYS_USE) |

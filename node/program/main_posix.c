@@ -11,6 +11,7 @@ static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
         [CLI_DEV] = cmd_dev,
         [CLI_RUN] = cmd_run,
         [CLI_MEMBERS] = cmd_members,
+        [CLI_STAGES] = cmd_stages,
         [CLI_INFO] = cmd_request,
         [CLI_KV_GET] = cmd_request,
         [CLI_KV_SET] = cmd_kv_set,
