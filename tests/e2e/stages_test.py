@@ -1,0 +1,221 @@
+"""`weft stages` and /v1/pipeline with real processes: each fault is named by one run on another
+node, and a working pipeline shows none."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import threading
+import unittest
+import urllib.error
+import urllib.request
+
+from support import ROOT
+from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.released import THIRD, has_commit, released_weft
+
+SLOW_WORKER = """
+import sys, time, weft
+for batch in weft.connect(sys.argv[1]).batches(sys.argv[2], sys.argv[3], after=0, sources=0):
+    time.sleep(600)
+"""
+QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+LINES = b"".join(b"record %d\n" % i for i in range(200))
+
+
+class StagesTest(ClusterTest):
+    def start_node(self, number, **settings):
+        data = {"node.data_dir": self.path(f"data{number}")}
+        return self.cluster.node(number, **data, **settings).start()
+
+    def start_nodes(self, count, **settings):
+        nodes = [self.start_node(i, **settings) for i in range(1, count + 1)]
+        agree(nodes, range(1, count + 1))
+        return nodes
+
+    def start(self, command, **kwargs):
+        program = subprocess.Popen(command, **QUIET, **kwargs)
+        self.addCleanup(program.wait)
+        self.addCleanup(program.kill)
+        return program
+
+    def recv_command(self, node, stage, directory, *args):
+        return node.command("recv", stage, "--commit-to", self.path(directory), *args)
+
+    def slow_worker(self, node, stage):
+        environment = {**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")}
+        return self.start([sys.executable, "-c", SLOW_WORKER, node.socket, stage, self.path(stage)],
+                          env=environment)
+
+    def feed(self, node, stage, *args, data=LINES):
+        """Starts a source that sends `data` ten times a second until the test ends."""
+        source = self.start(node.command("send", stage, *args), stdin=subprocess.PIPE, bufsize=0)
+        done = threading.Event()
+
+        def write():
+            with source.stdin:
+                try:
+                    while not done.wait(0.1):
+                        source.stdin.write(data)
+                except BrokenPipeError:
+                    pass
+        threading.Thread(target=write, daemon=True).start()
+        self.addCleanup(done.set)
+
+    def send(self, node, stage, *args):
+        result = node.run("send", stage, *args, input=LINES)
+        self.assertEqual(result.returncode, 0, result.stderr)
+
+    def view(self, node):
+        """Returns the stages by name, without the wait that the command needs for its rates."""
+        return {stage["name"]: stage for stage in node.call("pipeline")[1]["stages"]}
+
+    def await_stages(self, node, condition, *names):
+        def holds():
+            stages = self.view(node)
+            return all(name in stages and condition(stages[name]) for name in names)
+        try:
+            wait_until(f"the expected state of {', '.join(names)}", holds, every=0.25)
+        except AssertionError:
+            print(self.text(node))
+            raise
+
+    def text(self, node, *args):
+        result = node.run("stages", *args)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        return result.stdout.decode()
+
+
+class Faults(StagesTest):
+    def test_one_run_names_the_stage_the_node_and_the_cause_of_each_fault(self):
+        one, two, three, four = self.start_nodes(4)
+        self.slow_worker(two, "slow")
+        self.slow_worker(four, "stranded")
+        self.start(self.recv_command(three, "out", "out", "--follow"))
+        self.start(three.command("pipe", "bad", "out", "--follow", "--dir", self.path("bad"), "--",
+                                 "sh", "-c", "exit 7"))
+        os.mkdir(self.path("full"))
+        self.start(["unshare", "--map-root-user", "--mount", "sh", "-c",
+                    'mount -t tmpfs -o size=256k small "$0" && exec "$@"', self.path("full"),
+                    *self.recv_command(two, "full", "full", "--follow")])
+        workers = [self.start(self.recv_command(node, "parts", f"p{i}", "--follow",
+                                                "--partition", f"{i}/2"))
+                   for i, node in enumerate([two, three])]
+        self.start(self.recv_command(three, "good", "good", "--follow"))
+        self.feed(one, "good")
+        self.feed(one, "full", data=LINES * 50)
+        for stage in "slow", "stranded", "bad", "parts":
+            self.send(one, stage)
+        workers[1].kill()
+        wait_until("node 4 has gossiped its backlog",
+                   lambda: one.run("kv", "get", "load:backlog", "--node", "4").returncode == 0,
+                   every=0.5)
+        four.kill()
+        self.await_stages(one, lambda s: s["cause"] is not None, "slow", "bad")
+        self.await_stages(one, lambda s: s["state"] == "stalled", "full", "parts", "stranded")
+
+        text = self.text(one)
+        print(text)
+        for stage, state, cause in [
+            ("slow", "behind", r"the worker in \S+/slow on node 2 is not keeping up: 1 batch"),
+            ("bad", "failing", r"the pipe in \S+/bad on node 3 has been failing for .*7"),
+            ("full", "stalled", r"the disk of \S+/full on node 2 is full"),
+            ("parts", "stalled", r"partition 1/2 has no worker; it was last held by node 3$"),
+            ("stranded", "stalled", r"node 4 is dead, and 1 batch \(.*\) is stranded on it$"),
+        ]:
+            self.assertRegex(text, rf"(?m)^{stage} +{state} ")
+            self.assertRegex(text, rf"(?m)^{stage}: {cause}")
+        self.assertNotRegex(text, r"(?m)^(good|out):")
+        self.assertLessEqual(max(map(len, text.split("\n\n")[0].splitlines())), 100)
+        self.assertRegex(self.text(two, "parts"), r"(?m)^ +3 +1/2 .* missing ")
+        self.assertRegex(two.run("info").stdout.decode(), r"(?m)^slow in \S+: backlog of 1 batch ")
+
+        self.start(self.recv_command(three, "parts", "p1", "--follow", "--partition", "1/2"))
+        self.assertEqual(one.run("forget", "stage", "stranded").returncode, 0)
+        self.await_stages(one, lambda s: s["cause"] is None, "parts", "stranded")
+
+
+class Healthy(StagesTest):
+    def test_busy_idle_and_finished_pipelines_show_no_fault(self):
+        one, two = self.start_nodes(2)
+        self.assertEqual(one.json("stages")["stages"], [])
+        self.start(self.recv_command(one, "copy", "copy", "--follow"))
+        self.start(two.command("pipe", "busy", "copy", "--follow", "--dir", self.path("busy"),
+                               "--", "cat"))
+        self.start(self.recv_command(two, "idle", "idle", "--follow"))
+        self.start(two.command("recv", "lossy", "--follow"))
+        job = [self.start(self.recv_command(node, "job", f"p{i}", "--partition", f"{i}/2"))
+               for i, node in enumerate([one, two])]
+        self.feed(one, "busy", "--name", "feed")
+        self.feed(one, "lossy")
+        self.send(one, "job", "--name", "import")
+        self.assertEqual([worker.wait(30) for worker in job], [0, 0])
+        self.await_stages(one, lambda s: s["state"] == "ok", "busy", "copy", "lossy", "job")
+
+        for node in one, two, one, two:  # This outlasts the waits that would count as a stall.
+            stages = {stage["name"]: stage for stage in node.json("stages")["stages"]}
+            self.assertEqual([s["cause"] for s in stages.values()], [None] * 5)
+        self.assertEqual(stages["idle"]["state"], "idle")
+        self.assertEqual(stages["idle"]["backlog"]["batches"], 0)
+        self.assertEqual(stages["idle"]["rate_out"], 0)
+        self.assertGreater(stages["lossy"]["rate_out"], 0)
+        self.assertEqual((stages["lossy"]["mode"], stages["lossy"]["backlog"]),
+                         ("at-most-once", None))
+        self.assertEqual([(row["kind"], row["to"]) for row in stages["busy"]["sink_rows"]],
+                         [("pipe", "copy")])
+        self.assertRegex(self.text(two, "job"), r"(?m)^import +\S+ +200 +yes$")
+
+    def test_unknown_stages_unanswered_nodes_and_control_characters(self):
+        one, two = self.start_nodes(2, **{"admin.bind": "127.0.0.1:0", "gossip.interval": "1s"})
+        self.start(self.recv_command(two, "s", "\x1b[2Jx", "--follow"))
+        self.await_stages(one, lambda s: s["backlog"] is not None and s["sinks"] == 1, "s")
+        self.assertIn("\\x1b[2Jx", self.text(one, "s"))
+        self.assertNotIn(b"\x1b", two.run("info").stdout)
+        unknown = one.run("stages", "t")
+        self.assertEqual((unknown.returncode, unknown.stdout), (1, b""))
+        self.assertIn(b"there is no stage t", unknown.stderr)
+        self.assertEqual(one.run("stages", "a/b").returncode, 2)
+
+        url = re.search(r"admin HTTP at (http://[\d.:]+)", one.log()).group(1) + "/v1/pipeline"
+        with urllib.request.urlopen(f"{url}?stage=s", timeout=30) as response:
+            self.assertEqual([s["name"] for s in json.load(response)["stages"]], ["s"])
+        for query, status in ("t", 404), ("", 400), ("%ff", 400):
+            with self.assertRaises(urllib.error.HTTPError) as refusal:
+                urllib.request.urlopen(f"{url}?stage={query}", timeout=30)
+            with refusal.exception:
+                self.assertEqual(refusal.exception.code, status)
+
+        two.freeze()
+        self.addCleanup(two.thaw)
+        text = self.text(one)
+        self.assertIn("node 2 did not answer", text)
+        self.assertRegex(text, r"(?m)^s .* \? +-$")
+
+
+@unittest.skipUnless(has_commit(THIRD), "the history of release 0.3 is not here")
+class Released(StagesTest):
+    def test_a_node_or_client_of_release_0_3_has_an_unknown_backlog(self):
+        earlier = released_weft(THIRD)
+        new = self.start_node(1)
+        old = self.start_node(2, weft=earlier)
+        agree([new, old], [1, 2])
+        for stage, program, node in (("new", WEFT, new), ("old-client", earlier, new),
+                                     ("old-node", WEFT, old)):
+            self.start([program, "recv", stage, "--commit-to", self.path(stage), "--follow",
+                        "-S", node.socket])
+        for stage in "new", "old-client", "old-node":
+            self.send(new, stage)
+        self.await_stages(new, lambda s: s["backlog"] is not None, "new")
+        answer = new.json("stages")
+        self.assertEqual(answer["unanswered"], [])
+        self.assertEqual(
+            [(s["name"], s["mode"], s["sinks"], s["records_out"], s["backlog"] is None, s["cause"])
+             for s in answer["stages"]],
+            [(name, "exactly-once", 1, 200, name != "new", None)
+             for name in ("new", "old-client", "old-node")])
+        self.assertRegex(self.text(new), r"(?m)^old-node .* \? +-$")
+
+
+if __name__ == "__main__":
+    unittest.main()
