@@ -65,6 +65,23 @@ groups:
           summary: >-
             {{ $labels.instance }} has a fault that affects exactly-once commits
             ({{ $labels.cause }}); run `weft health` there to see what to do
+      # A worker that is catching up has an old backlog too, but that backlog shrinks.
+      - alert: WeftBacklogGrowing
+        expr: >-
+          weft_stage_backlog_age_seconds > 60 unless
+          weft_stage_backlog_bytes < weft_stage_backlog_bytes offset 5m
+        for: 5m
+        annotations:
+          summary: >-
+            Stage {{ $labels.stage }} is falling behind at {{ $labels.instance }}, where the oldest
+            batch has waited for {{ $value | humanizeDuration }}; run `weft stages` to see why
+      - alert: WeftProgramFailing
+        expr: weft_stage_failing == 1
+        for: 2m
+        annotations:
+          summary: >-
+            A program of stage {{ $labels.stage }} at {{ $labels.instance }} keeps failing; run
+            `weft stages` to see its error
       - alert: WeftRecordMemoryFull
         expr: weft_record_memory_bytes / weft_record_memory_limit_bytes > 0.8
         for: 5m

@@ -228,6 +228,46 @@ class AlertsOfRecords(Alerts):
         recording.check()
 
 
+class AlertsOfPrograms(Alerts):
+    """The test reports in place of a sink, because the age of a real backlog is not compressed."""
+
+    def reporter(self, node):
+        client = socket.socket(socket.AF_UNIX)
+        self.addCleanup(client.close)
+        client.settimeout(10)
+        client.connect(node.socket)
+
+        def report(**fields):
+            call = json.dumps({"cmd": "status", "key": "words", "directory": "/w", **fields})
+            client.sendall(struct.pack(">IBI", 5 + len(call), CALL, 1) + call.encode())
+            self.assertIn(b"ended", client.recv(4096))
+
+        return report
+
+    def test_growing_backlog_is_reported_and_a_shrinking_one_is_not(self):
+        nodes = self.start(2)
+        recording = self.record(nodes, minute=0.5)
+        report = self.reporter(nodes[0])
+        for size in range(1, 9):
+            report(batches=size, bytes=1000 * size, oldest_ms=61000 * size)
+            time.sleep(recording.minute)
+        recording.expect(0, "WeftBacklogGrowing")
+        report(batches=1, bytes=500, oldest_ms=600000)
+        recording.expect(3)
+        recording.check()
+
+    def test_failing_program_is_reported_until_it_recovers(self):
+        nodes = self.start(2)
+        recording = self.record(nodes, minute=0.5)
+        report = self.reporter(nodes[0])
+        report(error='exit "1"\n', error_kind="program", failures=1)
+        recording.expect(1)
+        recording.expect(4, "WeftProgramFailing")
+        report(failures=1)
+        recording.expect(3)
+        recording.check()
+
+
 class AlertsOfLoops(Alerts):
     def flood(self, node):
         """Clients that call without a pause. Each has few calls on the way, so that the node
