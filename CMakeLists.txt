@@ -146,19 +146,23 @@ target_link_libraries(weft_sim PRIVATE weft_flags PUBLIC weft_node)
 target_link_libraries(weft_sim_adaptors
     PRIVATE weft_flags PUBLIC weft_sim weft_conf_adaptors)
 
-# weft_embed(FILE): writes the bytes of FILE to NAME.inc, as the initializer of a C array.
-function(weft_embed file)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
-    cmake_path(GET file FILENAME name)
-    file(READ ${file} bytes HEX)
+# weft_embed(NAME FILE...): writes the bytes of the files, one after another, to NAME.inc as the
+# initializer of a C array.
+function(weft_embed name)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${ARGN})
+    set(bytes "")
+    foreach(file ${ARGN})
+        file(READ ${file} part HEX)
+        string(APPEND bytes "${part}")
+    endforeach()
     string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
     file(CONFIGURE OUTPUT ${name}.inc CONTENT "${bytes}\n" @ONLY)
 endfunction()
 
 include(conf/notices.cmake)
-weft_embed(${PROJECT_BINARY_DIR}/NOTICES.txt)
-weft_embed(node/http/console.html)
-weft_embed(node/http/console.js)
+weft_embed(NOTICES.txt ${PROJECT_BINARY_DIR}/NOTICES.txt)
+weft_embed(console.html node/http/console/page.html)
+weft_embed(console.js node/http/console/main.js)
 set_source_files_properties(node/http/resource.c node/program/cmd_version_posix.c PROPERTIES
     INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 

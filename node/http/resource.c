@@ -7,7 +7,7 @@
 #include "base/addr.h"
 #include "base/macros.h"
 
-/* These arrays are generated from console.html and console.js. */
+/* These arrays are generated from the files in node/http/console. */
 static const uint8_t console_html[] = {
 #include "console.html.inc"
 };
