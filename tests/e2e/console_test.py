@@ -1,18 +1,21 @@
 """The console in a browser, at a real cluster."""
 
 import os
+import re
+import subprocess
 
 from http_test import TOKEN, port_of, served
 from support.browser import Browser
 from support.cluster import ClusterTest, agree, wait_until
 from support.nginx import Nginx
-from support.programs import Stories
+from support.programs import Program, Stories
 from support.voters import Voters, voters_are
 
 SCREENSHOTS = os.environ.get("SCREENSHOTS")  # a folder, to look at them
+MARKUP = "<img src=x onerror=document.title=1>"
 
 
-class Console(ClusterTest, Stories, Voters):
+class ConsoleTest(ClusterTest, Stories, Voters):
     def browse(self, port, path="/", **how):
         browser = Browser(**how)
         self.addCleanup(browser.close)
@@ -29,6 +32,11 @@ class Console(ClusterTest, Stories, Voters):
         if SCREENSHOTS:
             browser.screenshot(os.path.join(SCREENSHOTS, f"{name}.png"))
 
+    def tone(self, page):
+        return page.run("return document.getElementById('verdict').className")
+
+
+class Console(ConsoleTest):
     def test_killed_node_is_named_and_text_stays_text(self):
         nodes = self.cluster.start(3, **{"admin.bind": "127.0.0.1:0"})
         nodes[1].set("<script>document.title='x'</script>", "<b>bold</b>")
@@ -72,7 +80,7 @@ class Console(ClusterTest, Stories, Voters):
         agree([self.start_node(1), nodes[1]], (1, 2))
         page = self.browse(port_of(nodes[1]))
         page.wait_for("cannot commit: waiting for node 1, the only voter", "#verdict")
-        self.assertEqual(page.run("return document.getElementById('verdict').className"), "bad")
+        self.assertEqual(self.tone(page), "bad")
 
     def test_token_is_asked_for_if_there_is_one(self):
         node = self.cluster.node(1, **served(self.cluster)).start()
@@ -95,6 +103,131 @@ class Console(ClusterTest, Stories, Voters):
         self.assertEqual(page.run("return sessionStorage.getItem('token')"), "of another page")
         nginx.close()
         page.wait_for("The node that serves this page is not responding")
+
+
+class Pipelines(ConsoleTest):
+    def pipe(self, node, source, target, *program):
+        directory = os.path.join(self.cluster.dir, f"{source}-{target}-{node.number}")
+        return Program(self, node, "pipe", source, target, "--follow", "--dir", directory,
+                       "--", *program)
+
+    def commit_to(self, node, stage, *args, **how):
+        directory = os.path.join(self.cluster.dir, f"{stage}-{node.number}")
+        return self.recv(node, "--follow", "--commit-to", directory, *args, stage=stage, **how)
+
+    def commit_to_small_disk(self, node, stage):
+        directory = os.path.join(self.cluster.dir, "small")
+        os.mkdir(directory)
+        sink = subprocess.Popen(
+            ["unshare", "--map-root-user", "--mount", "sh", "-c",
+             'mount -t tmpfs -o size=16k none "$0" && exec "$@"', directory,
+             *node.command("recv", stage, "--follow", "--commit-to", directory)],
+            stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.addCleanup(sink.wait, 10)
+        self.addCleanup(sink.kill)
+
+    def banner_matches(self, page, stage, *patterns):
+        """Waits for a line of the banner that is about the stage and matches every pattern."""
+        def is_shown():
+            return any(line.startswith(f"Stage {stage} is ") and
+                       all(re.search(pattern, line) for pattern in patterns)
+                       for line in page.text("#verdict").splitlines())
+
+        try:
+            wait_until(f"the banner says {patterns} about {stage}", is_shown, quiet=True)
+        except AssertionError as error:
+            self.fail(f"{error}, but it says:\n{page.text('#verdict')}")
+        self.assertNotEqual(self.tone(page), "good")
+
+    def open_stage(self, page, stage):
+        page.run(f"document.querySelector('a[href=\"#stage={stage}\"]').click()")
+        wait_until(f"{stage} is open", lambda: page.run(
+            "return document.querySelector('#details h3')?.firstChild.data") == stage)
+
+    def test_banner_names_stage_node_and_cause_of_five_faults(self):
+        one, two, three = nodes = self.start_nodes(3, **{"admin.bind": "127.0.0.1:0"})
+        failing = self.path(MARKUP, "#!/bin/sh\nexit 7\n", mode=0o700)
+        self.commit_to(one, "results")
+        self.pipe(three, "slow", "results", "sh", "-c",
+                  "while kill -0 $PPID; do sleep 1; done")  # This ends with the pipe.
+        self.pipe(two, "broken", "results", failing)
+        self.commit_to_small_disk(two, "large")
+        self.commit_to(one, "split", "--partition", "0/2")
+        worker = self.commit_to(two, "split", "--partition", "1/2")
+        sources = {stage: self.source(one, stage=stage)
+                   for stage in ("slow", "broken", "large", "split")}
+        sources["slow"].write([b"record"])
+        page = self.browse(port_of(one))
+        voters_are(nodes, 1, 2, 3)
+        page.wait_for("1/2 · node 2", "#pipelines")
+
+        worker.end()
+        sources["split"].write([b"%d" % i for i in range(20)])
+        sources["broken"].write([b"record"])
+        sources["large"].write([b"x" * 1000] * 50)
+        self.banner_matches(page, "split", "stalled", "partition 1", "node 2")
+        self.banner_matches(page, "broken", "failing", "node 2", "exited with 7", re.escape(MARKUP))
+        self.banner_matches(page, "large", "stalled", "node 2", "disk .* full")
+        self.banner_matches(page, "slow", "behind", "node 3", "batch")
+        self.open_stage(page, "broken")
+        self.assertIn(f"{MARKUP} exited with 7", page.text("#details table"))
+        self.assertEqual(page.run("return [document.title, document.images.length]"), ["Weft", 0])
+        self.keep(page, "faults")
+
+        wait_until("node 3 has published its backlog", lambda: one.get("load:backlog", 3))
+        three.kill()
+        self.banner_matches(page, "slow", "stalled", "node 3.* dead", "stranded")
+        page.wait_for("node 3 (n3) is absent", "#voters")
+        self.keep(page, "stranded")
+
+    def test_branches_merges_and_cycles_are_drawn_until_the_data_is_stale(self):
+        one, two = self.start_nodes(2, **{"admin.bind": "127.0.0.1:0"})
+        self.pipe(one, "a", "b", "cat")
+        self.pipe(two, "a", "c", "cat")
+        self.pipe(one, "b", "c", "cat")
+        self.pipe(two, "c", "a", "sed", "d")
+        source = self.source(one, "--name", "import", "--sinks", "2", stage="a")
+        page = self.browse(port_of(one))
+
+        def has_rate():
+            source.write([b"%d" % i for i in range(20)])
+            return re.search(r"[1-9][\d.K]*/s", page.text(".stage[title=c] .figures"))
+
+        # There is one arrow from the source, and one into and out of each pipe.
+        wait_until("nine arrows are drawn", lambda: page.run(
+            "return document.querySelectorAll('.edges g').length") == 9)
+        wait_until("the last stage has a rate", has_rate)
+        page.wait_for("All 3 stages are healthy", "#verdict")
+        self.assertEqual(self.tone(page), "good")
+        self.assertEqual(page.run("return document.querySelectorAll('.pipeline').length"), 1)
+        self.open_stage(page, "a")
+        page.wait_for("pipe to c\tnode 2 (n2)\trunning", "#details")
+        page.wait_for("import\tnode 1 (n1)\tattached", "#details")
+        self.assertRegex(page.text("#commits"), r"\na\t\d+\t.* ago")
+        self.keep(page, "cycle")
+
+        two.freeze()
+        self.addCleanup(two.thaw)
+        page.wait_for("node 2", "#verdict")
+        self.assertNotEqual(self.tone(page), "good")
+        one.freeze()
+        self.addCleanup(one.thaw)
+        page.wait_for("The data below is", "#verdict")
+        self.assertEqual(self.tone(page), "bad")
+
+    def test_stage_that_is_not_drawn_can_be_found_and_opened(self):
+        node = self.cluster.node(1, **{"admin.bind": "127.0.0.1:0"}).start()
+        for i in range(8):
+            self.recv(node, "--follow", stage=f"s{i}")
+        page = self.browse(port_of(node), width=400, dark=True)
+        page.wait_for("8 of 8", "#summary")
+        page.wait_for("s7", "#others")
+        self.open_stage(page, "s7")
+        self.assertLessEqual(page.run("return document.documentElement.scrollWidth"), 400)
+        page.run("const field = document.getElementById('find-stage'); field.value = 's6'; "
+                 "field.dispatchEvent(new Event('input'))")
+        self.assertEqual(page.run("return [...document.querySelectorAll('.stage')]"
+                                  ".map((box) => box.title)"), ["s6", "s7"])
 
 
 if __name__ == "__main__":

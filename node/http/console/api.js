@@ -1,0 +1,57 @@
+/* Requests to the node that serves the page, and the latest answers. */
+
+const REQUEST_TIMEOUT_MS = 10000;
+
+// Behind a proxy, other pages of the same host share the storage.
+const TOKEN = `weft token ${location.pathname}`;
+
+let token = sessionStorage.getItem(TOKEN);
+
+const latest = {
+  members: [],
+  pipeline: null, // The answer of v1/pipeline.
+  receivedMs: null, // When that answer arrived, by Date.now(), which also counts a suspension.
+  failure: null, // Why the last request for the members or the pipeline failed.
+  detailsFailure: null, // Why the last request for the checkpoints or KV entries failed.
+  hasPolledNodes: false, // Whether every node has been asked for its health at least once.
+  infos: new Map(), // By node id, either {info, time, before, seconds} or {error}.
+  checkpoints: [],
+  keys: [],
+};
+
+function nameOf(id) {
+  const member = latest.members.find((m) => m.id === String(id));
+  return member && member.name ? `node ${id} (${member.name})` : `node ${id}`;
+}
+
+const ownInfo = () => latest.infos.get(latest.members.find((m) => m.self)?.id)?.info;
+
+/* Returns the message of a failed request, which may come from a proxy. */
+async function reason(answer) {
+  const body = await answer.json().catch(() => null);
+  return body?.error ?? `status ${answer.status}`;
+}
+
+/* Paths are relative, since a proxy may serve this page below a path of its own. */
+async function ask(path, signal) {
+  const sent = token;
+  const headers = sent ? {Authorization: `Bearer ${sent}`} : {};
+  const answer = await fetch(path, {signal, headers});
+  if (answer.ok) return answer;
+  const message = await reason(answer);
+  // The refusal of an earlier token says nothing about one that was entered since.
+  if ((answer.status === 401 || answer.status === 403) && sent === token) {
+    token = null;
+    at("login").hidden = false;
+    at("main").hidden = true;
+    at("refusal").textContent = message;
+  }
+  throw new Error(message);
+}
+
+const get = async (path) => (await ask(path, AbortSignal.timeout(REQUEST_TIMEOUT_MS))).json();
+
+function useToken(text) {
+  token = text;
+  sessionStorage.setItem(TOKEN, text);
+}

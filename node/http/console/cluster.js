@@ -1,0 +1,134 @@
+/* The sections below the pipelines: nodes, commits, checkpoints, traffic and KV entries. */
+
+const MANY_NODES = 30;
+const RECENT_ROWS_MAX = 8;
+const OWN_KEYS = /^(node|load|partitions|shuffle|control|weft):/;
+const STEPS = ["marked", "aligned", "written", "acked", "decided", "known"];
+
+/* Returns a member's tone, a word for its state, and a sentence if something is wrong with it. */
+function health(member) {
+  const who = member.id ? nameOf(member.id) : member.gossip_id;
+  const silent = member.last_heard_ms === null ? "" :
+    ` (last heard ${duration(member.last_heard_ms * 1000)} ago)`;
+  if (member.state === "left") return ["none", "left", null];
+  if (!member.live) {
+    // A member counts as live only after several heartbeats.
+    const isRecent = member.last_heard_ms !== null && member.last_heard_ms < 2000;
+    return ["bad", "dead",
+      `${who} ${isRecent ? "has stopped or is still starting" : "is dead"}${silent}`];
+  }
+  if (member.suspended) {
+    return ["bad", "suspended", `${who} is suspended, because it made checkpoints fail`];
+  }
+  const info = member.id && latest.infos.get(member.id);
+  if (latest.pipeline?.unanswered.includes(member.id)) {
+    return ["warn", "no answer", `${who} does not answer, so the state of its stages is unknown`];
+  }
+  if (info && info.error) return ["warn", "no answer", `${who} does not answer: ${info.error}`];
+  const verdict = info && info.info && info.info.health; // Earlier releases report none.
+  if (verdict && !verdict.healthy) {
+    return ["bad", "unhealthy", `${who} is not healthy: ${verdict.reason}`];
+  }
+  if (verdict && verdict.commit_trouble) {
+    return ["bad", "commit fault", `${who} reports: ${verdict.commit_trouble}`];
+  }
+  if (verdict && verdict.alone) {
+    return ["warn", "alone",
+      `${latest.members.length === 1 ? "The only node" : who} is ${verdict.reason}`];
+  }
+  if (member.state === "active" || member.state === null) return ["good", "active", null];
+  return ["warn", member.state, `${who} is ${member.state}`];
+}
+
+function showNodes() {
+  const {leader, voters} = latest.pipeline;
+  const nodes = latest.members.map((member) => [member, health(member)])
+    .sort((a, b) => (a[1][2] === null) - (b[1][2] === null));
+  at("nodes").className = nodes.length > MANY_NODES ? "many" : "";
+  update(at("nodes"), ...nodes.map(([member, [tone, word]]) => make("li", "card",
+    make("strong", "", member.name || member.gossip_id), " ", badge(tone, word),
+    make("div", "label", `id ${member.id || "none"}, ${member.gossip_addr}`),
+    make("div", "label", `version ${member.version || UNKNOWN}`,
+      member.id && member.id === leader && ", leader",
+      voters.some((voter) => voter.id === member.id) && ", voter"))));
+}
+
+function showCommits() {
+  const {epoch, leader, voters, stages} = latest.pipeline;
+  update(at("voters"), figure("Epoch", epoch ?? "none"),
+    figure("Leader", leader === null ? "none" : nameOf(leader)),
+    make("div", "figure", make("span", "label", "Voters"), make("div", "voters",
+      ...voters.map(({id, present}) =>
+        badge(present ? "good" : "bad", nameOf(id) + (present ? "" : " is absent"))),
+      voters.length === 0 && make("b", "", "none"))));
+  fill(at("commits"), [["Stage", "text"], ["Epoch", "number"], ["Last commit", "number"]],
+    stages.filter((stage) => stage.last_commit_epoch !== null)
+      .sort((a, b) => b.last_commit_epoch - a.last_commit_epoch || byName(a, b))
+      .slice(0, RECENT_ROWS_MAX),
+    (stage) => [stage.name, stage.last_commit_epoch, commitText(stage)],
+    "No stage has recent commits.");
+}
+
+function phases(entry) {
+  const bar = make("div", "bar");
+  let last = 0;
+  const total = entry.known_us || 1;
+  for (const step of STEPS) {
+    const us = entry[`${step}_us`];
+    if (us === null || us < last) continue;
+    const part = make("i", step);
+    part.style.width = `${100 * (us - last) / total}%`;
+    part.title = `${step} after ${duration(us)}`;
+    bar.append(part);
+    last = us;
+  }
+  return bar;
+}
+
+function showCheckpoints() {
+  const legend = make("span", "legend", "Until ",
+    ...STEPS.map((step) => make("span", "", make("i", step), step)));
+  fill(at("checkpoints"),
+    [["Epoch", "number"], ["Outcome", ""], ["Time", "number"], [legend, "wide"],
+      ["Reason", "text"]],
+    latest.checkpoints.slice(0, RECENT_ROWS_MAX), (entry) => [entry.epoch,
+      badge(entry.outcome === "committed" ? "good" : entry.outcome ? "bad" : "warn",
+        entry.outcome || "running"),
+      entry.known_us === null ? "" : duration(entry.known_us), phases(entry), entry.reason || ""],
+    "No checkpoints have been taken. Commits do not need them. To take one, run weft barrier.");
+}
+
+/* Returns {from, peer, rate} for each pair of nodes between which records have been sent. */
+function flows() {
+  return [...latest.infos].flatMap(([from, {info, before, seconds}]) => (info?.shuffle.peers ?? [])
+    .filter((peer) => peer.direction === "out" && peer.records + peer.unconfirmed_records > 0)
+    .map((peer) => {
+      const earlier = before?.shuffle.peers.find((p) => p.id === peer.id && p.direction === "out");
+      const rate = earlier ? Math.max(0, peer.records - earlier.records) / seconds : null;
+      return {from, peer, rate};
+    })).sort((a, b) => b.rate - a.rate);
+}
+
+function showFlows() {
+  const rows = flows();
+  const most = Math.max(1, rows[0]?.rate ?? 0);
+  fill(at("flows"),
+    [["From", ""], ["To", ""], ["Records per second", "number"], ["", "wide"],
+      ["Not acknowledged", "number"]],
+    rows, ({from, peer, rate}) => {
+      const part = make("i", "flow");
+      part.style.width = `${100 * rate / most}%`;
+      return [nameOf(from),
+        nameOf(peer.id) + (peer.last_error && !rate ? `: ${peer.last_error}` : ""),
+        count(rate), make("div", "bar", part), count(peer.unconfirmed_records)];
+    }, "No records are being sent between nodes.");
+}
+
+function showKeys() {
+  const wanted = at("find").value.toLowerCase();
+  fill(at("keys"), [["Node", ""], ["Name", "text"], ["Value", "text"]],
+    latest.keys.filter((row) => (at("own").checked || !OWN_KEYS.test(row.key)) &&
+      `${row.key} ${row.value}`.toLowerCase().includes(wanted)),
+    (row) => [nameOf(row.node), row.key, row.value],
+    "No KV entries to show. To add one, run: weft kv set colour red");
+}

@@ -1,0 +1,180 @@
+/* The drawing of one pipeline: boxes for its sources, stages, pipes and sinks, joined by arrows. */
+
+const BOX_LINES_MAX = 6;
+const BEHIND_MS = 10000; // The same as PIPELINE_BEHIND_MS in the node.
+const GENERATED_NAME = /^[0-9a-f]{32}$/;
+const ZOOM_MIN = 0.7;
+const STAGE_TONES = {ok: "good", idle: "none", behind: "warn", failing: "bad", stalled: "bad"};
+
+const stageTone = (stage) => STAGE_TONES[stage.state] ?? "warn";
+const stageBadge = (stage) =>
+  badge(stageTone(stage), stage.state === "ok" ? "running" : stage.state);
+const stageLink = (name) => `#stage=${encodeURIComponent(name)}`;
+const pipeTargets = (stage) =>
+  [...new Set(stage.sink_rows.map((row) => row.to).filter((to) => to !== null))];
+
+function batchesText(batches, isLowerBound) {
+  if (batches === 0) return isLowerBound ? UNKNOWN : "none";
+  return (isLowerBound ? "≥ " : "") + plural(batches, "batch", "batches");
+}
+
+function backlogText(stage) {
+  if (stage.backlog === null) return stage.mode === "at-most-once" ? "not stored" : UNKNOWN;
+  return batchesText(stage.backlog.batches, stage.backlog.is_partial);
+}
+
+function commitText(stage) {
+  if (stage.last_commit_ms !== null) return `${age(stage.last_commit_ms)} ago`;
+  return stage.mode === "at-most-once" ? "no commits" : UNKNOWN;
+}
+
+/* Returns the tone and the word for a row of `sink_rows`. An absent sink is a fault only if the
+ * node has found one in the stage, since the workers of a finished job are absent too. */
+function sinkState(stage, row) {
+  const absent = stage.cause === null ? "none" : "bad";
+  if (row.node !== null && !row.live) return [absent, "node dead"];
+  if (row.error !== null) return ["bad", "failing"];
+  if (row.is_missing) return [absent, "missing"];
+  if (row.is_stale) return [absent, "gone"];
+  if (row.oldest_ms > BEHIND_MS) return ["warn", "behind"];
+  return ["good", "running"];
+}
+
+/* A box that lists programs, given as {tone, name, value}. If there are too many to list, those
+ * with a fault come first. */
+function programBox(title, programs, none) {
+  const isFaulty = (program) => program.tone === "bad" || program.tone === "warn";
+  const shown = programs.length <= BOX_LINES_MAX ? programs
+    : [...programs].sort((a, b) => isFaulty(b) - isFaulty(a)).slice(0, BOX_LINES_MAX - 1);
+  const tone = ["bad", "warn"].find((t) => programs.some((program) => program.tone === t)) ?? "";
+  return make("div", `box programs ${tone}`, make("div", "kind", title),
+    ...shown.map((program) => make("div", "split",
+      withAttributes(make("span", "clip", make("i", `dot ${program.tone}`), program.name),
+        {title: program.name}),
+      make("span", isFaulty(program) ? program.tone : "label", program.value))),
+    shown.length < programs.length &&
+      make("div", "label", `and ${programs.length - shown.length} more`),
+    programs.length === 0 && make("div", "label", none));
+}
+
+function sinkBox(title, stage, rows) {
+  return programBox(title, rows.map((row) => {
+    const [tone, word] = sinkState(stage, row);
+    const rate = sinkRate(stage, row);
+    const name = [row.partition !== null && `${row.partition}/${stage.partitions ?? "?"}`,
+      row.node !== null && `node ${row.node}`].filter(Boolean).join(" · ");
+    return {tone, name, value: tone !== "good" ? word : rate === null ? "" : perSecond(rate)};
+  }), stage.sinks > 0 ? `${count(stage.sinks)} attached` : "none attached");
+}
+
+/* Returns the box of the sources that are not pipes, or null if only pipes feed the stage. */
+function sourceBox(stage, pipeCount) {
+  const generated = stage.source_rows.filter((row) => GENERATED_NAME.test(row.name));
+  // Pipes and `send --from` generate their names. If they outnumber the pipes, show them all.
+  const hasSpool = generated.filter((row) => row.node !== null).length > pipeCount;
+  const named = stage.source_rows.filter(
+    (row) => pipeCount === 0 || hasSpool || !generated.includes(row));
+  const programs = named.map((row) => ({tone: row.node === null ? "none" : "good", name: row.name,
+    value: row.ended ? "ended" : row.node === null ? "away" : `node ${row.node}`}))
+    .sort((a, b) => (a.tone === "none") - (b.tone === "none"));
+  const others = stage.sources - pipeCount - named.filter((row) => row.node !== null).length;
+  if (others > 0) programs.unshift({tone: "good", name: `${others} unnamed`, value: ""});
+  if (pipeCount > 0 && programs.length === 0) return null;
+  return programBox("Sources", programs, "none attached");
+}
+
+function stageBox(stage, isOpen) {
+  const tone = stageTone(stage);
+  return withAttributes(make("a", `box stage ${tone}`,
+    make("div", "split", make("strong", "clip", stage.name), stageBadge(stage)),
+    make("div", "label", stage.mode ?? "",
+      stage.partitions !== null && ` · ${plural(stage.partitions, "partition")}`),
+    make("div", "split figures", figure("Records", perSecond(stageRate(stage, "records_out"))),
+      figure("Backlog", backlogText(stage),
+        stage.cause !== null && stage.backlog?.batches > 0 ? tone : "")),
+    chart(stage, "rate", "Records per second", perSecond),
+    stage.cause !== null && make("div", `cause ${tone}`, stage.cause)),
+  {href: isOpen ? "#stage=" : stageLink(stage.name), title: stage.name, "aria-expanded": isOpen});
+}
+
+/* Returns the graph of these stages, whose vertices are elements. `pipeCounts` has the number of
+ * pipes that write to each stage. */
+function graphOf(stages, pipeCounts, openName) {
+  const boxes = new Map(
+    stages.map((stage) => [stage.name, stageBox(stage, stage.name === openName)]));
+  const vertices = [...boxes.values()];
+  const edges = [];
+  for (const stage of stages) {
+    const box = boxes.get(stage.name);
+    const targets = pipeTargets(stage);
+    const sources = sourceBox(stage, pipeCounts.get(stage.name) ?? 0);
+    if (sources) {
+      vertices.push(sources);
+      edges.push({from: sources, to: box, isActive: stageRate(stage, "records_in") > 0});
+    }
+    const isActive = stageRate(stage, "records_out") > 0;
+    for (const to of targets) {
+      const pipe = sinkBox(boxes.has(to) ? "Pipe" : `Pipe to ${to}`, stage,
+        stage.sink_rows.filter((row) => row.to === to));
+      vertices.push(pipe);
+      edges.push({from: box, to: pipe, isActive});
+      if (boxes.has(to)) {
+        edges.push({from: pipe, to: boxes.get(to), isActive: isActive && !pipe.matches(".bad")});
+      }
+    }
+    const rows = stage.sink_rows.filter((row) => row.to === null);
+    if (rows.length > 0 || targets.length === 0) {
+      vertices.push(sinkBox("Sinks", stage, rows));
+      edges.push({from: box, to: vertices.at(-1), isActive});
+    }
+  }
+  return {vertices, edges};
+}
+
+/* Returns the element of a graph, and the routes that drawEdges needs once it is in the page. */
+function graphElement({vertices, edges}) {
+  const {layers, routes} = arrange(vertices, edges);
+  const placed = layers.flat();
+  const hasCycle = routes.some((route) => route.isBackward);
+  return {
+    element: make("div", `graph ${hasCycle ? "cyclic" : ""}`, makeSvg("svg", {class: "edges"}),
+      ...layers.map((layer) => make("div", "layer",
+        ...layer.map((vertex) => vertex.isGap ? make("div", "gap") : vertex)))),
+    routes: routes.map((route) => ({...route, stops: route.stops.map((v) => placed.indexOf(v))})),
+  };
+}
+
+/* Shrinks a wide graph as far as it stays legible. Beyond that, its canvas scrolls. */
+function fitGraph(graph) {
+  const zoom = graph.parentNode.clientWidth / graph.offsetWidth;
+  if (zoom < 1) graph.style.zoom = Math.max(ZOOM_MIN, zoom - 0.01);
+}
+
+function drawEdges(graph, routes) {
+  const isVertical = getComputedStyle(graph).flexDirection === "column";
+  const origin = graph.getBoundingClientRect();
+  const extent = (element) => {
+    const {x, y, width, height} = element.getBoundingClientRect();
+    const [left, top] = [x - origin.x, y - origin.y];
+    return isVertical ? {start: top, end: top + height, middle: left + width / 2}
+      : {start: left, end: left + width, middle: top + height / 2};
+  };
+  // An edge runs straight to the end of its layer, so that it cannot cross a larger box.
+  const boxes = [...graph.querySelectorAll(".layer > *")].map((element) =>
+    ({...extent(element), layer: extent(element.parentNode)}));
+  const text = (path) => path.map(([command, ...points]) =>
+    command + points.map(([a, b]) => isVertical ? [b, a] : [a, b]).join(" ")).join("");
+  const outerLane = (isVertical ? origin.width : origin.height) - 8;
+  let cycles = 0;
+  graph.firstChild.setAttribute("viewBox", `0 0 ${origin.width} ${origin.height}`);
+  update(graph.firstChild, ...routes.map(({edge, isBackward, stops}) => {
+    const [from, to] = [boxes[stops[0]], boxes[stops.at(-1)]];
+    const layers = stops.map((i) => ({...boxes[i].layer, middle: boxes[i].middle}));
+    const between = isBackward ? backwardPath(...layers, outerLane - 6 * (cycles++ % 4))
+      : forwardPath(layers);
+    const path = [["M", [from.end, from.middle]], ["L", between[0][1]], ...between.slice(1),
+      ["L", [to.start, to.middle]]];
+    return makeSvg("g", {class: edge.isActive ? "active" : ""},
+      makeSvg("path", {class: "line", d: text(path)}), makeSvg("path", {d: text(arrowhead(to))}));
+  }));
+}

@@ -1,0 +1,135 @@
+/* The section of pipelines. A pipeline is a set of stages that pipes connect. The pipelines that
+ * need attention most are drawn, and the remaining stages are listed in a table. */
+
+const PIPELINES_DRAWN_MAX = 6;
+const STAGES_PER_DRAWING_MAX = 12;
+const URGENCY = {stalled: 3, failing: 2, behind: 1};
+
+const urgency = (stage) => URGENCY[stage.state] ?? 0;
+const collator = new Intl.Collator("en", {numeric: true});
+const byName = (a, b) => collator.compare(a.name, b.name);
+const byUrgency = (a, b) => urgency(b) - urgency(a) || byName(a, b);
+const openStageName = () => new URLSearchParams(location.hash.slice(1)).get("stage");
+
+/* Returns, by name, the stages that each stage is connected to in either direction. */
+function neighboursOf(stages) {
+  const named = new Map(stages.map((stage) => [stage.name, stage]));
+  const neighbours = new Map(stages.map((stage) => [stage.name, []]));
+  for (const stage of stages) {
+    for (const to of pipeTargets(stage).filter((name) => named.has(name))) {
+      neighbours.get(stage.name).push(named.get(to));
+      neighbours.get(to).push(stage);
+    }
+  }
+  return neighbours;
+}
+
+/* Returns the pipelines of the first `wanted` stages as {stages, total}. Of a large pipeline,
+ * `stages` contains only those nearest to the wanted stage. */
+function pipelinesOf(wanted, neighbours) {
+  const seen = new Set();
+  const pipelines = [];
+  for (const first of wanted) {
+    if (seen.has(first) || pipelines.length === PIPELINES_DRAWN_MAX) continue;
+    const found = new Set([first]);
+    for (const stage of found) {
+      seen.add(stage);
+      neighbours.get(stage.name).forEach((next) => found.add(next));
+    }
+    pipelines.push(
+      {stages: [...found].slice(0, STAGES_PER_DRAWING_MAX).sort(byName), total: found.size});
+  }
+  return pipelines.sort((a, b) => Math.max(...b.stages.map(urgency)) -
+    Math.max(...a.stages.map(urgency)) || byName(a.stages[0], b.stages[0]));
+}
+
+function sinkTable(stage) {
+  return fill(make("table"),
+    [["Sink", ""], ["Node", ""], ["State", ""], ["Directory", "text"], ["Rate", "number"],
+      ["Batches", "number"], ["Size", "number"], ["Oldest", "number"], ["Error", "text"]],
+    stage.sink_rows, (row) => [
+      (row.to !== null ? `pipe to ${row.to}` : row.kind ?? "sink") +
+        (row.partition !== null ? `, partition ${row.partition}` : ""),
+      row.node === null ? "" : nameOf(row.node), badge(...sinkState(stage, row)),
+      row.directory ?? "", perSecond(sinkRate(stage, row)), count(row.batches), size(row.bytes),
+      row.batches === 0 ? "" : age(row.oldest_ms),
+      row.error !== null && make("span", "bad", row.error,
+        row.error_ms !== null && ` (for ${age(row.error_ms)})`)],
+    stage.sinks > 0 ? "The sinks of this stage send no reports." : "No sink is attached.");
+}
+
+function sourceTable(stage) {
+  return fill(make("table"),
+    [["Named source", "text"], ["Node", ""], ["State", ""], ["Committed records", "number"]],
+    stage.source_rows, (row) => [
+      make("span", "", row.name,
+        GENERATED_NAME.test(row.name) && make("span", "label", " (a pipe or send --from)")),
+      row.node === null ? "" : nameOf(row.node),
+      row.ended ? badge("none", "ended")
+        : row.node === null ? badge("none", "away") : badge("good", "attached"),
+      count(row.records)],
+    "This stage has no named sources.");
+}
+
+function stageDetails(stage) {
+  const charted = (label, value, ...how) =>
+    make("div", "", figure(label, value), chart(stage, ...how));
+  return withAttributes(make("div", "details",
+    make("div", "split", make("h3", "", stage.name, " ", stageBadge(stage)),
+      withAttributes(make("a", "", "Close"), {href: "#stage="})),
+    make("div", "label", `${plural(stage.sources, "source")} and ${plural(stage.sinks, "sink")}`,
+      stage.last_commit_epoch !== null &&
+        `, last commit ${commitText(stage)} in epoch ${stage.last_commit_epoch}`),
+    stage.cause !== null && make("p", stageTone(stage), stage.cause),
+    make("div", "charts",
+      charted("Records delivered", perSecond(stageRate(stage, "records_out")),
+        "rate", "Records per second", perSecond),
+      charted("Backlog", backlogText(stage) +
+          (stage.backlog?.batches > 0 ? `, ${size(stage.backlog.bytes)}` : ""),
+        "batches", "Batches in the backlog", count)),
+    make("div", "scroll", sinkTable(stage)), make("div", "scroll", sourceTable(stage)),
+    stage.rows_left_out > 0 &&
+      make("p", "label", `The node left out ${plural(stage.rows_left_out, "more row")}.`)),
+  {id: "details"});
+}
+
+function showOtherStages(stages) {
+  at("others").parentNode.hidden = stages.length === 0;
+  fill(at("others"),
+    [["Other stages", ""], ["State", ""], ["Sources", "number"], ["Sinks", "number"],
+      ["Rate", "number"], ["Backlog", "number"], ["Last commit", "number"], ["Cause", "text"]],
+    stages, (stage) => [withAttributes(make("a", "", stage.name), {href: stageLink(stage.name)}),
+      stageBadge(stage), count(stage.sources), count(stage.sinks),
+      perSecond(stageRate(stage, "records_out")), backlogText(stage), commitText(stage),
+      stage.cause], "");
+}
+
+function showStages() {
+  const {stages} = latest.pipeline;
+  const text = at("find-stage").value.toLowerCase();
+  const matches = stages.filter((stage) => stage.name.toLowerCase().includes(text)).sort(byUrgency);
+  const open = stages.find((stage) => stage.name === openStageName());
+  const pipelines = pipelinesOf(open ? [open, ...matches] : matches, neighboursOf(stages));
+  const pipeCounts = new Map();
+  for (const {to} of stages.flatMap((stage) => stage.sink_rows)) {
+    pipeCounts.set(to, (pipeCounts.get(to) ?? 0) + 1);
+  }
+
+  const graphs = pipelines.map((p) => graphElement(graphOf(p.stages, pipeCounts, open?.name)));
+  const cards = pipelines.map((pipeline, i) => make("div", "card pipeline",
+    make("div", "canvas", graphs[i].element),
+    pipeline.total > pipeline.stages.length && make("p", "label note",
+      `Showing ${pipeline.stages.length} of this pipeline's ${pipeline.total} stages. ` +
+      "Select another stage below to see its neighbours."),
+    pipeline.stages.includes(open) && stageDetails(open)));
+  if (cards.length === 0) {
+    cards.push(make("p", "card label", stages.length > 0 ? "No stage has such a name."
+      : "No stages yet. A stage appears when weft send or weft recv attaches to it."));
+  }
+  update(at("pipelines"), ...cards);
+  at("pipelines").querySelectorAll(".graph").forEach((graph, i) => {
+    fitGraph(graph);
+    drawEdges(graph, graphs[i].routes);
+  });
+  showOtherStages(matches.filter((stage) => !pipelines.some((p) => p.stages.includes(stage))));
+}
