@@ -146,8 +146,11 @@ class Replay(unittest.TestCase):
             observe_files(script, stack)
             stack.enter_context(mock.patch("time.monotonic", lambda: script.now_ms / 1000))
             stack.enter_context(mock.patch.object(_batches, "_Steps"))
-            sink = ScriptedSink(script, after, sources)
-            sink._thread.join()
+            sink = ScriptedSink(script, (lambda: after) if script.partition else after, sources)
+            while sink._thread.is_alive():
+                if sink.pending_after is not None:
+                    sink.resume(sink.pending_after())
+                sink._thread.join(0.001)
             sink.close()
             if isinstance(sink._error, WeftError):
                 script.expect(f"fail {sink._error}")
