@@ -36,6 +36,10 @@ void node_add_report_fields(struct json_object *row, const struct request_report
 /* Returns true if this node has a stale report of the stage, or any member has published one. */
 bool node_knows_stale_report(const struct node *n, struct bytes stage);
 
+/* Returns true if the whole stage has been forgotten since the member was last heard from. */
+bool node_has_forgotten_stage(
+        const struct node *n, const struct gossip_member *m, struct bytes stage);
+
 /* Makes all nodes drop the stale reports of one partition, or of the whole stage if `partition` is
  * REQUEST_UNKNOWN. */
 void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition);

@@ -193,6 +193,16 @@ void node_add_report_fields(struct json_object *row, const struct request_report
     add_number(row, "failures", report->progress.failures);
 }
 
+static uint64_t silence_of(const struct node *n, const struct gossip_member *m)
+{
+    uint64_t silence_ms;
+
+    if (gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
+        return silence_ms;
+    }
+    return m->is_self ? 0 : n->now_ms - m->added_ms;
+}
+
 /* A dead member cannot withdraw its reports, so an order to forget them hides what the member
  * published before that order. */
 static bool is_forgotten(
@@ -207,6 +217,12 @@ static bool is_forgotten(
         }
     }
     return false;
+}
+
+bool node_has_forgotten_stage(
+        const struct node *n, const struct gossip_member *m, struct bytes stage)
+{
+    return is_forgotten(n, stage, REQUEST_UNKNOWN, silence_of(n, m));
 }
 
 static bool is_listed(struct json_object *rows, struct bytes stage, struct bytes directory)
@@ -232,9 +248,7 @@ static void read_entry(const struct node *n, const struct gossip_member *m, cons
     if (value.size == 0 || value.size > NODE_REPORT_ENTRY_BYTES) {
         return;
     }
-    if (!gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
-        silence_ms = m->is_self ? 0 : n->now_ms - m->added_ms;
-    }
+    silence_ms = silence_of(n, m);
     published = json_parse(value);
     for (size_t i = 0; i < json_count(published); i++) {
         struct json_object *item = json_item(published, i);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/sort.h"
+#include "node/core/cluster/backlog.h"
 #include "node/core/cluster/members.h"
 #include "node/core/pipeline/summary_json.h"
 
@@ -57,7 +58,10 @@ static void add_absent_members(struct pipeline_view *view, const struct node *n)
         }
         pipeline_summary_read_gossip(view, n, m->id, presence);
         for (size_t k = 0; k < m->sinks_count; k++) {
-            add_announced_sink(view, m->id, presence, &m->sinks[k]);
+            if (presence == PIPELINE_SILENT ||
+                    !node_has_forgotten_stage(n, node_member(n, m->id), m->sinks[k].stage)) {
+                add_announced_sink(view, m->id, presence, &m->sinks[k]);
+            }
         }
     }
 }

@@ -23,6 +23,7 @@ enum fault {
     FAULT_BEHIND,
     FAULT_ERROR,
     FAULT_WAIT,
+    FAULT_LAST_SINK,
     FAULT_MISSING,
     FAULT_EXITED,
     FAULT_ABANDONED,
@@ -58,7 +59,18 @@ static bool is_gone(enum pipeline_presence presence)
     return presence == PIPELINE_DEAD || presence == PIPELINE_LEFT;
 }
 
-static enum fault fault_of(const struct pipeline_stage *stage, const struct pipeline_sink *sink)
+static bool has_running_sink(const struct pipeline_stage *stage)
+{
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        if (!stage->sinks[i].is_stale) {
+            return true;
+        }
+    }
+    return stage->total.sinks > 0;
+}
+
+static enum fault fault_of(
+        const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink)
 {
     bool has_error = sink->error.size > 0;
     bool is_waiting = has_waited(stage, EXPLAINED_WAIT_MS);
@@ -81,6 +93,11 @@ static enum fault fault_of(const struct pipeline_stage *stage, const struct pipe
     if (has_error) {
         return FAULT_ERROR;
     }
+    /* A free partition may belong to a finished job, but any other row shows that a sink was still
+     * attached when its node died. */
+    if (!has_sink && sink->presence == PIPELINE_DEAD && !sink->has_partition) {
+        return FAULT_LAST_SINK;
+    }
     return sink->backlog.oldest_ms > PIPELINE_BEHIND_MS ? FAULT_BEHIND : FAULT_NONE;
 }
 
@@ -88,10 +105,11 @@ static enum fault fault_of(const struct pipeline_stage *stage, const struct pipe
 static struct finding find_fault(const struct pipeline_stage *stage)
 {
     struct finding found = {has_waited(stage, OTHER_WAIT_MS) ? FAULT_WAIT : FAULT_NONE, NULL};
+    bool has_sink = has_running_sink(stage);
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
         const struct pipeline_sink *sink = &stage->sinks[i];
-        enum fault fault = fault_of(stage, sink);
+        enum fault fault = fault_of(stage, sink, has_sink);
 
         if (fault > found.fault ||
                 (fault == found.fault && found.sink != NULL &&
@@ -282,6 +300,12 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_vi
         say_batches(d, &sink->backlog);
         say(d, " stranded in its directory");
         say_text(d, "; its last error was: ", sink->error);
+        break;
+    case FAULT_LAST_SINK:
+        say(d,
+                "node %" PRIu64
+                " is dead and may hold unprocessed batches, and no other node has a sink",
+                sink->node);
         break;
     case FAULT_MISSING:
         describe_missing(d, stage, sink);

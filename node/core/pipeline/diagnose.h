@@ -8,6 +8,7 @@
  *   stalled   batches are stranded in the directory of a program that has gone
  *   stalled   the stage is waiting, and a program has exited with an error
  *   stalled   the stage is waiting, and a partition is missing
+ *   stalled   the last sink of the stage was on a node that has died
  *   stalled   the stage has been waiting for some seconds, for any other reason
  *   failing   a program reports an error
  *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS

@@ -166,7 +166,13 @@ TEST(pipeline_shows_the_batches_that_are_stranded_on_a_dead_node)
                                    "MiB) are stranded on it\",\"cause_node\":\"3\""),
                              "\"live\":false"),
             1);
-    expect_answer(w, 2, STAGE("t"), 0, "\"backlog\":null");
+    assert_contains(expect_answer(w, 2, STAGE("t"), 0, "\"backlog\":null"),
+            "\"stalled\",\"cause\":\"node 3 is dead and may hold unprocessed batches");
+    world_sink(w, &(struct world_sink_options){.node = 1, .stage = "t", .commits = true});
+    (void)call(w, 1, "{\"cmd\":\"forget_stage\",\"stage\":\"s\"}");
+    world_run(w, 5000);
+    expect_answer(w, 2, STAGE("s"), 0, "\"cause\":null");
+    expect_answer(w, 2, STAGE("t"), 0, "\"cause\":null");
     expect_answer(w, 2, STAGE("u"), 1, "there is no stage u");
     story_end(w);
 }
