@@ -309,6 +309,33 @@ void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partit
     }
 }
 
+uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_t partition)
+{
+    const struct shuffle_partition *all =
+            shuffle_partitions_of(&n->commit.partitions.entries, stage);
+
+    if (all == NULL || partition >= all->count || all[partition].holder.number == 0) {
+        return 0;
+    }
+    return all[partition].holder.node;
+}
+
+void node_drop_moved_reports(struct node *n)
+{
+    for (size_t i = n->programs.count; i-- > 0;) {
+        const struct node_report *report = &n->programs.reports[i];
+        uint64_t holder;
+
+        if (!node_report_is_stale(n, report)) {
+            continue;
+        }
+        holder = node_partition_holder(n, bytes_text(report->stage), report->progress.partition);
+        if (holder != 0 && holder != n->options.id) {
+            drop(&n->programs, i);
+        }
+    }
+}
+
 void node_programs_close(struct node *n)
 {
     free(n->programs.reports);

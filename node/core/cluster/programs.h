@@ -3,7 +3,7 @@
  * A sink reports with the request `status` (docs/requests.md), and the node keeps the latest report
  * for each stage and directory. A report is stale once its program has disconnected, or has been
  * silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog or an error,
- * in which case it stays until it is replaced or forgotten.
+ * in which case it stays until it is replaced or forgotten, or its partition moves to another node.
  *
  * The table holds NODE_REPORTS_MAX reports. When it is full, a new report replaces the stale report
  * that was received first, and is rejected if none is stale. The table is not stored on disk. */
@@ -25,6 +25,13 @@ void node_release_reports(struct node *n, uint32_t client);
 /* Drops the stale reports of one partition, or of the whole stage if `partition` is
  * REQUEST_UNKNOWN. */
 void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partition);
+
+/* Returns the node whose sink holds the partition in the decided table, or 0 if there is none. */
+uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_t partition);
+
+/* Drops the stale reports of partitions that another node now holds. A partition moves together
+ * with its directory, so the new holder reports whatever backlog is left. */
+void node_drop_moved_reports(struct node *n);
 
 void node_programs_close(struct node *n);
 

@@ -9,6 +9,7 @@
 #include "base/text/read_json.h"
 #include "node/core/cluster/backlog.h"
 #include "node/core/cluster/members.h"
+#include "node/core/cluster/programs.h"
 #include "node/core/report/report_internal.h"
 
 enum {
@@ -236,13 +237,27 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
     return is_valid;
 }
 
+/* A dead node cannot withdraw its report of a partition that another node has taken over. */
+static bool has_moved(const struct node *n, uint64_t node, struct json_object *row)
+{
+    uint64_t holder;
+
+    if (!json_flag(row, "is_stale") || !has_number(row, "partition")) {
+        return false;
+    }
+    holder = node_partition_holder(n, json_text(row, "stage"), json_number(row, "partition"));
+    return holder != 0 && holder != node;
+}
+
 void pipeline_summary_read_gossip(struct pipeline_view *view, const struct node *n, uint64_t node,
         enum pipeline_presence presence)
 {
     struct json_object *programs = node_read_backlog(n, node_member(n, node));
 
     for (size_t i = 0; i < json_count(programs); i++) {
-        read_program(view, node, presence, json_item(programs, i));
+        if (!has_moved(n, node, json_item(programs, i))) {
+            read_program(view, node, presence, json_item(programs, i));
+        }
     }
     json_close(programs);
 }

@@ -209,6 +209,43 @@ TEST(pipeline_names_a_missing_partition_and_its_last_holder)
     story_end(w);
 }
 
+#define ONLY_PARTITION "\"partition\":0,\"partitions\":1,"
+
+static void start_only_worker(struct world *w, uint64_t node)
+{
+    world_sink(w, &(struct world_sink_options){
+                          .node = node, .stage = "s", .commits = true, .partitions = 1});
+    world_run(w, 8000);
+}
+
+TEST(stale_report_is_dropped_when_another_node_holds_its_partition)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    world_kill_program(w, report(w, 3, "s", ONLY_PARTITION BACKLOG));
+    world_run(w, 3000);
+    expect_answer(w, 1, STAGE("s"), 0, "\"state\":\"stalled\"");
+    start_only_worker(w, 2);
+    expect_answer(w, 1, STAGE("s"), 0, "\"cause\":null");
+    expect_answer(w, 3, "{\"cmd\":\"metrics\"}", 0, "weft_stage_backlog_batches{stage=\"s\"} 0\n");
+    story_end(w);
+}
+
+TEST(pipeline_ignores_the_backlog_of_a_dead_node_whose_partition_has_moved)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    report(w, 3, "s", ONLY_PARTITION BACKLOG);
+    start_only_worker(w, 3);
+    world_apply(w, 3, WORLD_LOSE);
+    world_run(w, 12000);
+    expect_answer(w, 1, STAGE("s"), 0, "are stranded on it");
+    start_only_worker(w, 2);
+    assert_int_equal(
+            times(expect_answer(w, 1, STAGE("s"), 0, "\"cause\":null"), "\"batches\":41"), 0);
+    story_end(w);
+}
+
 TEST(pipeline_reports_a_source_without_a_sink_only_after_some_seconds)
 {
     struct world *w = begin_with_disks(2, NULL);
