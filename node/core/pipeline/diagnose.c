@@ -299,6 +299,9 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_vi
         say(d, " has stopped, and ");
         say_batches(d, &sink->backlog);
         say(d, " stranded in its directory");
+        if (bytes_equal_text(sink->kind, "batches")) {
+            say(d, "; the last batch that it read may already be processed");
+        }
         say_text(d, "; its last error was: ", sink->error);
         break;
     case FAULT_LAST_SINK:

@@ -144,6 +144,8 @@ TEST(pipeline_names_a_slow_worker_a_failing_program_and_a_full_disk)
             "\"stalled\",\"cause\":\"the disk of /data/full on node 2 is full\"");
     expect_answer(w, 1, STAGE("held"), 0, "is held up by the stalled stage full");
     world_run(w, 16000);
+    expect_answer(w, 1, STAGE("slow"), 0,
+            "directory; the last batch that it read may already be processed");
     expect_answer(w, 1, STAGE("busy"), 0,
             "\"stalled\",\"cause\":\"the worker in /data/busy on node 2 has stopped, and 2 batches "
             "(9 B) are stranded in its directory\"");
