@@ -20,6 +20,7 @@ enum {
 /* The faults in ascending order of precedence. */
 enum fault {
     FAULT_NONE,
+    FAULT_UNKNOWN_BACKLOG,
     FAULT_BEHIND,
     FAULT_ERROR,
     FAULT_WAIT,
@@ -97,6 +98,9 @@ static enum fault fault_of(
      * attached when its node died. */
     if (!has_sink && sink->presence == PIPELINE_DEAD && !sink->has_partition) {
         return FAULT_LAST_SINK;
+    }
+    if (sink->presence == PIPELINE_DEAD && sink->has_partition && !sink->has_backlog) {
+        return FAULT_UNKNOWN_BACKLOG;
     }
     return sink->backlog.oldest_ms > PIPELINE_BEHIND_MS ? FAULT_BEHIND : FAULT_NONE;
 }
@@ -309,6 +313,12 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_vi
                 "node %" PRIu64
                 " is dead and may hold unprocessed batches, and no other node has a sink",
                 sink->node);
+        break;
+    case FAULT_UNKNOWN_BACKLOG:
+        say(d,
+                "node %" PRIu64 " is dead, and the backlog of its partition %" PRIu32 "/%" PRIu32
+                " is unknown",
+                sink->node, sink->partition, stage->partitions);
         break;
     case FAULT_MISSING:
         describe_missing(d, stage, sink);

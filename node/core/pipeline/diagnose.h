@@ -13,7 +13,9 @@
  *   failing   a program reports an error
  *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS
  *
- * A stage waits only while a program needs it, so a finished job is idle and not stalled. */
+ * A stage waits only while a program needs it, so a finished job is idle and not stalled. If
+ * the last holder of a partition is dead, the job may or may not have finished, so the stage keeps
+ * its state but has a cause, which says that the backlog is unknown. */
 #pragma once
 
 #include "node/core/pipeline/view.h"
@@ -34,7 +36,7 @@ enum pipeline_state {
 struct pipeline_diagnosis {
     enum pipeline_state state;
     uint64_t node; /* The node at fault, or 0. */
-    char cause[PIPELINE_CAUSE_BYTES]; /* Empty if the stage is idle or ok. */
+    char cause[PIPELINE_CAUSE_BYTES]; /* Empty if there is nothing to report. */
 };
 
 void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,

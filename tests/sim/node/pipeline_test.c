@@ -248,6 +248,21 @@ TEST(pipeline_ignores_the_backlog_of_a_dead_node_whose_partition_has_moved)
     story_end(w);
 }
 
+TEST(pipeline_names_a_dead_holder_whose_backlog_is_unknown)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    start_only_worker(w, 3);
+    world_apply(w, 3, WORLD_LOSE);
+    world_run(w, 12000);
+    expect_answer(w, 1, STAGE("s"), 0,
+            "node 3 is dead, and the backlog of its partition 0/1 is "
+            "unknown\",\"cause_node\":\"3\"");
+    start_only_worker(w, 2);
+    expect_answer(w, 1, STAGE("s"), 0, "\"cause\":null");
+    story_end(w);
+}
+
 TEST(pipeline_reports_a_source_without_a_sink_only_after_some_seconds)
 {
     struct world *w = begin_with_disks(2, NULL);
