@@ -13,7 +13,6 @@ enum {
     /* Shorter waits are normal: workers start and finish one after another, and a sink takes time
      * to sync its files. */
     EXPLAINED_WAIT_MS = 2000, /* for a wait whose cause is known to be a fault */
-    OTHER_WAIT_MS = 5000,
     RECENT_COMMIT_MS = 10000, /* An exactly-once stage without a more recent commit is idle. */
 };
 
@@ -108,7 +107,8 @@ static enum fault fault_of(
 /* Of several sinks with the same fault, the one with the oldest batch is chosen. */
 static struct finding find_fault(const struct pipeline_stage *stage)
 {
-    struct finding found = {has_waited(stage, OTHER_WAIT_MS) ? FAULT_WAIT : FAULT_NONE, NULL};
+    struct finding found = {
+            has_waited(stage, PIPELINE_LONG_WAIT_MS) ? FAULT_WAIT : FAULT_NONE, NULL};
     bool has_sink = has_running_sink(stage);
 
     for (size_t i = 0; i < stage->sinks_count; i++) {

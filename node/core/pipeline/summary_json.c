@@ -161,12 +161,13 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
     pipeline_view_add_sink(view, stage, &sink);
 }
 
-/* Keeps the longest wait. An earlier release does not say how long it has been waiting. */
+/* Keeps the longest wait. An earlier release does not say how long it has been waiting, so its
+ * wait is given the shortest duration that is still reported. */
 static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_object *row)
 {
     struct bytes text = pipeline_cut_text(json_text(row, "obstacle"));
-    uint64_t duration_ms =
-            has_number(row, "obstacle_ms") ? json_number(row, "obstacle_ms") : UINT64_MAX;
+    uint64_t duration_ms = has_number(row, "obstacle_ms") ? json_number(row, "obstacle_ms")
+                                                          : PIPELINE_LONG_WAIT_MS;
 
     if (text.size > 0 && (stage->wait.node == 0 || duration_ms > stage->wait.duration_ms)) {
         stage->wait.node = node;

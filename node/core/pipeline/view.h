@@ -23,6 +23,7 @@ enum {
     PIPELINE_SINK_ROWS_MAX = 32768,
     PIPELINE_TEXT_BYTES = 320, /* Longer directories, errors and obstacles are cut. */
     PIPELINE_CAUSE_BYTES = 1024,
+    PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
 };
 
 /* How much is known about the node of a sink. */
