@@ -83,7 +83,7 @@ int client_connect(struct client *c, const char *path, struct error *err)
         return fail_to_connect(path, ENAMETOOLONG, err);
     }
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
-    fd = socket(AF_UNIX, SOCK_STREAM, 0);
+    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return fail_to_connect(path, errno, err);
     }
