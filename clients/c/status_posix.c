@@ -241,6 +241,9 @@ static void queue_report(struct status_reporter *r, const struct status_facts *f
     }
     put_error(&w, r->directory, facts);
     put_number(&w, ",\"failures\":", facts->failures);
+    if (r->reported_failures > 0) {
+        put_number(&w, ",\"reported_failures\":", r->reported_failures);
+    }
     json_write(&w, facts->is_final ? ",\"is_final\":true}" : "}");
     client_call_json(&r->node, writer_bytes(&w));
 }
@@ -342,7 +345,9 @@ static void report_if_due(struct status_reporter *r, bool is_last)
         r->sent_version = facts.version;
         r->report_due_ms = client_now_ms() + REPEAT_MS - TICK_MS / 2;
         queue_report(r, &facts);
-        if (!await_answer(r, &answer)) {
+        if (await_answer(r, &answer)) {
+            r->reported_failures = facts.failures;
+        } else {
             status_close(&r->node);
         }
     }

@@ -88,6 +88,7 @@ struct status_reporter {
     uint64_t report_due_ms;
     uint64_t stop_deadline_ms; /* The end of the wait for the last answers, or 0 while running. */
     uint64_t sent_version;
+    uint64_t reported_failures; /* The count in the last report that the node answered. */
     uint64_t sent_text_since_ms;
     struct batch_usage backlog;
     bool is_backlog_known;

@@ -69,6 +69,8 @@ struct request_report {
     struct request_progress progress;
     uint64_t worker; /* Distinguishes sinks that share a directory. It may be REQUEST_UNKNOWN. */
     uint64_t status_ms; /* The age of the request's `value`, or REQUEST_UNKNOWN. */
+    /* How many of `failures` were in earlier reports of this process, or REQUEST_UNKNOWN. */
+    uint64_t reported_failures;
     bool is_disk_error;
     bool is_final; /* The job has ended, so the report can be dropped. */
 };

@@ -117,7 +117,8 @@ static int read_numbers(
     } fields[] = {{"partition", &p->partition}, {"partitions", &p->partitions},
             {"records", &p->records}, {"batches", &p->batches}, {"bytes", &p->bytes},
             {"oldest_ms", &p->oldest_ms}, {"error_ms", &p->error_ms}, {"failures", &p->failures},
-            {"worker", &report->worker}, {"status_ms", &report->status_ms}};
+            {"worker", &report->worker}, {"status_ms", &report->status_ms},
+            {"reported_failures", &report->reported_failures}};
 
     for (size_t i = 0; i < COUNT_OF(fields); i++) {
         struct json_object *value = json_field(object, fields[i].name);

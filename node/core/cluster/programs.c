@@ -244,12 +244,16 @@ static struct node_reported_stage *stage_of(struct node_programs *table, const c
     return &table->stages[at];
 }
 
-/* A report on a new connection comes from a new process, whose count has started from zero. */
-static uint64_t new_failures(const struct node_report *last, uint32_t client, uint64_t failures)
+/* A report on a new connection comes either from a new process, whose count has started from zero,
+ * or from a process that has reconnected and says how many failures it has already reported. */
+static uint64_t new_failures(
+        const struct node_report *last, uint32_t client, const struct request_report *latest)
 {
+    uint64_t failures = known_or_zero(latest->progress.failures);
     uint64_t counted = last->client == client ? known_or_zero(last->progress.failures) : 0;
 
-    return known_or_zero(failures) > counted ? failures - counted : 0;
+    counted = MAX(counted, known_or_zero(latest->reported_failures));
+    return failures > counted ? failures - counted : 0;
 }
 
 int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err)
@@ -261,8 +265,7 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
         return error_set(err, ERR_FULL, "this node already holds the reports of %d directories",
                 NODE_REPORTS_MAX);
     }
-    stage_of(&n->programs, report->stage)->failures +=
-            new_failures(report, client, latest->progress.failures);
+    stage_of(&n->programs, report->stage)->failures += new_failures(report, client, latest);
     copy_text(report->kind, sizeof(report->kind), latest->kind);
     copy_text(report->to, sizeof(report->to), latest->to);
     copy_text(report->status, sizeof(report->status), r->value);

@@ -125,6 +125,16 @@ TEST(failure_counter_survives_restarts_of_the_program)
     story_end(w);
 }
 
+TEST(failures_are_not_counted_again_after_a_reconnection)
+{
+    struct world *w = begin_with_disks(1, NULL);
+
+    world_kill_program(w, begin_reporting(w, 1, REPORT("\"failures\":3")));
+    (void)begin_reporting(w, 1, REPORT("\"failures\":4,\"reported_failures\":3"));
+    expect_answer(w, 1, METRICS, 0, "weft_stage_failures_total{stage=\"words\"} 4\n");
+    story_end(w);
+}
+
 TEST(intermittent_error_is_logged_once_a_minute_with_escapes)
 {
     struct world *w = begin_with_disks(1, NULL);
