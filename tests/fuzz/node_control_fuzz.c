@@ -1,5 +1,6 @@
 /* Any text as any control record: no read outside the text, only valid records are
- * accepted, and an accepted one is written and read back unchanged. */
+ * accepted, and an accepted one is written and read back unchanged. The text is also read as
+ * the summary that a peer sends for the request `pipeline`. */
 #include <string.h>
 
 #include <json-c/json.h>
@@ -7,6 +8,7 @@
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
 #include "node/control/control_json.h"
+#include "node/core/pipeline/summary_json.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {
@@ -114,11 +116,23 @@ static void assert_object(struct bytes json)
     }
 }
 
+static void try_summary(struct bytes json)
+{
+    struct pipeline_view *view = pipeline_view_new(0);
+
+    if (!pipeline_summary_read(view, 2, json)) {
+        assert(view->stages_count == 0);
+    }
+    assert(view->sink_rows <= PIPELINE_SINK_ROWS_MAX);
+    pipeline_view_free(view);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size <= TEXT_BYTES / 8) {
         assert_object(bytes_of(data, size));
         try_text(bytes_of(data, size));
+        try_summary(bytes_of(data, size));
     }
     return 0;
 }
