@@ -70,7 +70,7 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_ATTACH, frame->payload, &attach)) {
         local_disconnect(&n->local, client);
-    } else if (!node_admit_long_lived(n, client, &why)) {
+    } else if (!node_admit_long_lived(n, client, LOCAL_WAIT_NONE, &why)) {
         refuse_program(n, client, why.text);
     } else if (n->state == NODE_JOINING) {
         wait_until_active(n, client, frame, "this node is still joining its cluster");

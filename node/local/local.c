@@ -97,14 +97,19 @@ static bool is_long_lived(const struct local_client *c)
                    (c->role == LOCAL_CALLER && local_wait_is_long_lived(c->wait)));
 }
 
-bool local_has_long_lived_slot(const struct local *l, uint32_t client)
+bool local_has_long_lived_slot(const struct local *l, uint32_t client, enum local_wait wait)
 {
-    uint32_t others = 0;
+    uint32_t needed = 1;
+    uint32_t reporters = wait == LOCAL_WAIT_STATUS ? 1 : 0;
 
     for (uint32_t i = 0; i < l->clients_count; i++) {
-        others += i != client && is_long_lived(&l->clients[i]) ? 1 : 0;
+        if (i != client && is_long_lived(&l->clients[i])) {
+            needed++;
+            reporters += l->clients[i].wait == LOCAL_WAIT_STATUS ? 1 : 0;
+        }
     }
-    return others < LOCAL_LONG_LIVED_MAX;
+    return needed <= LOCAL_LONG_LIVED_MAX +
+                             (reporters < LOCAL_REPORTERS_MAX ? reporters : LOCAL_REPORTERS_MAX);
 }
 
 /* Returns true for a caller that has received all answers and is not waiting for one. */

@@ -50,7 +50,9 @@
 
 enum {
     LOCAL_LONG_LIVED_MAX = 1024,
-    LOCAL_CLIENTS_MAX = LOCAL_LONG_LIVED_MAX + 8,
+    /* Additional slots for `status` connections, of which each exactly-once sink has one. */
+    LOCAL_REPORTERS_MAX = 256,
+    LOCAL_CLIENTS_MAX = LOCAL_LONG_LIVED_MAX + LOCAL_REPORTERS_MAX + 8,
     LOCAL_QUEUE_BYTES = 64 * 1024 * 1024, /* The most output that is queued for a client. */
     LOCAL_ANSWERS_BYTES = 128 * 1024 * 1024, /* The memory for all long answers. */
     LOCAL_RESERVE_BYTES = 4 * 1024 * 1024,
@@ -197,8 +199,9 @@ bool local_is_full(const struct local *l);
 /* Returns true if a client in this wait counts as long-lived. */
 bool local_wait_is_long_lived(enum local_wait wait);
 
-/* Returns true if fewer than LOCAL_LONG_LIVED_MAX other clients are long-lived. */
-bool local_has_long_lived_slot(const struct local *l, uint32_t client);
+/* Returns true if there is room for the client to become long-lived. `wait` is what it will wait
+ * for, or LOCAL_WAIT_NONE for a source or sink. */
+bool local_has_long_lived_slot(const struct local *l, uint32_t client, enum local_wait wait);
 
 /* Supplies bytes that were read from a client. They are borrowed until local_next_frame returns
  * LOCAL_NEED_MORE. Must not be called while the client is waiting for memory. */

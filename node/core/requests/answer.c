@@ -67,9 +67,9 @@ void node_answer_error(
     node_answer_report(n, client, call, exit_code, report_error(err->text));
 }
 
-bool node_admit_long_lived(struct node *n, uint32_t client, struct error *why)
+bool node_admit_long_lived(struct node *n, uint32_t client, enum local_wait wait, struct error *why)
 {
-    bool has_slot = local_has_long_lived_slot(&n->local, client);
+    bool has_slot = local_has_long_lived_slot(&n->local, client, wait);
     char limit[SHUFFLE_COUNT_BYTES];
 
     (void)shuffle_count_text(LOCAL_LONG_LIVED_MAX, limit);
@@ -106,7 +106,7 @@ bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, u
         node_answer_error(n, client, call, 1, &err);
         return false;
     }
-    if (local_wait_is_long_lived(wait) && !node_admit_long_lived(n, client, &err)) {
+    if (local_wait_is_long_lived(wait) && !node_admit_long_lived(n, client, wait, &err)) {
         node_answer_error(n, client, call, 1, &err);
         return false;
     }

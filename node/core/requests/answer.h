@@ -12,7 +12,8 @@ void node_answer(
 
 /* Returns true if there is room for the client to become long-lived. Otherwise writes a message
  * for the client to `why`, and logs the first such refusal. */
-bool node_admit_long_lived(struct node *n, uint32_t client, struct error *why);
+bool node_admit_long_lived(
+        struct node *n, uint32_t client, enum local_wait wait, struct error *why);
 
 /* Sends the report to a waiting client as its last answer, and frees the report. */
 void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report);

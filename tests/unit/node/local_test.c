@@ -359,15 +359,40 @@ FIXTURE_TEST(long_lived_clients_leave_slots_for_requests)
     for (uint32_t i = 0; i < LOCAL_LONG_LIVED_MAX; i++) {
         uint32_t client = i == 0 ? first : connect_at(f, 0);
 
-        assert_true(local_has_long_lived_slot(&f->local, client));
+        assert_true(local_has_long_lived_slot(&f->local, client, LOCAL_WAIT_NONE));
         feed_whole(f, client, bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
     }
     assert_false(local_is_full(&f->local));
     late = connect_at(f, 0);
-    assert_false(local_has_long_lived_slot(&f->local, late));
-    assert_true(local_has_long_lived_slot(&f->local, first)); /* it does already */
+    assert_false(local_has_long_lived_slot(&f->local, late, LOCAL_WAIT_NONE));
+    assert_true(local_has_long_lived_slot(&f->local, first, LOCAL_WAIT_NONE)); /* it does already */
     local_remove(&f->local, first);
-    assert_true(local_has_long_lived_slot(&f->local, late));
+    assert_true(local_has_long_lived_slot(&f->local, late, LOCAL_WAIT_NONE));
+}
+
+FIXTURE_TEST(status_connections_have_slots_of_their_own)
+{
+    struct fixture *f = *state;
+    uint8_t bytes[64];
+    uint32_t client;
+
+    for (uint32_t i = 0; i < LOCAL_REPORTERS_MAX + LOCAL_LONG_LIVED_MAX; i++) {
+        bool is_reporter = i % 5 == 0;
+        enum local_wait wait = is_reporter ? LOCAL_WAIT_STATUS : LOCAL_WAIT_NONE;
+
+        client = connect_at(f, 0);
+        assert_true(local_has_long_lived_slot(&f->local, client, wait));
+        if (is_reporter) {
+            f->local.clients[client].role = LOCAL_CALLER;
+            f->local.clients[client].wait = wait;
+        } else {
+            feed_whole(f, client, bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
+        }
+    }
+    client = connect_at(f, 0);
+    assert_false(local_has_long_lived_slot(&f->local, client, LOCAL_WAIT_NONE));
+    assert_false(local_has_long_lived_slot(&f->local, client, LOCAL_WAIT_STATUS));
+    assert_false(local_is_full(&f->local));
 }
 
 static void call(struct fixture *f, uint32_t client)
