@@ -23,6 +23,7 @@ def last_batch() -> int:
     return int(db.execute("SELECT coalesce(max(batch), 0) FROM done").fetchone()[0])
 
 
+# With sources=0, the worker keeps running after its sources have finished.
 for batch in weft.connect().batches("orders", "batches", last_batch, partition=(i, n), sources=0):
     with db:  # one transaction: the totals, and the number of the batch
         db.executemany(ADD, map(json.loads, batch))
