@@ -478,12 +478,16 @@ TEST(one_of_several_sinks_keeps_its_number)
 {
     static const struct shuffle_wire_worker number = {.number = 2};
     struct story s;
+    int reporter;
 
     begin(&s);
     s.number = "";
     run(&s, "");
     attach(&s);
     peer_send(s.p, SHUFFLE_TAG_WORKER, &number);
+    /* With its number, the sink opens a second connection for reports, which stays unanswered. */
+    reporter = accept(s.fake.listener, NULL, NULL);
+    assert_true(reporter >= 0);
     send_record(&s, "a");
     mark(&s, 7);
     expect_names(&s, ".weft/.words-000000000007-3.2.70 ");
@@ -498,6 +502,7 @@ TEST(one_of_several_sinks_keeps_its_number)
     commit(&s, 9);
     finish(&s);
     expect_names(&s, "words-000000000007-3.2 words-000000000009-3.2 ");
+    (void)close(reporter);
     end_story(&s);
 }
 
