@@ -8,7 +8,7 @@ import time
 import unittest
 
 from c_test import build_example
-from commit_files_test import Files, lines_in
+from commit_files_test import Files, final_names, lines_in
 from support import ROOT
 from support.cluster import REPEAT, agree, seeded, wait_until
 from support.programs import DONE, NO, Program, joined
@@ -102,7 +102,9 @@ class NamedSources(Files):
             self.assertEqual(source.wait(), DONE, source.said())
             sink.process.kill()
             sink.wait()
-        self.assertEqual(self.committed(), [b"1,a", b"2,b", b"id,name"])
+        # A commit may fall between the two records, and each file has its own header.
+        files = sum(len(final_names(d)) for d in self.dirs if os.path.isdir(d))
+        self.assertEqual(self.committed(), [b"1,a", b"2,b"] + [b"id,name"] * files)
 
 
 class NamedProgram(Files):
