@@ -84,12 +84,14 @@ static void check_names(struct world *w, const struct world_node *n)
     }
 }
 
-/* Epochs below this head were checked when this process decided them. */
+/* Checking the whole log for each new epoch would take cubic time. When the log has grown by one
+ * epoch, the earlier epochs are therefore checked again only if the new one is a power of two. */
 void world_check_log(struct world *w, struct world_node *n)
 {
     const struct commit_log *log = &n->core.commit.log;
     uint64_t *checked = &recvs_of(w)->heads[n->number];
     uint64_t head = commit_log_head(log);
+    uint64_t from = head == *checked + 1 && (head & (head - 1)) != 0 ? head : 0;
 
     if (head != *checked) {
         world_trace(w, n->number, "knows epoch %" PRIu64 " of the commits, keeper %" PRIu64, head,
@@ -99,7 +101,7 @@ void world_check_log(struct world *w, struct world_node *n)
     for (size_t i = 0; i < log->count && head != *checked; i++) {
         const struct commit_range *r = &log->ranges[i];
 
-        for (uint64_t epoch = r->first; epoch <= r->last; epoch++) {
+        for (uint64_t epoch = r->first > from ? r->first : from; epoch <= r->last; epoch++) {
             world_check_decision(w, n->number, epoch,
                     commit_cut_id(r->leader, r->generation, r->attempt + (epoch - r->first)),
                     SHUFFLE_OUTCOME_COMMITTED);
