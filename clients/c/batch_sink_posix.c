@@ -96,6 +96,7 @@ static void update_ready(struct batch_sink *s)
     }
     ready = s->highest_epoch < before ? s->highest_epoch : before;
     if (ready > s->committer.lifecycle.settle.readable) {
+        s->previous_ready = s->committer.lifecycle.settle.readable;
         s->committer.lifecycle.settle.readable = ready;
         s->full_disk_pause_ms = 0;
         (void)pthread_mutex_lock(&s->mutex);
@@ -105,19 +106,41 @@ static void update_ready(struct batch_sink *s)
     }
 }
 
+/* --- the commit interval --- */
+
+void batch_sink_note_taken(struct batch_sink *s, uint64_t number)
+{
+    atomic_store(&s->taken, number);
+    notify_eventfd(s->resume_fd);
+}
+
+/* Returns the interval to ask for, which is longer while the program is behind. */
+static uint32_t wanted_interval_ms(const struct batch_sink *s)
+{
+    uint64_t taken = atomic_load(&s->taken);
+    bool is_behind = s->previous_ready > taken && s->previous_ready > s->after;
+
+    return is_behind && s->interval_ms < SHUFFLE_COMMIT_MS ? SHUFFLE_COMMIT_MS : s->interval_ms;
+}
+
 /* --- waiting --- */
 
-/* Sleeps until `until_ms`, or until the sink's socket is ready. Returns true if the program has
- * closed the sink. */
+/* Sleeps until `until_ms`, or until the sink's socket is ready or the program of an attached sink
+ * has taken a batch. Returns true if the program has closed the sink. */
 static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
 {
     struct weft_poll node = weft_sink_poll(s->sink);
     struct pollfd fds[] = {
             {s->close_fd, POLLIN, 0},
             {node.fd, node.events, 0},
+            {s->sink != NULL ? s->resume_fd : -1, POLLIN, 0},
     };
+    eventfd_t count;
 
-    (void)poll(fds, 2, client_remaining_ms(until_ms));
+    (void)poll(fds, COUNT_OF(fds), client_remaining_ms(until_ms));
+    if (fds[2].revents != 0) {
+        (void)eventfd_read(s->resume_fd, &count);
+    }
     return fds[0].revents != 0;
 }
 
@@ -584,6 +607,7 @@ static int receive(struct batch_sink *s)
         if (rc != 0) {
             return rc;
         }
+        sink_set_interval(s->sink, wanted_interval_ms(s));
         weft_sink_flush(s->sink);
         if (pause_thread(s, s->committer.lifecycle.settle.due_ms)) {
             return CLOSED;
@@ -665,7 +689,8 @@ static struct weft_sink *open_sink(const struct batch_sink *s)
                     .format = WEFT_WHOLE,
                     .since = can_share ? run_file_epoch(&s->committer.run) : WEFT_NO_EPOCH,
                     .ended = s->ended_sources,
-                    .partition = s->dir.partition});
+                    .partition = s->dir.partition,
+                    .interval_ms = wanted_interval_ms(s)});
 }
 
 /* Attaches a sink, and writes its records until it is lost or the input has ended. */
@@ -803,8 +828,8 @@ static void init_reporter(struct batch_sink *s, struct status_subject subject)
     status_reporter_init(&s->reporter, &subject);
 }
 
-struct batch_sink *batch_sink_open(
-        const struct status_subject *subject, uint32_t sources, uint64_t after)
+struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_t sources,
+        uint64_t after, uint32_t interval_ms)
 {
     struct lifecycle_options options = lifecycle_batch_options(sources);
     struct batch_sink *s = calloc(1, sizeof(*s));
@@ -819,6 +844,8 @@ struct batch_sink *batch_sink_open(
     s->sources = sources;
     s->after = after;
     s->progress.ready = after;
+    s->interval_ms = interval_ms > 0 ? interval_ms : 1;
+    atomic_init(&s->taken, after);
     atomic_init(&s->max_bytes, WEFT_BATCHES_MAX_BYTES);
     s->status.fd = -1;
     s->node_fd = -1;

@@ -17,6 +17,11 @@
  * program has no batch to remove, and while it awaits an outcome, which may end a source. It also
  * detaches when the disk is full, and then retries with growing pauses as well.
  *
+ * Commit interval. While two or more batches are waiting for the program, the sink asks for at least
+ * the default interval of one second. It returns to its own interval as soon as the program has
+ * caught up. A slow program thus receives larger batches instead of more of them, and a batch that
+ * is delivered again after a crash still has the same records and the same number.
+ *
  * Partitions. The sink of a partition waits for the directory's lock without a limit. The program
  * that held the lock may have processed more batches meanwhile, so the thread then pauses in
  * BATCH_SINK_LOCKED until the program has looked up `after`.
@@ -57,6 +62,8 @@ struct batch_sink {
     bool is_after_stored; /* `after` is the result of the program's function. */
     uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
+    uint32_t interval_ms; /* The commit interval that the program wants. */
+    atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
 
     /* The fields from here to `error` belong to the thread. */
     uint32_t ended_sources; /* Unnamed sources that had ended when the sink last detached. */
@@ -68,6 +75,7 @@ struct batch_sink {
     uint64_t records; /* Records and bytes that the current sink has written. */
     uint64_t bytes;
     uint64_t highest_epoch; /* The highest epoch of a file that has its final name. */
+    uint64_t previous_ready; /* The value of `progress.ready` before its latest increase. */
     char *header; /* The latest CSV header, or NULL. */
     uint8_t *head; /* The bytes that begin each file while `header` is set. */
     uint8_t empty_head[BATCH_HEAD_BYTES]; /* The bytes that begin a file without a CSV header. */
@@ -88,15 +96,18 @@ struct batch_sink {
     struct batch_progress progress;
     int progress_fd; /* An eventfd that becomes readable when `progress` changes. */
     int close_fd; /* An eventfd that becomes readable when the thread must exit. */
-    int resume_fd; /* An eventfd that becomes readable when batch_sink_resume has set `after`. */
+    int resume_fd; /* An eventfd that becomes readable when the program sets `after` or `taken`. */
 };
 
 /* Starts the thread, which writes to `subject->batches`. That path, the socket and the stage are
  * copied, and the other strings are borrowed. If `subject->directory` is NULL, the reports name the
  * batch directory. Returns NULL if memory, file descriptors or threads are exhausted. With a
- * partition, `after` must be 0. */
-struct batch_sink *batch_sink_open(
-        const struct status_subject *subject, uint32_t sources, uint64_t after);
+ * partition, `after` must be 0. An `interval_ms` of 0 means as soon as possible. */
+struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_t sources,
+        uint64_t after, uint32_t interval_ms);
+
+/* Tells the thread that the program has taken the batches up to this number. */
+void batch_sink_note_taken(struct batch_sink *s, uint64_t number);
 
 /* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
 void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);

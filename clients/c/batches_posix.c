@@ -27,8 +27,8 @@ struct weft_batches {
 
 /* --- life cycle --- */
 
-static struct weft_batches *open_batches(
-        const struct status_subject *subject, bool has_partition, uint32_t sources, uint64_t after)
+static struct weft_batches *open_batches(const struct status_subject *subject, bool has_partition,
+        uint32_t sources, uint64_t after, uint32_t interval_ms)
 {
     const struct commit_partition *partition = &subject->partition;
     const char *stage = subject->stage;
@@ -56,7 +56,12 @@ static struct weft_batches *open_batches(
                 partition->index, partition->count, SHUFFLE_PARTITIONS_MAX);
         return b;
     }
-    b->sink = batch_sink_open(subject, sources, after);
+    if (interval_ms > SHUFFLE_COMMIT_MAX_MS) {
+        (void)error_set(&b->error, 0,
+                "the commit interval is %" PRIu32 " ms, but must be at most one hour", interval_ms);
+        return b;
+    }
+    b->sink = batch_sink_open(subject, sources, after, interval_ms);
     if (b->sink == NULL) {
         (void)error_set(
                 &b->error, 0, "cannot start the sink: out of memory, file descriptors or threads");
@@ -67,22 +72,36 @@ static struct weft_batches *open_batches(
 struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
         const char *directory, uint64_t after)
 {
+    return weft_batches_open_every(path, stage, sources, directory, after, 0);
+}
+
+struct weft_batches *weft_batches_open_every(const char *path, const char *stage, uint32_t sources,
+        const char *directory, uint64_t after, uint32_t interval_ms)
+{
     struct status_subject subject = {
             .socket = path, .stage = stage, .kind = "batches", .batches = directory};
 
-    return open_batches(&subject, false, sources, after);
+    return open_batches(&subject, false, sources, after, interval_ms);
 }
 
 struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
         uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
         weft_after_function *read_after, void *context)
 {
+    return weft_batches_open_partition_every(
+            path, stage, sources, directory, partition, partitions, read_after, context, 0);
+}
+
+struct weft_batches *weft_batches_open_partition_every(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
+        weft_after_function *read_after, void *context, uint32_t interval_ms)
+{
     struct status_subject subject = {.socket = path,
             .stage = stage,
             .kind = "batches",
             .batches = directory,
             .partition = {partition, partitions}};
-    struct weft_batches *b = open_batches(&subject, true, sources, 0);
+    struct weft_batches *b = open_batches(&subject, true, sources, 0, interval_ms);
 
     if (b != NULL) {
         b->read_after = read_after;
@@ -126,9 +145,11 @@ uint64_t weft_batches_lost(const struct weft_batches *b)
     return b == NULL ? 0 : b->lost;
 }
 
-struct weft_batches *batches_open_for_pipe(const struct status_subject *subject, uint32_t sources)
+struct weft_batches *batches_open_for_pipe(
+        const struct status_subject *subject, uint32_t sources, uint32_t interval_ms)
 {
-    struct weft_batches *b = open_batches(subject, subject->partition.count != 0, sources, 0);
+    struct weft_batches *b =
+            open_batches(subject, subject->partition.count != 0, sources, 0, interval_ms);
 
     if (b != NULL) {
         b->keeps_run = true;
@@ -295,8 +316,12 @@ static int advance_batch(struct weft_batches *b, uint64_t *number, uint64_t *rea
 int weft_batches_next(struct weft_batches *b, uint64_t *number)
 {
     uint64_t ready;
+    int rc = advance_batch(b, number, &ready);
 
-    return advance_batch(b, number, &ready);
+    if (rc == WEFT_OK) {
+        batch_sink_note_taken(b->sink, *number);
+    }
+    return rc;
 }
 
 int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
@@ -308,6 +333,9 @@ int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
         *number = batch_files_same_header_until(&b->files, ready, &b->error);
         b->current_number = *number;
         rc = *number == 0 ? WEFT_ERROR : WEFT_OK;
+    }
+    if (rc == WEFT_OK) {
+        batch_sink_note_taken(b->sink, *number);
     }
     return rc;
 }

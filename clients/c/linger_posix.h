@@ -13,7 +13,7 @@
 #include <stdbool.h>
 
 enum {
-    LINGER_MS = 10,
+    LINGER_MS = 2,
 };
 
 struct linger {

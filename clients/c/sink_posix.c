@@ -30,6 +30,7 @@ struct weft_sink {
     struct stream stream;
     enum weft_format format;
     bool is_committing;
+    uint32_t interval_ms; /* The commit interval that each GRANT states. */
     bool holds_records; /* The program is reading records in the receive buffer. */
     bool is_drained; /* The node has announced the end of the input. */
     uint64_t records; /* The total number of records. Valid only if is_drained is set. */
@@ -58,6 +59,7 @@ static void queue_grant(struct weft_sink *s)
                     .taken = s->acked_records,
                     .limit = s->acked_bytes + SINK_WINDOW_BYTES,
                     .record_max = SHUFFLE_RECORD_MAX,
+                    .interval_ms = s->interval_ms,
             });
     client_queue_payload(&s->stream.client, SHUFFLE_TAG_GRANT, &w);
     s->granted_records = s->acked_records;
@@ -117,6 +119,14 @@ void weft_sink_acknowledge(struct weft_sink *s, uint64_t records, uint64_t size)
     }
     echo_marks(s);
     end_if_acked(s);
+}
+
+void sink_set_interval(struct weft_sink *s, uint32_t interval_ms)
+{
+    if (s != NULL && s->interval_ms != interval_ms && stream_result(&s->stream) == WEFT_OK) {
+        s->interval_ms = interval_ms;
+        queue_grant(s);
+    }
 }
 
 void weft_sink_flush(struct weft_sink *s)
@@ -202,6 +212,7 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
     }
     s->format = (enum weft_format)attach.format;
     s->is_committing = shuffle_role_commits(attach.role);
+    s->interval_ms = options->interval_ms;
     s->batch = batch_of(s, bytes_of(NULL, 0));
     stream_open(&s->stream, path, fd, options->stage, &attach);
     /* LaminarDB's records are limited only by the maximum size of a frame. */

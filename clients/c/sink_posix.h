@@ -32,8 +32,13 @@ struct sink_options {
     uint32_t ended;
     /* SINK_SHARED: the partition that the sink claims, if any. */
     struct commit_partition partition;
+    /* SINK_SHARED: the commit interval that the sink wants, or 0 for the default. */
+    uint32_t interval_ms;
 };
 
 /* Attaches a sink on the connected socket `fd`, which the sink then owns. If `fd` is -1, the sink
  * connects to `path` instead. Returns NULL only if there is no memory. */
 struct weft_sink *sink_open(const char *path, int fd, const struct sink_options *options);
+
+/* Changes the commit interval of a SINK_SHARED. The node learns of it with the next flush. */
+void sink_set_interval(struct weft_sink *s, uint32_t interval_ms);

@@ -135,7 +135,7 @@ void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
  * mark at its beginning and a carriage return at its end. A line feed is part of the key, so
  * remove it from lines that are read from a file.
  *
- * Records are collected for 10 ms, unless weft_source_flush sends them earlier. This function
+ * Records are collected for 2 ms, unless weft_source_flush sends them earlier. This function
  * waits while 576 KiB of records, or one larger record, are queued in the program. */
 int weft_source_send(struct weft_source *source, const void *record, size_t size);
 
@@ -264,6 +264,16 @@ typedef int weft_after_function(void *context, uint64_t *after);
 struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
         uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
         weft_after_function *read_after, void *context);
+
+/* Like the two functions above, but with a commit interval of up to one hour. They and an interval
+ * of 0 commit as soon as possible. A stage uses the longest interval of its sinks. Batches come
+ * sooner when a source ends or its node is short of memory, and up to a second apart while a
+ * program of the stage has two or more batches waiting. */
+struct weft_batches *weft_batches_open_every(const char *path, const char *stage, uint32_t sources,
+        const char *directory, uint64_t after, uint32_t interval_ms);
+struct weft_batches *weft_batches_open_partition_every(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
+        weft_after_function *read_after, void *context, uint32_t interval_ms);
 
 /* Stops the thread. The latest batch stays in the directory. */
 void weft_batches_close(struct weft_batches *batches);

@@ -559,6 +559,11 @@ static int check_values(const struct cli *cli, struct error *err)
     } checks[] = {
             {is_empty(&flag[CLI_CONFIG]), "--config needs a path, but its value is empty"},
             {is_empty(&flag[CLI_COMMIT_TO]), "--commit-to needs a path, but its value is empty"},
+            {flag[CLI_COMMIT_INTERVAL].given && cli->verb == CLI_RECV && !flag[CLI_COMMIT_TO].given,
+                    "--commit-interval can only be used together with --commit-to"},
+            {flag[CLI_COMMIT_INTERVAL].given &&
+                            flag[CLI_COMMIT_INTERVAL].number > SHUFFLE_COMMIT_MAX_MS,
+                    "--commit-interval must be between 1ms and 1h"},
             {is_empty(&flag[CLI_FROM]), "--from needs a path, but its value is empty"},
             {is_empty(&flag[CLI_DIR]), "--dir needs a path, but its value is empty"},
             {is_empty(&flag[CLI_INCLUDE]),
@@ -659,6 +664,13 @@ bool cli_is_ok_exit(const struct cli *cli, uint8_t code)
         (void)read_exit_codes(codes->text, is_listed);
     }
     return is_listed[code];
+}
+
+uint32_t cli_commit_interval_ms(const struct cli *cli)
+{
+    const struct cli_value *interval = &cli->flag[CLI_COMMIT_INTERVAL];
+
+    return interval->given ? (uint32_t)interval->number : 0;
 }
 
 uint64_t cli_timeout_ms(const struct cli *cli)

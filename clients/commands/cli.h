@@ -93,6 +93,7 @@ enum cli_flag_id {
     CLI_TO,
     CLI_MARKS,
     CLI_COMMIT_TO,
+    CLI_COMMIT_INTERVAL,
     CLI_SUFFIX,
     CLI_PARTITION,
     CLI_NAME,
@@ -190,6 +191,9 @@ bool cli_is_ok_exit(const struct cli *cli, uint8_t code);
 
 /* Returns the value of --timeout, or the verb's default. */
 uint64_t cli_timeout_ms(const struct cli *cli);
+
+/* Returns the value of --commit-interval, or 0 if the flag is absent. */
+uint32_t cli_commit_interval_ms(const struct cli *cli);
 
 bool cli_is_json(const struct cli *cli);
 

@@ -73,6 +73,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "report each checkpoint on standard error, with the number of records printed before it"},
     [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0,
         "receive records exactly once, into files in DIR"},
+    [CLI_COMMIT_INTERVAL] = {0, "commit-interval", "DURATION", CLI_DURATION, 0, 0,
+        "time between commits, from 1ms to 1h (default: 1s for recv, as soon as possible for pipe)"},
     [CLI_SUFFIX] = {0, "suffix", "TEXT", CLI_TEXT, 0, 0,
         "with --commit-to, append an extension such as .csv to the file names"},
     [CLI_PARTITION] = {0, "partition", "I/N", CLI_TEXT, 0, 0,
@@ -199,7 +201,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "printf 'red\\ngreen\\nred\\n' | weft send words"},
     [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |
-            BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS) | BIT(CLI_PARTITION),
+            BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS) | BIT(CLI_PARTITION) |
+            BIT(CLI_COMMIT_INTERVAL),
         "receive this node's share of a stage's records",
         "This command is a sink of STAGE. It prints the records whose keys are assigned to this "
         "node, and exits when its sources (see weft send) have finished. The exit code is 1 if "
@@ -219,7 +222,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         BIT(CLI_DIR) | BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) |
             BIT(CLI_DELIMITER) | BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_JSON) |
             BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) | BIT(CLI_MAX_BYTES) | BIT(CLI_OK_EXIT) |
-            BIT(CLI_MAX_FAILURES) | BIT(CLI_PARTITION),
+            BIT(CLI_MAX_FAILURES) | BIT(CLI_PARTITION) | BIT(CLI_COMMIT_INTERVAL),
         "process records with a program, from one stage to another",
         "Runs PROGRAM whenever records of the first stage are waiting on this node, with those "
         "records on standard input. Its output is sent to the second stage, which must be read "
@@ -464,7 +467,11 @@ static void print_flag(FILE *out, const struct cli_flag *flag)
     for (const char *c = left; *c != '\0'; c++) {
         width += ((unsigned char)*c & 0xC0) != 0x80; /* characters, not bytes */
     }
-    (void)fprintf(out, "  %s%*s ", left, FLAG_COLUMN - width, "");
+    if (width > FLAG_COLUMN) {
+        (void)fprintf(out, "  %s\n%*s", left, FLAG_COLUMN + 3, "");
+    } else {
+        (void)fprintf(out, "  %s%*s ", left, FLAG_COLUMN - width, "");
+    }
     print_wrapped(out, flag->help, FLAG_COLUMN + 3);
 }
 

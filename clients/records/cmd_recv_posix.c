@@ -315,6 +315,7 @@ int cmd_recv(const struct cli *cli)
             .mode = flag[CLI_RAW].given    ? OUTPUT_RAW
                     : flag[CLI_NULL].given ? OUTPUT_NULS
                                            : OUTPUT_LINES,
+            .interval_ms = cli_commit_interval_ms(cli),
             .deadline_ms = cmd_deadline_ms(cli),
             .shows_progress = !flag[CLI_QUIET].given,
             .shows_count = commits || isatty(STDOUT_FILENO) == 0,

@@ -620,6 +620,7 @@ static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 
     if (c != NULL && c->lifecycle.node.can_share) {
         sink.kind = SINK_SHARED;
+        sink.interval_ms = options->interval_ms;
         sink.partition = c->lifecycle.options.partition;
     } else if (options->workers > 1) {
         sink.kind = SINK_FIXED_WORKER;

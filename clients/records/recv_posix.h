@@ -36,6 +36,7 @@ struct recv_options {
     enum output_mode mode;
     struct committer *committer; /* NULL if the records go to standard output */
     uint32_t number; /* The sink's number before it was left out, or 0. */
+    uint32_t interval_ms; /* The commit interval, or 0 for the default. */
     uint64_t deadline_ms; /* The end of the wait for the first source. */
     bool shows_progress;
     bool shows_count; /* Show the number of records in the progress line. */

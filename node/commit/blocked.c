@@ -249,9 +249,13 @@ static void note_late(struct commit *c, struct bytes stage)
     }
 }
 
+/* Returns whether the stage is blocked, or rests during the latest cut. */
 static bool is_skipped(const struct commit *c, const char *stage)
 {
-    return shuffle_waits_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL;
+    const struct commit_placement *placement = commit_placement_find(c, bytes_text(stage));
+
+    return shuffle_waits_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL ||
+           (placement != NULL && placement->demand.is_resting);
 }
 
 void commit_blocked_on_decided(struct commit *c, uint64_t now_ms)
@@ -398,6 +402,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
         if (shuffle_waits_find(&found, c->blocked.skipped_stages.items[i].stage) == NULL) {
             /* The stage is no longer skipped, and may have records to commit. */
+            commit_proposal_include_stage(c, c->blocked.skipped_stages.items[i].stage);
             commit_agenda_add(c, COMMIT_DUE_CUT);
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         }

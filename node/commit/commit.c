@@ -60,7 +60,8 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                          .epochs = {.is_known = true,
                                                  .can_lead = true,
                                                  .can_forget = true,
-                                                 .can_partition = true}});
+                                                 .can_partition = true,
+                                                 .can_pace = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = DEADLINE_NEVER;
     c->local_cut.keepalive_ms = DEADLINE_NEVER;
@@ -122,6 +123,7 @@ void commit_set_generation(struct commit *c, uint64_t generation)
 
 static void members_changed(struct commit *c, uint64_t now_ms)
 {
+    c->can_pace = commit_participants_find_without_feature(c, compat_knows_intervals) == 0;
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
     if (c->startup.request_ms == DEADLINE_NEVER) {
@@ -190,6 +192,27 @@ void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 void commit_request_epoch(struct commit *c, uint64_t now_ms)
 {
     commit_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+}
+
+void commit_request_stage(
+        struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms)
+{
+    commit_ask_leader(c, now_ms,
+            &(struct control_commit){
+                    .step = CONTROL_WANT, .stage = stage, .interval_ms = interval_ms});
+}
+
+void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_ms)
+{
+    uint64_t leader = commit_participants_find_leader(c);
+
+    if (leader != 0) {
+        commit_message_send(c, leader,
+                &(struct control_commit){.step = CONTROL_WANT,
+                        .stage = stage,
+                        .interval_ms = interval_ms,
+                        .is_deferred = true});
+    }
 }
 
 void commit_report_lost_sink(

@@ -210,6 +210,15 @@ void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error);
  * needed. */
 void commit_request_epoch(struct commit *c, uint64_t now_ms);
 
+/* Like commit_request_epoch, but for one stage, whose interval is 0 if it is the default. An empty
+ * `stage` stands for all stages with the default interval. */
+void commit_request_stage(
+        struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms);
+
+/* Tells the leader that the stage has a long interval, so that the cuts of other stages leave it
+ * out. The leader does not answer. */
+void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_ms);
+
 /* Tells the leader that a local source has lost a sink of `stage`. Repeat the report until the stage
  * has a new placement. */
 void commit_report_lost_sink(

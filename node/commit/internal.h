@@ -185,6 +185,9 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms);
 void commit_proposal_on_want(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want);
 
+/* Makes the next cut include the stage, even if its commit interval has not passed. */
+void commit_proposal_include_stage(struct commit *c, struct bytes stage);
+
 /* Returns whether there may be a reason for another epoch. */
 bool commit_proposal_is_due(const struct commit *c);
 

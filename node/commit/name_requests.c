@@ -113,6 +113,7 @@ void commit_name_requests_add(struct commit *c, uint64_t from, const struct cont
             commit_message_send_state(c, from, CONTROL_STATE, 0, "");
         } else if (known == NULL ? !has_room(c) : commit_names_is_held(c, known)) {
             /* A source may have ended since the latest cut, which only another cut can reveal. */
+            commit_proposal_include_stage(c, wanted->stage);
             commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);
             commit_agenda_add(c, COMMIT_DUE_CUT);
         } else if (c->requested_names.count < CONTROL_NAMES_MAX / 2) {

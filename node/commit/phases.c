@@ -181,7 +181,10 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
     }
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms + pause_ms;
-    commit_agenda_add(c, COMMIT_DUE_CUT);
+    for (size_t i = 0; i < c->placements_count; i++) {
+        c->placements[i].demand.is_due |= !c->placements[i].demand.is_resting;
+    }
+    commit_agenda_add(c, c->lead.is_cut_selective ? COMMIT_DUE_STAGES : COMMIT_DUE_CUT);
 }
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
@@ -211,7 +214,11 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
     shuffle_names_clear(&c->lead.named_sources);
     shuffle_partitions_clear(&c->lead.written_partitions);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
+    for (size_t i = 0; i < c->placements_count; i++) {
+        c->placements[i].demand.is_due = false;
+    }
     commit_agenda_remove(c, COMMIT_DUE_CUT);
+    commit_agenda_remove(c, COMMIT_DUE_STAGES);
     commit_agenda_remove(c, COMMIT_DUE_NAME_COUNTS);
     send_prepare(c, now_ms);
 }

@@ -1,16 +1,29 @@
-/* When the leader proposes an epoch, and what that epoch contains. */
+/* When the leader proposes an epoch, and what that epoch contains.
+ *
+ * Commit intervals are timed by the nodes of the sources (shuffle/cut/demand.h). A request for a
+ * stage with its own interval leads to a cut of the due stages alone. Any other reason for a cut
+ * also includes all stages that do not have a long interval. The stages that are left out *rest*:
+ * the cut skips them like blocked stages, but gives no reason, and nobody reports them as
+ * waiting. */
 #include "node/commit/internal.h"
 
 #include <stdlib.h>
+
+#include "node/commit/stages.h"
 
 static bool is_outcome_wanted(const struct commit *c)
 {
     return c->agenda.wanted_epoch == commit_log_head(&c->log) + 1;
 }
 
+static bool is_cut_wanted(const struct commit *c)
+{
+    return commit_agenda_has(c, COMMIT_DUE_CUT) || commit_agenda_has(c, COMMIT_DUE_STAGES);
+}
+
 bool commit_proposal_is_due(const struct commit *c)
 {
-    return commit_agenda_has(c, COMMIT_DUE_CUT) || commit_agenda_has(c, COMMIT_DUE_PLAN) ||
+    return is_cut_wanted(c) || commit_agenda_has(c, COMMIT_DUE_PLAN) ||
            commit_agenda_has(c, COMMIT_DUE_ROSTER) || c->requested_names.count > 0 ||
            is_outcome_wanted(c);
 }
@@ -26,9 +39,57 @@ static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
     } else {
         commit_agenda_remove(c, COMMIT_DUE_PLAN);
     }
-    return commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_agenda_has(c, COMMIT_DUE_CUT) ||
+    return commit_agenda_has(c, COMMIT_DUE_PLAN) || is_cut_wanted(c) ||
            c->requested_names.count > 0 || is_outcome_wanted(c);
 }
+
+/* --- resting stages --- */
+
+void commit_proposal_include_stage(struct commit *c, struct bytes stage)
+{
+    struct commit_placement *placement = commit_placement_find_mutable(c, stage);
+
+    if (placement != NULL) {
+        placement->demand.is_due = true;
+    }
+}
+
+static bool has_due_stage(const struct commit *c)
+{
+    for (size_t i = 0; i < c->placements_count; i++) {
+        struct bytes stage = bytes_text(c->placements[i].stage);
+
+        if (c->placements[i].demand.is_due &&
+                shuffle_waits_find(&c->blocked.skipped_stages, stage) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Decides which stages rest during the next cut, and lists them after the blocked stages. A stage
+ * that gets a new placement must be cut. */
+static void list_skipped_stages(
+        struct commit *c, const struct commit_plan *plan, struct shuffle_waits *skipped)
+{
+    c->lead.is_cut_selective = !commit_agenda_has(c, COMMIT_DUE_CUT) && plan->count == 0;
+    shuffle_waits_set(skipped, c->blocked.skipped_stages.items, c->blocked.skipped_stages.count);
+    for (size_t i = 0; i < plan->count; i++) {
+        commit_proposal_include_stage(c, plan->placements[i].stage);
+    }
+    for (size_t i = 0; i < c->placements_count; i++) {
+        struct commit_stage_demand *demand = &c->placements[i].demand;
+
+        demand->is_resting = c->can_pace && !demand->is_due &&
+                             (c->lead.is_cut_selective || demand->has_long_interval);
+        if (demand->is_resting) {
+            shuffle_waits_add(skipped, bytes_text(c->placements[i].stage), "%s", "");
+        }
+    }
+    commit_stages_trim(c, skipped);
+}
+
+/* --- proposals --- */
 
 /* Returns whether the next epoch has a cut. The first epoch of a term never does. After that, if
  * placements change, the plan says whether the change needs a cut. Otherwise there is a cut if one
@@ -41,8 +102,10 @@ static bool must_cut(const struct commit *c, const struct commit_plan *plan)
     if (plan->count > 0) {
         return plan->has_cut;
     }
-    return commit_agenda_has(c, COMMIT_DUE_CUT) &&
-           (commit_agenda_has(c, COMMIT_DUE_NAME_COUNTS) || commit_blocked_has_stage_to_cut(c));
+    if (!commit_agenda_has(c, COMMIT_DUE_CUT)) {
+        return commit_agenda_has(c, COMMIT_DUE_STAGES) && has_due_stage(c);
+    }
+    return commit_agenda_has(c, COMMIT_DUE_NAME_COUNTS) || commit_blocked_has_stage_to_cut(c);
 }
 
 /* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
@@ -74,7 +137,8 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     bool has_cut = !changes_tables && must_cut(c, plan);
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
                      changes_tables || is_outcome_wanted(c);
-    const struct control_commit value = {.step = CONTROL_ACCEPT,
+    struct shuffle_waits skipped = {.items = NULL};
+    struct control_commit value = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .term_leader = c->lead.term.leader,
             .epoch = commit_log_head(&c->log) + 1,
@@ -86,18 +150,24 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             /* The plan is valid only for the kind of epoch that it was made for, with or without a
              * cut. If this epoch is of the other kind, the placements wait for a later one. */
             .placements_count = has_cut == plan->has_cut ? plan->count : 0,
-            .skipped_stages = c->blocked.skipped_stages.items,
-            .skipped_stages_count = has_cut ? c->blocked.skipped_stages.count : 0,
             .names = names.items,
             .names_count = names.count,
             .partitions = plan->partitions.items,
             .partitions_count = plan->partitions.count};
-    bool has_value = is_useful && set_value(c, plan, value);
+    bool has_value;
 
+    if (has_cut) {
+        list_skipped_stages(c, plan, &skipped);
+        value.skipped_stages = skipped.items;
+        value.skipped_stages_count = skipped.count;
+    }
+    has_value = is_useful && set_value(c, plan, value);
+    shuffle_waits_clear(&skipped);
     shuffle_names_clear(&names);
     if (!is_useful) {
         /* A cut was wanted, but every stage is skipped. */
         commit_agenda_remove(c, COMMIT_DUE_CUT);
+        commit_agenda_remove(c, COMMIT_DUE_STAGES);
         return;
     }
     if (!has_value) {
@@ -162,13 +232,32 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 
 /* --- requests of members --- */
 
-/* The running cut serves every request that a member has sent before writing its part. */
-static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
+/* Returns whether a cut is running of which the member has not yet written its part. */
+static bool is_cutting_for(const struct commit *c, uint64_t from)
 {
     const struct commit_participant *participant = commit_participants_find(&c->lead, from);
 
     return c->lead.phase == COMMIT_PHASE_CUTTING && participant != NULL &&
            !participant->has_answered;
+}
+
+/* Schedules the cut that a member wants, unless the running cut serves the request. */
+static void on_cut_wanted(struct commit *c, uint64_t from, const struct control_commit *want)
+{
+    struct commit_placement *placement =
+            want->stage.size > 0 ? commit_placement_find_mutable(c, want->stage) : NULL;
+
+    if (placement == NULL) {
+        if (!want->is_deferred && (c->lead.is_cut_selective || !is_cutting_for(c, from))) {
+            commit_agenda_add(c, COMMIT_DUE_CUT);
+        }
+        return;
+    }
+    placement->demand.has_long_interval = want->interval_ms > SHUFFLE_COMMIT_MS;
+    if (!want->is_deferred && (placement->demand.is_resting || !is_cutting_for(c, from))) {
+        placement->demand.is_due = true;
+        commit_agenda_add(c, want->interval_ms == 0 ? COMMIT_DUE_CUT : COMMIT_DUE_STAGES);
+    }
 }
 
 /* A WANT has no field that asks for a cut. It does so unless it reports lost sinks, which it lists
@@ -187,8 +276,8 @@ void commit_proposal_on_want(
     }
     commit_name_requests_add(c, from, want);
     commit_partitions_on_want(c, from, want);
-    if (wants_cut(want) && !is_served_by_running_cut(c, from)) {
-        commit_agenda_add(c, COMMIT_DUE_CUT);
+    if (wants_cut(want)) {
+        on_cut_wanted(c, from, want);
     }
     if (want->epoch > c->agenda.wanted_epoch) {
         c->agenda.wanted_epoch = want->epoch;

@@ -60,6 +60,16 @@ struct commit_term {
     uint64_t leader;
 };
 
+/* What the leader knows about a stage's need for cuts (proposal.c). It is not stored. */
+struct commit_stage_demand {
+    /* The next cut must include the stage. */
+    bool is_due;
+    /* The stage has a longer interval than the default, so it is cut only when it is due. */
+    bool has_long_interval;
+    /* The latest proposed cut leaves the stage out, because it was not due. */
+    bool is_resting;
+};
+
 /* The current placement of a stage. */
 struct commit_placement {
     char stage[SHUFFLE_STAGE_MAX + 1];
@@ -67,6 +77,7 @@ struct commit_placement {
     struct shuffle_wire_sinks sinks;
     /* The latest epoch whose cut may have included the stage. */
     uint64_t cut_epoch;
+    struct commit_stage_demand demand;
 };
 
 /* A sink that a source or the leader has declared lost. */
@@ -199,6 +210,8 @@ struct commit_lead {
     /* The value to decide. During an election, it is the accepted value with the highest epoch and
      * term that any promise has reported. */
     struct commit_value value;
+    /* The latest cut was begun for COMMIT_DUE_STAGES alone. */
+    bool is_cut_selective;
     /* When the current phase began. */
     uint64_t phase_started_ms;
     /* The time that sinks have for their part of the running cut. */
@@ -226,6 +239,8 @@ enum commit_due {
      * reveals whether it has ended, so the next cut happens even if it includes no stage. Removed
      * when a cut begins. */
     COMMIT_DUE_NAME_COUNTS = 1 << 3,
+    /* Like COMMIT_DUE_CUT, but only for the stages that are marked as due. */
+    COMMIT_DUE_STAGES = 1 << 4,
 };
 
 /* The leader's reasons to begin another epoch. Unlike struct commit_lead, they outlast a term. */
@@ -427,6 +442,8 @@ struct commit {
     struct commit_histories histories;
     struct commit_claims claims;
     struct commit_forgotten forgotten;
+    /* All nodes that take part in commits support commit intervals. */
+    bool can_pace;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
     uint64_t unanswered_since_ms;
 

@@ -59,6 +59,13 @@ static inline bool compat_knows_partitions(const struct shuffle_member *node)
     return node->epochs.can_partition;
 }
 
+/* A leader of Weft 0.3 or earlier cuts all stages for every request, and its members do not name
+ * the stages that they need. Every stage has the default interval while such a node takes part. */
+static inline bool compat_knows_intervals(const struct shuffle_member *node)
+{
+    return node->epochs.can_pace;
+}
+
 /* Returns whether the node has a disk id and keeps the roster, so that it can be a voter. Nodes of
  * releases 0.2 and 0.3 cannot be voters. */
 static inline bool compat_knows_voters(const struct shuffle_member *node)

@@ -15,7 +15,7 @@
  * for each phase or step in which it appears. */
 
 enum {
-    FIELDS_MAX = 33,
+    FIELDS_MAX = 36,
     /* This exceeds the length of every field name and every entry of WORDS. */
     WORD_BYTES = 32,
     PREPARE = 1 << CONTROL_PREPARE,
@@ -185,6 +185,9 @@ static const struct field STEPS[] = {
         {"disk", DIGITS, S(disk), 0, STATE | 1 << CONTROL_ACCEPTED | OPTIONAL},
         {"forget", BOOLEAN, S(forgets_voters), 0, 1 << CONTROL_WANT | OPTIONAL},
         {"force", BOOLEAN, S(is_forced), 0, 1 << CONTROL_WANT | OPTIONAL},
+        {"stage", STAGE, S(stage), 0, 1 << CONTROL_WANT | OPTIONAL},
+        {"interval_ms", NUMBER, S(interval_ms), 0, 1 << CONTROL_WANT | OPTIONAL},
+        {"later", BOOLEAN, S(is_deferred), 0, 1 << CONTROL_WANT | OPTIONAL},
 };
 
 static const struct field PLACING_FIELDS[] = {
@@ -203,6 +206,7 @@ static const struct field EPOCHS_FIELDS[] = {
         {"is_waiting", BOOLEAN, M(is_waiting), 0, 0},
         {"can_forget", BOOLEAN, M(can_forget), 0, OPTIONAL},
         {"can_partition", BOOLEAN, M(can_partition), 0, OPTIONAL},
+        {"can_pace", BOOLEAN, M(can_pace), 0, OPTIONAL},
         {"is_disk_failing", BOOLEAN, M(is_disk_failing), 0, OPTIONAL},
         {"disk", DIGITS, M(disk), 0, OPTIONAL},
         {"history", DIGITS, M(history), 0, OPTIONAL},
@@ -857,7 +861,7 @@ static bool is_absent(const struct field *f, const uint8_t *message)
     if (f->kind == BOOLEAN) {
         return !*(const bool *)at;
     }
-    if (f->kind == POSITION || f->kind == OWNERS) {
+    if (f->kind == POSITION || f->kind == OWNERS || f->kind == STAGE) {
         return ((const struct bytes *)at)->size == 0;
     }
     return (f->kind >= IDS ? *(const size_t *)(message + f->count_offset)

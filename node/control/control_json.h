@@ -39,7 +39,8 @@
  *   weft:sinks         {"lines":"4","words":"3"}       stage and sink number
  *   weft:commits       the same for committing sinks; published by nodes that commit
  *   weft:epochs        {"keeper":"1","epoch":"12","can_lead":true,"is_waiting":false,
- *                       "can_forget":true,"can_partition":true,"disk":"5843","history":"9021"}
+ *                       "can_forget":true,"can_partition":true,"can_pace":true,
+ *                       "disk":"5843","history":"9021"}
  *   weft:place:STAGE   {"epoch":"0","sinks":[["1","1767225600000","3"]]}
  *                                       of each sink: node, generation, number
  *
@@ -324,6 +325,15 @@ struct control_commit {
     uint64_t release_epoch;
     /* The sender's disk id, which ACCEPTED carries too. Weft 0.3 and earlier send none. */
     uint64_t disk;
+
+    /* --- A WANT for one stage --- */
+
+    /* The stage that needs a cut. It is empty in all other requests. */
+    struct bytes stage;
+    /* The stage's commit interval, or 0 for the default. */
+    uint64_t interval_ms;
+    /* The interval has not passed yet, so the message only announces it. */
+    bool is_deferred;
 
     /* --- PREPARE_CUT --- */
 

@@ -350,7 +350,10 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         request_source_name(n, action);
         break;
     case SHUFFLE_STREAMS_COMMIT_WANTED:
-        commit_request_epoch(&n->commit, n->now_ms);
+        commit_request_stage(&n->commit, n->now_ms, action->stage, action->count);
+        break;
+    case SHUFFLE_STREAMS_COMMIT_DEFERRED:
+        commit_defer_stage(&n->commit, action->stage, action->count);
         break;
     case SHUFFLE_STREAMS_SINK_LOST:
         report_lost_sink(n, action);

@@ -275,6 +275,7 @@ struct world_program {
     uint64_t keys; /* The number of keys that its records cycle through, or 0 if all differ. */
     uint64_t next_us; /* When the next record is due. */
     size_t window_bytes;
+    uint32_t interval_ms; /* The commit interval that a sink states, or 0. */
     uint64_t taken_bytes;
 
     /* State of the invariant checks. */

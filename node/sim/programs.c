@@ -73,7 +73,8 @@ static void put_grant(struct world *w, struct world_program *c)
 {
     const struct shuffle_wire_grant grant = {.taken = c->taken,
             .limit = c->taken_bytes + c->window_bytes,
-            .record_max = SHUFFLE_RECORD_MAX};
+            .record_max = SHUFFLE_RECORD_MAX,
+            .interval_ms = c->interval_ms};
 
     world_put(w, c, SHUFFLE_TAG_GRANT, &grant);
 }
@@ -528,6 +529,7 @@ size_t world_sink(struct world *w, const struct world_sink_options *o)
 
     c->pace_us = o->pace_us;
     c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
+    c->interval_ms = o->interval_ms;
     if (o->partitions != 0) {
         (void)snprintf(c->name, sizeof(c->name), "%u/%u:", o->partition, o->partitions);
         role = SHUFFLE_ROLE_PARTITION;

@@ -233,6 +233,7 @@ struct world_sink_options {
     /* With `commits`, the worker claims this partition out of `partitions`, unless that is 0. */
     uint32_t partition;
     uint32_t partitions;
+    uint32_t interval_ms; /* With `commits`, the commit interval, or 0 to state none. */
 };
 
 /* These two functions start a program on a node that is up, and return the program's number. */

@@ -189,6 +189,10 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
             &commit->cut.skipped_stages, order->skipped_stages, order->skipped_stages_count);
     shuffle_waits_set(
             &commit->skipped_by_leader, order->skipped_stages, order->skipped_stages_count);
+    commit->has_resting_stage = false;
+    for (size_t i = 0; i < order->skipped_stages_count; i++) {
+        commit->has_resting_stage |= shuffle_wait_is_rest(&order->skipped_stages[i]);
+    }
     shuffle_waits_set_stages(
             &commit->cut.moved_stages, order->moved_stages, order->moved_stages_count);
     set_members(commit, order->members, order->members_count);
@@ -390,11 +394,10 @@ void shuffle_streams_apply_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
     shuffle_streams_enter(st, now_ms);
-    end_cut(st, outcome);
     if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
-        /* This epoch served all nodes, so the interval until the next one starts now. */
-        st->commit->requested_at_ms = now_ms;
+        shuffle_demand_on_commit(st);
     }
+    end_cut(st, outcome);
     start_next_epoch(st, outcome->placements, outcome->placements_count);
 }
 
@@ -403,6 +406,14 @@ void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now
 {
     shuffle_streams_enter(st, now_ms);
     start_next_epoch(st, placements, count);
+}
+
+void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool can_pace)
+{
+    if (st->commit->can_pace != can_pace) {
+        st->commit->can_pace = can_pace;
+        shuffle_streams_request_turn(st);
+    }
 }
 
 void shuffle_streams_set_waiting_stages(
@@ -439,9 +450,11 @@ void shuffle_commit_end_turn(struct shuffle_streams *st)
     shuffle_recovery_roll_back_sinks(st);
     shuffle_pace_end_turn(st);
     shuffle_blocked_report_if_due(st);
+    shuffle_demand_send_due_requests(st);
     if (!shuffle_cut_is_running(&st->commit->cut)) {
-        shuffle_demand_send_due_requests(st);
-    } else if (shuffle_cut_is_written(st, &st->commit->cut)) {
+        return;
+    }
+    if (shuffle_cut_is_written(st, &st->commit->cut)) {
         report_cut_written(st);
     } else {
         wait_for_sinks(st);

@@ -42,7 +42,6 @@
 #include "shuffle/state/partitions.h"
 
 enum {
-    SHUFFLE_COMMIT_MS = 1000, /* the interval between epochs while records flow */
     /* The most exactly-once sinks on one node. There is a limit because an epoch lists all
      * stages. */
     SHUFFLE_COMMIT_SINKS_MAX = 256,
@@ -56,7 +55,10 @@ struct shuffle_commit {
     bool can_skip_stages; /* the leader can skip blocked stages; release 0.2 cannot */
     uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
-    uint64_t requested_at_ms; /* when an epoch was last requested or committed */
+    bool can_pace; /* all nodes support commit intervals; otherwise every stage has the default */
+    bool has_resting_stage; /* the latest cut left out a stage only because it was not due */
+    /* When the stages with the default interval were last requested or committed together. */
+    uint64_t requested_at_ms;
     uint64_t repeat_interval_ms; /* the interval between urgent requests; 0 before the first */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
@@ -130,6 +132,9 @@ void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t no
 /* Sets the nodes that take part in the next cut. Ignored while a cut is in progress. */
 void shuffle_streams_set_cut_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count);
+
+/* Reports whether all nodes that take part in commits support commit intervals. */
+void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool can_pace);
 
 /* Replaces the list of stages that get no epochs at present. Their programs are told the reason. */
 void shuffle_streams_set_waiting_stages(

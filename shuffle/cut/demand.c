@@ -15,6 +15,10 @@
 
 enum {
     REPEAT_INTERVAL_MIN_MS = 50, /* the delay before an urgent request is first repeated */
+    /* Each commit costs several syncs, so commits grow under load: the pause after a commit is one
+     * millisecond for each LOAD_BYTES_PER_MS that it contained, up to LOAD_PAUSE_MAX_MS. */
+    LOAD_BYTES_PER_MS = 16 << 10,
+    LOAD_PAUSE_MAX_MS = 250,
 };
 
 /* How urgently an epoch is needed, in ascending order. */
@@ -85,38 +89,76 @@ static enum need find_sink_need(const struct shuffle_streams *st, const struct s
     return shuffle_sink_is_run_over(sink) ? NOW : SOON;
 }
 
-static enum need more_urgent(enum need a, enum need b)
+/* Returns the stage's entry among the stages that the leader left out of the latest cut, or NULL. */
+static const struct shuffle_wait *find_skipped(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    return a > b ? a : b;
+    return shuffle_waits_find(&st->commit->skipped_by_leader, bytes_text(stage->name));
 }
 
-/* The next cut would probably leave the stage out again, so a request for a stage that was skipped
- * is not urgent. The leader begins an epoch by itself as soon as the stage can be cut. */
+/* True if the latest cut left the stage out only because it was not due. */
+static bool is_resting(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct shuffle_wait *skipped = find_skipped(st, stage);
+
+    return skipped != NULL && shuffle_wait_is_rest(skipped);
+}
+
+/* The next cut would probably leave a blocked stage out again, so a request for such a stage is not
+ * urgent. The leader begins an epoch by itself as soon as the stage can be cut. */
 static enum need demote_if_skipped(
         const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
 {
-    return need == NOW && shuffle_waits_find(
-                                  &st->commit->skipped_by_leader, bytes_text(stage->name)) != NULL
-                   ? SOON
-                   : need;
+    return need == NOW && find_skipped(st, stage) != NULL && !is_resting(st, stage) ? SOON : need;
 }
 
-/* Returns the most urgent need. Only due programs are searched, because a program that needs an
- * epoch stays due. */
-static enum need find_need(struct shuffle_streams *st)
+/* Returns the longest commit interval of the source's sinks. The default applies while the source
+ * is still opening streams, and while this node is shutting down. */
+static uint32_t find_source_interval_ms(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
 {
-    enum need need = NONE;
+    uint32_t longest_ms = 0;
 
-    for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
-        if (p->source != NULL) {
-            need = more_urgent(
-                    need, demote_if_skipped(st, p->source->stage, find_source_need(st, p->source)));
-        } else if (p->sink->mode->is_exactly_once) {
-            need = more_urgent(
-                    need, demote_if_skipped(st, p->sink->stage, find_sink_need(st, p->sink)));
+    if (!st->commit->can_pace || st->drain_at_ms != 0 || !shuffle_source_is_established(source) ||
+            shuffle_source_awaits_partitions(source)) {
+        return SHUFFLE_COMMIT_MS;
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+        uint32_t wanted_ms = out->interval_ms != 0 ? out->interval_ms : SHUFFLE_COMMIT_MS;
+
+        if (out->state != SHUFFLE_OUT_DONE && !out->is_leaving && wanted_ms > longest_ms) {
+            longest_ms = wanted_ms;
         }
     }
-    return need;
+    if (longest_ms == 0) {
+        return SHUFFLE_COMMIT_MS;
+    }
+    return longest_ms < SHUFFLE_COMMIT_MAX_MS ? longest_ms : SHUFFLE_COMMIT_MAX_MS;
+}
+
+/* What one program needs from the leader. */
+struct demand {
+    struct shuffle_stage *stage;
+    enum need need;
+    uint32_t interval_ms;
+};
+
+/* A sink needs an epoch only when its sources are gone, so it has no reason to await its own
+ * interval. */
+static struct demand demand_of(const struct shuffle_streams *st, const struct shuffle_program *p)
+{
+    struct demand d = {.need = NONE, .interval_ms = SHUFFLE_COMMIT_MS};
+
+    if (p->source != NULL && p->source->mode->is_exactly_once) {
+        d.stage = p->source->stage;
+        d.need = demote_if_skipped(st, d.stage, find_source_need(st, p->source));
+        d.interval_ms = find_source_interval_ms(st, p->source);
+    } else if (p->source == NULL && p->sink->mode->is_exactly_once) {
+        d.stage = p->sink->stage;
+        d.need = demote_if_skipped(st, d.stage, find_sink_need(st, p->sink));
+    }
+    return d;
 }
 
 /* Asks the node to tell the leader that the stage has lost that sink. */
@@ -165,34 +207,163 @@ static void report_lost_sinks(struct shuffle_streams *st)
     }
 }
 
-/* Requests an epoch if one is needed and the interval since the previous request has passed. */
-static void request_epoch_if_due(struct shuffle_streams *st)
-{
-    struct shuffle_commit *commit = st->commit;
-    enum need need = find_need(st);
-    uint64_t due_ms = commit->requested_at_ms +
-                      (need == NOW ? commit->repeat_interval_ms : SHUFFLE_COMMIT_MS);
+/* ---- requests ---- */
 
-    if (need == NONE) {
-        return;
-    }
+static uint64_t later_of(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+/* True if the time has come. Otherwise requests a tick for it. */
+static bool has_come(struct shuffle_streams *st, uint64_t due_ms)
+{
     if (st->now_ms < due_ms) {
         shuffle_streams_arm(st, due_ms);
+    }
+    return st->now_ms >= due_ms;
+}
+
+static uint64_t back_off(uint64_t repeat_ms)
+{
+    if (repeat_ms == 0) {
+        return REPEAT_INTERVAL_MIN_MS;
+    }
+    return repeat_ms < SHUFFLE_COMMIT_MS ? 2 * repeat_ms : SHUFFLE_COMMIT_MS;
+}
+
+static void push_request(
+        struct shuffle_streams *st, enum shuffle_streams_action_type type, const struct demand *d)
+{
+    const struct shuffle_streams_action action = {.type = type,
+            .stage = bytes_text(d->stage->name),
+            .count = d->interval_ms == SHUFFLE_COMMIT_MS ? 0 : d->interval_ms};
+
+    shuffle_actions_push(&st->actions, &action, action.stage);
+}
+
+static void request_stage(struct shuffle_streams *st, const struct demand *d)
+{
+    struct shuffle_stage_demand *timing = &d->stage->demand;
+
+    timing->requested_ms = st->now_ms;
+    timing->repeat_ms = back_off(timing->repeat_ms);
+    push_request(st, SHUFFLE_STREAMS_COMMIT_WANTED, d);
+    shuffle_streams_arm(st, st->now_ms + timing->repeat_ms);
+}
+
+/* Returns when the next commit of the stage should be requested. */
+static uint64_t stage_due_ms(const struct demand *d)
+{
+    const struct shuffle_stage_demand *timing = &d->stage->demand;
+
+    if (timing->repeat_ms != 0) {
+        return timing->requested_ms + timing->repeat_ms;
+    }
+    if (d->need == NOW) {
+        return 0;
+    }
+    if (d->interval_ms > SHUFFLE_COMMIT_MS) {
+        return timing->pending_ms - 1 + d->interval_ms;
+    }
+    return timing->committed_ms + later_of(d->interval_ms, timing->load_pause_ms);
+}
+
+/* Requests a commit of one stage if that is due. A cut that includes the stage makes the request
+ * unnecessary, unless the cut's outcome is overdue. */
+static void request_stage_if_due(struct shuffle_streams *st, const struct demand *d)
+{
+    const struct shuffle_cut *cut = &st->commit->cut;
+    struct shuffle_stage_demand *timing = &d->stage->demand;
+
+    if (timing->pending_ms == 0) {
+        timing->pending_ms = st->now_ms + 1;
+    }
+    if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, d->stage) &&
+            (shuffle_cut_is_running(cut) ||
+                    !has_come(st, st->commit->begun_ms + SHUFFLE_COMMIT_MS))) {
+        return;
+    }
+    if (has_come(st, stage_due_ms(d))) {
+        request_stage(st, d);
+    } else if (d->interval_ms > SHUFFLE_COMMIT_MS && has_come(st, timing->announce_ms)) {
+        timing->announce_ms = st->now_ms + SHUFFLE_COMMIT_MS;
+        push_request(st, SHUFFLE_STREAMS_COMMIT_DEFERRED, d);
+        shuffle_streams_arm(st, timing->announce_ms);
+    }
+}
+
+/* Requests an epoch for all stages with the default interval, if one is due at `due_ms`. */
+static void request_epoch_if_due(struct shuffle_streams *st, uint64_t due_ms)
+{
+    struct shuffle_commit *commit = st->commit;
+
+    if (!has_come(st, due_ms)) {
         return;
     }
     commit->requested_at_ms = st->now_ms;
-    commit->repeat_interval_ms = commit->repeat_interval_ms == 0 ? REPEAT_INTERVAL_MIN_MS
-                                 : commit->repeat_interval_ms < SHUFFLE_COMMIT_MS
-                                         ? 2 * commit->repeat_interval_ms
-                                         : SHUFFLE_COMMIT_MS;
+    commit->repeat_interval_ms = back_off(commit->repeat_interval_ms);
     shuffle_actions_push(&st->actions,
             &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_WANTED},
             bytes_of(NULL, 0));
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
 
+/* Returns when a stage with the default interval needs the next common request. */
+static uint64_t common_due_ms(const struct shuffle_streams *st, const struct demand *d)
+{
+    return later_of(st->commit->requested_at_ms, d->stage->demand.committed_ms) +
+           (d->need == NOW ? st->commit->repeat_interval_ms : SHUFFLE_COMMIT_MS);
+}
+
+/* A resting stage with the default interval is named too, until its request has been served,
+ * because the leader may remember a longer interval that the stage once had. */
+static bool is_requested_by_name(const struct shuffle_streams *st, const struct demand *d)
+{
+    return d->interval_ms != SHUFFLE_COMMIT_MS || is_resting(st, d->stage) ||
+           d->stage->demand.repeat_ms != 0;
+}
+
+/* Only due programs are searched, because a program that needs an epoch stays due. The cuts of a
+ * fast stage can follow each other without a gap, so resting stages do not wait for one. */
 void shuffle_demand_send_due_requests(struct shuffle_streams *st)
 {
+    bool is_cutting = shuffle_cut_is_running(&st->commit->cut);
+    uint64_t due_ms = UINT64_MAX;
+
+    if (is_cutting && !st->commit->has_resting_stage) {
+        return;
+    }
     report_lost_sinks(st);
-    request_epoch_if_due(st);
+    for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
+        const struct demand d = demand_of(st, p);
+
+        if (d.need == NONE) {
+            continue;
+        }
+        if (is_requested_by_name(st, &d)) {
+            request_stage_if_due(st, &d);
+        } else if (!is_cutting && common_due_ms(st, &d) < due_ms) {
+            due_ms = common_due_ms(st, &d);
+        }
+    }
+    if (due_ms != UINT64_MAX) {
+        request_epoch_if_due(st, due_ms);
+    }
+}
+
+/* The epoch has served all nodes, so the intervals start now, whichever node requested it. */
+void shuffle_demand_on_commit(struct shuffle_streams *st)
+{
+    if (!st->commit->has_resting_stage) {
+        st->commit->requested_at_ms = st->now_ms;
+    }
+    for (struct shuffle_stage *stage = st->stages; stage != NULL; stage = stage->next) {
+        uint64_t pause_ms = (stage->bytes_in - stage->demand.committed_bytes) / LOAD_BYTES_PER_MS;
+
+        if (shuffle_cut_includes(&st->commit->cut, stage)) {
+            stage->demand = (struct shuffle_stage_demand){.committed_ms = st->now_ms,
+                    .committed_bytes = stage->bytes_in,
+                    .load_pause_ms = pause_ms < LOAD_PAUSE_MAX_MS ? pause_ms : LOAD_PAUSE_MAX_MS};
+        }
+    }
 }

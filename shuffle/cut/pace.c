@@ -4,6 +4,7 @@
 #include "shuffle/cut/commit.h"
 #include "shuffle/cut/own_mark.h"
 #include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/programs.h"
@@ -17,6 +18,17 @@ enum {
     /* The pause between two cuts of a slow sink, as a multiple of the delay that it caused. */
     TURN_SHARE = 4,
 };
+
+/* GRANT tells each source the sink's commit interval, and whether to pause. */
+static void schedule_grants(struct shuffle_sink *sink)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            in->is_grant_due = true;
+            shuffle_sink_wake_stream(in);
+        }
+    }
+}
 
 /* Changes the sink's state. If that pauses or resumes its sources, schedules a GRANT to tell
  * them. */
@@ -32,11 +44,38 @@ static void enter(
         return;
     }
     sink->pace.paused_ms = st->now_ms;
-    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->state == SHUFFLE_IN_OPEN) {
-            in->is_grant_due = true; /* GRANT tells the source whether to pause. */
-            shuffle_sink_wake_stream(in);
-        }
+    schedule_grants(sink);
+}
+
+/* Returns the longest interval that a worker wants, or 0 for the default. A slow sink and a worker
+ * without keys both wait for the next commit, so they must not be kept waiting for longer than the
+ * default. */
+static uint32_t find_interval_ms(const struct shuffle_sink *sink)
+{
+    uint32_t longest_ms = 0;
+    uint32_t max_ms = SHUFFLE_COMMIT_MAX_MS;
+
+    if (sink->workers == NULL || sink->pace.state != SHUFFLE_SINK_PROMPT) {
+        return 0;
+    }
+    for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
+        uint32_t wanted_ms = w->interval_ms != 0 ? w->interval_ms : SHUFFLE_COMMIT_MS;
+
+        longest_ms = wanted_ms > longest_ms ? wanted_ms : longest_ms;
+        max_ms = w->is_active ? max_ms : SHUFFLE_COMMIT_MS;
+    }
+    longest_ms = longest_ms < max_ms ? longest_ms : max_ms;
+    return longest_ms == SHUFFLE_COMMIT_MS ? 0 : longest_ms;
+}
+
+static void update_interval(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint32_t interval_ms = find_interval_ms(sink);
+
+    if (interval_ms != sink->pace.interval_ms) {
+        sink->pace.interval_ms = interval_ms;
+        st->is_unsettled = true;
+        schedule_grants(sink);
     }
 }
 
@@ -164,6 +203,7 @@ void shuffle_pace_end_turn(struct shuffle_streams *st)
         if (sink == NULL || !sink->mode->is_exactly_once) {
             continue;
         }
+        update_interval(st, sink);
         st->commit->has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;
         if (sink->pace.state == SHUFFLE_SINK_FILLING) {
             end_filling(st, sink);

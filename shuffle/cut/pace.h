@@ -33,6 +33,6 @@ void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *s
 /* Called when the client has echoed the node's own mark. */
 void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Advances the states that end after a time, and evicts sinks that are stuck. Called at the end of
- * each turn. */
+/* Advances the states that end after a time, evicts sinks that are stuck, and passes a changed
+ * commit interval on to the sources. Called at the end of each turn. */
 void shuffle_pace_end_turn(struct shuffle_streams *st);

@@ -543,6 +543,7 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
         out->credit_limit = grant->limit;
     }
     out->record_max = grant->record_max;
+    out->interval_ms = grant->interval_ms;
     out->is_paused = grant->is_paused != 0;
     if (out->is_paused) {
         shuffle_route_pause(out->source);

@@ -387,6 +387,7 @@ static bool handle_grant(struct shuffle_streams *st, struct shuffle_worker *work
         return false;
     }
     worker->record_max = grant->record_max;
+    worker->interval_ms = grant->interval_ms;
     shuffle_shares_grant(st, worker->sink);
     return true;
 }

@@ -62,6 +62,7 @@ struct shuffle_worker {
     uint64_t acked_records; /* the sink's records in fully acknowledged spans */
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max;
+    uint32_t interval_ms; /* the commit interval in its latest GRANT */
     struct shuffle_pending_echoes echoes;
     struct block *part; /* this worker's records from the block that is being divided */
     /* The value of `delivered_records` at the end of each span. */

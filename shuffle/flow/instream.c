@@ -218,7 +218,8 @@ void shuffle_instream_report(
             .taken = in->acked_records,
             .limit = in->credit_limit,
             .is_paused = in->sink != NULL && shuffle_sink_pauses_sources(in->sink),
-            .record_max = shuffle_window_record_max(st, in->sink)};
+            .record_max = shuffle_window_record_max(st, in->sink),
+            .interval_ms = in->sink != NULL ? in->sink->pace.interval_ms : 0};
 
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
 }

@@ -138,11 +138,55 @@ static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out,
 
     while (block != NULL && block->first_record + block->records <= end) {
         out->kept = block->next_kept;
+        if (out->merged == block) {
+            out->merged = NULL;
+        }
         st->kept_bytes -= block->capacity;
         out->source->stage->kept_bytes -= block->capacity;
         block_free(block);
         block = out->kept;
     }
+}
+
+/* Moves the records of the next kept block to the end of `to`, and frees that block. Returns false
+ * if they do not fit, or if either block is still in use elsewhere. */
+static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out, struct block *to)
+{
+    struct block *from = to->next_kept;
+    size_t head_bytes = out->sink.node == st->options.id ? 0 : FRAME_BYTES;
+    size_t bytes = from->frame_size - head_bytes;
+    size_t end = to->frame_start + to->frame_size;
+
+    if (to->owners > 1 || from->owners > 1 || end + bytes > BLOCK_HEAD_BYTES + to->capacity) {
+        return false;
+    }
+    memcpy(to->memory + end, from->memory + from->frame_start + head_bytes, bytes);
+    to->frame_size += bytes;
+    to->records += from->records;
+    to->next_kept = from->next_kept;
+    if (out->last_kept == from) {
+        out->last_kept = to;
+    }
+    st->kept_bytes -= from->capacity;
+    out->source->stage->kept_bytes -= from->capacity;
+    block_free(from);
+    return true;
+}
+
+/* Packs acknowledged records into fewer blocks. Even the smallest frame occupies 4 KiB, so a slow
+ * source would otherwise run short of memory long before a long commit interval has passed. These
+ * blocks are never resent as frames, so their outdated frame headers do not matter. */
+static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct block *to = out->merged != NULL ? out->merged : out->kept;
+
+    while (to != NULL && to->next_kept != NULL &&
+            to->next_kept->first_record + to->next_kept->records <= out->acked_records) {
+        if (!merge_next(st, out, to)) {
+            to = to->next_kept;
+        }
+    }
+    out->merged = to;
 }
 
 /* Returns `size` bytes of a kept block, starting at `start`, for another owner. Usually that is the
@@ -355,6 +399,8 @@ bool shuffle_outstream_acked(
     }
     if (!out->source->mode->retains_records) {
         drop_kept(st, out, out->acked_records);
+    } else if (out->interval_ms > SHUFFLE_COMMIT_MS) {
+        merge_acked(st, out);
     }
     return true;
 }

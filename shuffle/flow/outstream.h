@@ -54,6 +54,7 @@ struct shuffle_outstream {
     bool is_end_sent; /* MARK DRAIN was sent on the present link */
     bool was_open; /* the sink has accepted the stream at least once */
     bool is_leaving; /* its sink has left the placement, so the stream is draining */
+    uint32_t interval_ms; /* the commit interval that the sink wants, or 0 for the default */
     bool is_paused; /* the sink has asked for a pause */
     bool has_cut_mark; /* the running cut has placed a MARK in this stream */
     bool is_cut_mark_sent; /* that MARK was sent on the present link */
@@ -89,6 +90,7 @@ struct shuffle_outstream {
     struct block *full;
     struct block *kept; /* sent blocks that may have to be resent, the oldest first */
     struct block *last_kept;
+    struct block *merged; /* the kept block into which later ones are merged next, or NULL */
     uint64_t no_credit_ms; /* when `full` began to wait, plus 1; 0 if it is not waiting */
     uint64_t connect_deadline_ms;
     uint64_t retry_ms; /* when OPEN is repeated to a node that lacked memory, or 0 */

@@ -110,8 +110,9 @@ struct shuffle_sink_commit {
     uint64_t committed_records;
 };
 
-/* The throttling of a slow exactly-once sink. */
+/* The commit interval of an exactly-once sink, and its throttling if it is slow. */
 struct shuffle_sink_pace {
+    uint32_t interval_ms; /* the interval that its sources are told, or 0 for the default */
     enum shuffle_sink_pace_state state;
     uint64_t since_ms; /* when the state was entered */
     uint64_t paused_ms; /* when the sources were last paused or resumed */

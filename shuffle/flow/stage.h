@@ -31,6 +31,17 @@ struct shuffle_suspended_run {
     uint64_t until_ms; /* a worker that attaches before this time continues the run */
 };
 
+/* The timing of this node's requests for commits of the stage. Written by demand.c. */
+struct shuffle_stage_demand {
+    uint64_t committed_ms; /* when a committed cut last included the stage */
+    uint64_t committed_bytes; /* the stage's `bytes_in` at that time */
+    uint64_t load_pause_ms; /* the pause after that commit, which grows with its size */
+    uint64_t pending_ms; /* when uncommitted records were first seen after that commit, plus 1 */
+    uint64_t requested_ms; /* when a commit of this stage was last requested */
+    uint64_t repeat_ms; /* the delay until that request is repeated; 0 once it has been served */
+    uint64_t announce_ms; /* when the leader is next told of a long interval */
+};
+
 struct shuffle_stage {
     struct shuffle_stage *next;
     struct shuffle_stage *next_in_bucket;
@@ -50,6 +61,7 @@ struct shuffle_stage {
     /* The latest epoch that committed records of a local source or sink, or 0, and its time. */
     uint64_t last_commit_epoch;
     uint64_t last_commit_ms;
+    struct shuffle_stage_demand demand;
     /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
      * its count of ended sources and its `want`. */
     uint64_t evicted_ended;

@@ -24,6 +24,13 @@ struct shuffle_waits {
     size_t slots_count; /* 0, or a power of two that is at least twice `count` */
 };
 
+/* In the list of stages that a cut skips, an entry without a reason is a *resting* stage. Nothing
+ * blocks such a stage, but its commit interval has not passed. */
+static inline bool shuffle_wait_is_rest(const struct shuffle_wait *skipped)
+{
+    return skipped->text.size == 0;
+}
+
 /* Adds copies of the stage's name and the formatted reason, unless the stage is already listed. */
 void shuffle_waits_add(struct shuffle_waits *waits, struct bytes stage, const char *format, ...)
         __attribute__((format(printf, 3, 4)));

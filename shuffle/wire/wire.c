@@ -246,8 +246,8 @@ enum field {
     U32,
     U64,
     CODE, /* a U8 within bounds */
-    OPTIONAL_U8, /* a U8 that is omitted if it and the following field are both 0 */
-    OPTIONAL_U32, /* a U32 that is omitted if it is 0 */
+    OPTIONAL_U8, /* a U8 that is omitted if it and the following fields are all 0 */
+    OPTIONAL_U32, /* a U32 that is omitted if it and the following fields are all 0 */
     OPTIONAL_U64, /* a U64 that is omitted if it is 0 */
     STRING, /* a length in one byte, and that many bytes */
     BYTES, /* the rest of the payload */
@@ -298,7 +298,8 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_DATA] = {AT(U32, data, stream), AT(U64, data, first),
                 AT(BYTES, data, records)},
         [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken), AT(U64, grant, limit),
-                AT(OPTIONAL_U8, grant, is_paused), AT(OPTIONAL_U32, grant, record_max), REST},
+                AT(OPTIONAL_U8, grant, is_paused), AT(OPTIONAL_U32, grant, record_max),
+                AT(OPTIONAL_U32, grant, interval_ms), REST},
         [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit), REST},
         [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, records_before),
                 AT(U64, mark, cut_id), AT(U64, mark, epoch), AT(U64, mark, flags),
@@ -323,11 +324,16 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
 };
 
-/* Returns true if the item is an OPTIONAL_U32 that must be written because it is not 0. */
+/* Returns true if the item is an OPTIONAL_U32 that must be written, because it or a later one is
+ * not 0. */
 static bool has_optional_u32(const struct item *item, const void *frame)
 {
-    return item->field == OPTIONAL_U32 &&
-           *(const uint32_t *)((const uint8_t *)frame + item->at) != 0;
+    for (; item->field == OPTIONAL_U32; item++) {
+        if (*(const uint32_t *)((const uint8_t *)frame + item->at) != 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)

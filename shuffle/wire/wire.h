@@ -63,6 +63,8 @@ enum {
     SHUFFLE_POSITION_MAX = 64, /* the longest position of a source, in bytes */
     SHUFFLE_VERSION = 1, /* the protocol version that GREET announces */
     SHUFFLE_HASH_XXH3 = 1,
+    SHUFFLE_COMMIT_MS = 1000, /* the commit interval of a sink that states none */
+    SHUFFLE_COMMIT_MAX_MS = 3600000, /* the longest commit interval */
 
     /* Payload sizes. For a payload of variable length, the size of its fixed part or its
      * maximum. */
@@ -74,7 +76,7 @@ enum {
     SHUFFLE_OPEN_HEAD_MAX = 33 + 1 + SHUFFLE_STAGE_MAX + 10,
     SHUFFLE_OPENED_BYTES = 21,
     SHUFFLE_DATA_HEAD_BYTES = 12,
-    SHUFFLE_GRANT_BYTES = 25,
+    SHUFFLE_GRANT_BYTES = 29,
     SHUFFLE_MARK_BYTES = 36, /* excluding the CSV header */
     /* The longest CSV header. A longer first row is treated as an ordinary record. */
     SHUFFLE_HEADER_MAX = 64 << 10,
@@ -239,6 +241,8 @@ struct shuffle_wire_grant {
     uint8_t is_paused;
     /* The largest record allowed, with its header. 0 means SHUFFLE_RECORD_COMMON_MAX. */
     uint32_t record_max;
+    /* The commit interval that an exactly-once sink wants. 0 means SHUFFLE_COMMIT_MS. */
+    uint32_t interval_ms;
 };
 
 /* NEED asks for more credit: the next record can only be sent once the stream's limit reaches

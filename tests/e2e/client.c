@@ -407,6 +407,7 @@ static void commit_results(struct results *r, uint64_t number)
 static int run_batches(char **arguments)
 {
     const char *max_bytes = getenv("MAX_BYTES");
+    const char *interval_ms = getenv("INTERVAL_MS");
     struct results results = {.number = 0};
     struct weft_batches *batches;
     struct weft_record record;
@@ -414,8 +415,12 @@ static int run_batches(char **arguments)
     int rc;
 
     open_results(&results, arguments[4]);
-    batches = weft_batches_open(
-            arguments[0], arguments[1], (uint32_t)atoi(arguments[2]), arguments[3], results.number);
+    batches = interval_ms == NULL
+                      ? weft_batches_open(arguments[0], arguments[1], (uint32_t)atoi(arguments[2]),
+                                arguments[3], results.number)
+                      : weft_batches_open_every(arguments[0], arguments[1],
+                                (uint32_t)atoi(arguments[2]), arguments[3], results.number,
+                                (uint32_t)atoi(interval_ms));
     if (max_bytes != NULL) {
         weft_batches_set_max_bytes(batches, strtoull(max_bytes, NULL, 10));
     }

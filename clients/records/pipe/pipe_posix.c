@@ -241,7 +241,7 @@ static void open_batches(struct pipe *p)
             .to = p->cli->arguments[1],
             .partition = standby_partition(p->cli)};
 
-    p->batches = batches_open_for_pipe(&subject, sources);
+    p->batches = batches_open_for_pipe(&subject, sources, cli_commit_interval_ms(p->cli));
     weft_batches_set_timeout(p->batches, 0);
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
 }

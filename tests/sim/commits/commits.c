@@ -261,6 +261,7 @@ void commits_begin(struct commits *c, struct world *w)
 
     *c = (struct commits){.w = w, .trouble = trouble_of(w, true)};
     recvs_open(&c->all, w);
+    recvs_vary_pace(&c->all, "orders");
     c->stages_count = 1 + (size_t)below(c, has_little_memory(c) ? 2 : COMMITS_STAGES_MAX);
     for (size_t i = 0; i < c->stages_count; i++) {
         c->stages[i] = any_stage(c, names[i]);

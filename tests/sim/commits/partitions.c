@@ -182,6 +182,7 @@ void partitions_begin(struct partitions *p, struct world *w)
 {
     *p = (struct partitions){.w = w, .trouble = trouble_of(w, true)};
     recvs_open(&p->all, w);
+    recvs_vary_pace(&p->all, orders);
     p->count = 1 + (uint32_t)below(p, PARTITIONS_MAX);
     p->all.partitioned_stage = orders;
     p->all.partitions = p->count;

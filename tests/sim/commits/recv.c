@@ -232,7 +232,8 @@ static void attach(struct world *w, struct world_recv *r)
                                                      .commits = true,
                                                      .number = r->number,
                                                      .partition = r->partition,
-                                                     .partitions = r->partitions}));
+                                                     .partitions = r->partitions,
+                                                     .interval_ms = r->interval_ms}));
     r->is_granted = false;
     r->sink->owner = r;
     r->sink->on = (struct world_handlers){.step = on_step,
@@ -544,6 +545,17 @@ struct world_recv *world_recv_beside(
     return r;
 }
 
+void recvs_vary_pace(struct recvs *all, const char *stage)
+{
+    static const uint32_t intervals_ms[] = {1, 150, 150, 1200};
+    uint64_t seed = all->w->options.seed;
+
+    if (seed % 3 == 0) {
+        all->paced_stage = bytes_text(stage);
+        all->interval_ms = intervals_ms[seed % 4];
+    }
+}
+
 struct world_recv *world_recv_add(
         struct world *w, const char *stage, uint32_t partition, uint32_t partitions)
 {
@@ -553,6 +565,7 @@ struct world_recv *world_recv_add(
     (void)snprintf(r->stage, sizeof(r->stage), "%s", stage);
     r->partition = partition;
     r->partitions = partitions;
+    r->interval_ms = bytes_equal_text(all->paced_stage, stage) ? all->interval_ms : 0;
     all->items = grow(all->items, all->count, sizeof(struct world_recv *));
     all->items[all->count++] = r;
     return r;

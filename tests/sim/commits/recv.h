@@ -33,6 +33,7 @@ struct world_recv {
     /* The option --partition. The command has none if `partitions` is 0. */
     uint32_t partition;
     uint32_t partitions;
+    uint32_t interval_ms; /* The option --commit-interval, or 0. It applies from the next attach. */
     /* Set by a test that will not use the directory again. It may keep unfinished files. */
     bool is_abandoned;
     /* Set by a test after `weft forget partition` or `weft forget stage` has given up the
@@ -82,10 +83,16 @@ struct recvs {
      * receive its records, and no worker of the right kind may be refused. */
     const char *partitioned_stage;
     uint32_t partitions;
+    /* Set by a test. New directories of this stage get that commit interval. */
+    struct bytes paced_stage;
+    uint32_t interval_ms;
 };
 
 /* Sets the callbacks of the world, which must have none. */
 void recvs_open(struct recvs *all, struct world *w);
+/* In a third of the seeds, gives the stage a commit interval of its own, which is usually short.
+ * The other stages keep the default pace. */
+void recvs_vary_pace(struct recvs *all, const char *stage);
 /* After world_free. */
 void recvs_close(struct recvs *all);
 

@@ -36,6 +36,9 @@ FULL_MAX_S = 30.0
 # A sink that attaches again reports a full disk for this long, unless it commits records.
 RECOVERY_S = 10.0
 MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
+INTERVAL_MAX_S = 3600  # The longest commit interval.
+BEHIND_INTERVAL_MS = 1000  # The least commit interval while the program is behind.
+CATCH_UP_S = 0.002  # The first pause between two checks whether the program has caught up.
 # The protocol has no code for a permanent refusal, so the advice in its text identifies it.
 PERMANENT_REFUSALS = ("weft forget stage", "without --partition")
 
@@ -96,6 +99,16 @@ def _check_number(name: str, value: object, least: int) -> int:
     return value
 
 
+def _interval_ms_of(seconds: object) -> int:
+    """Converts `commit_interval`. The shortest interval, 1 ms, means as soon as possible."""
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+        raise TypeError(f"commit_interval is {seconds!r}, and must be a number of seconds")
+    if not 0 <= seconds <= INTERVAL_MAX_S:
+        raise ValueError(f"commit_interval is {seconds}, and must be between 0 and "
+                         f"{INTERVAL_MAX_S} seconds")
+    return max(1, round(seconds * 1000))
+
+
 def _is_disk_full(error: OSError) -> bool:
     return error.errno in (errno.ENOSPC, errno.EDQUOT)
 
@@ -148,15 +161,20 @@ class BatchSink:
     At `max_bytes` the sink detaches until the program has removed half of the batches. On a full
     disk it does the same, and also retries after growing pauses.
 
+    While two or more batches are waiting for the program, the sink asks for at most one commit a
+    second. A slow program thus receives larger batches instead of more of them.
+
     If `after` is a function, the thread locks the directory and then waits until the program has
     called the function and passed its result to `resume`. The thread does not call the function
     itself, because a database connection often belongs to the thread that opened it."""
 
     def __init__(self, path: str, stage: str, directory: str,
                  after: Union[int, Callable[[], object], None], sources: int, max_bytes: int,
-                 partition: Optional[tuple[int, int]] = None) -> None:
+                 partition: Optional[tuple[int, int]] = None, commit_interval: float = 0) -> None:
         SinkStream(stage, sources, None, None)  # This only validates the arguments.
         self._partition = _partition.parse(partition)
+        self._interval_ms = _interval_ms_of(commit_interval)
+        self._previous_ready = 0  # The last batch that was ready before the latest commit.
         self._read_after = after if callable(after) else None
         self._taken = 0  # The number of the latest batch that the program has.
         if self._partition is None and not callable(after):
@@ -514,7 +532,8 @@ class BatchSink:
         stream = SinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
                             self._on_header, is_committing=True, since=self._since,
                             is_shared=self._can_share, ended=self._ended,
-                            partition=self._partition, on_claim=self._on_claim)
+                            partition=self._partition, on_claim=self._on_claim,
+                            interval_ms=self._interval_ms)
         self._steps = _Steps(self._path, stream)
         self._pause(0)  # Notices a call of close() that came too early to shut down the new sink.
         try:
@@ -584,10 +603,20 @@ class BatchSink:
 
     def _receive(self, steps: _Steps, stream: SinkStream, writer: Writer) -> None:
         settle_at = time.monotonic() + SETTLE_S
+        kept_up_at = time.monotonic()
         while True:
+            now = time.monotonic()
+            wake_at = settle_at if writer.must_settle else math.inf
+            if self._previous_ready > self._taken and self._interval_ms < BEHIND_INTERVAL_MS:
+                stream.set_interval(BEHIND_INTERVAL_MS)
+                # The checks become rarer, so that a program that is stuck costs little.
+                wake_at = min(wake_at, now + min(CATCH_UP_S + (now - kept_up_at) / 16, PAUSE_S))
+            else:
+                stream.set_interval(self._interval_ms)
+                kept_up_at = now
             self._waits_for = "no batch is complete yet" if stream.is_attached else stream.waits_for
             try:
-                if not run(steps.fill(), settle_at if writer.must_settle else math.inf, str):
+                if not run(steps.fill(), wake_at, str):
                     return
                 self._write(steps.take_rest(), writer)
             except TimeoutError:
@@ -650,6 +679,7 @@ class BatchSink:
         self._writer.outcome(outcome)
         self._may_be_over = False
         if self._writer.ready > ready:
+            self._previous_ready = ready
             self._full_s = 0.0
         self.on_change()
 

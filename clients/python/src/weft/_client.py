@@ -116,7 +116,7 @@ class Node:
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
                 after: Union[int, Callable[[], int], None], sources: int = 1,
                 timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
-                partition: Optional[tuple[int, int]] = None) -> Batches:
+                partition: Optional[tuple[int, int]] = None, commit_interval: float = 0) -> Batches:
         """Reads a stage in batches, for exactly-once delivery. The program stores the number of
         each batch in the same transaction as its results, and passes the stored number as `after`
         when it restarts. At its first start it passes 0. `after` may also be a function that reads
@@ -130,9 +130,12 @@ class Node:
 
         The batches are stored in `directory`, which belongs to this stage and to one program at a
         time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for
-        each batch."""
+        each batch.
+
+        `commit_interval` is the time between two commits in seconds, up to an hour. With 0, records
+        are committed as soon as possible. A stage uses the longest interval of its sinks."""
         sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
-                         partition)
+                         partition, commit_interval)
         return Batches(sink, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],

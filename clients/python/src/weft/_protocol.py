@@ -477,9 +477,10 @@ class SinkStream(Stream):
                  is_committing: bool = False, since: Optional[int] = None,
                  workers: int = 1, is_shared: bool = False, ended: int = 0,
                  partition: Optional[tuple[int, int]] = None,
-                 on_claim: Optional[Callable[[int], None]] = None) -> None:
+                 on_claim: Optional[Callable[[int], None]] = None, interval_ms: int = 0) -> None:
         """With `is_shared`, several programs of a node may each have a committing sink. `ended` is
-        then the number of sources that had ended when this sink last detached.
+        then the number of sources that had ended when this sink last detached, and
+        `interval_ms` is the commit interval that the sink wants, or 0 for the node's default.
 
         A sink with a `partition` calls `on_claim` before its first record, with the last epoch that
         committed records to the partition."""
@@ -497,16 +498,24 @@ class SinkStream(Stream):
         self._is_committing = is_committing
         self._records = self._bytes = 0
         self._granted_bytes = 0
+        self._interval_ms = interval_ms
         self._grant()
+
+    def set_interval(self, interval_ms: int) -> None:
+        """Tells the node if the commit interval has changed."""
+        if interval_ms != self._interval_ms and not self.is_over:
+            self._interval_ms = interval_ms
+            self._grant()
 
     def acknowledged(self) -> int:
         return self._records
 
     def _grant(self) -> None:
         self._granted_bytes = self._bytes
-        self.output += frame(
-            GRANT, _GRANT.pack(0, self._records, self._bytes + WINDOW_BYTES, 0,
-                               RECORD_BYTES + _KEYED.size))
+        grant = _GRANT.pack(0, self._records, self._bytes + WINDOW_BYTES, 0,
+                            RECORD_BYTES + _KEYED.size)
+        interval = _LENGTH.pack(self._interval_ms) if self._interval_ms else b""
+        self.output += frame(GRANT, grant + interval)
 
     def take(self) -> Optional[list[bytes]]:
         """Returns the records of the next DATA frame, or None if there is no such frame yet."""

@@ -21,7 +21,7 @@ _Result = TypeVar("_Result")
 Steps = Generator[Optional[Link], None, _Result]
 
 PAUSE_S = 0.02  # The length of the pause when a generator yields None.
-LINGER_S = 0.01  # How long a record waits for further records to share its frame.
+LINGER_S = 0.002  # How long a record waits for further records to share its frame.
 QUEUE_BYTES = 256 * 1024  # A source accepts no more records while this many bytes are unsent.
 SLICE_RECORDS = 1024  # The most records that a source packs in one step.
 

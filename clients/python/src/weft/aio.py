@@ -146,10 +146,10 @@ class Node:
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
                 after: Union[int, Callable[[], Union[int, Awaitable[int]]], None],
                 sources: int = 1, timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
-                partition: Optional[tuple[int, int]] = None) -> Batches:
+                partition: Optional[tuple[int, int]] = None, commit_interval: float = 0) -> Batches:
         """The asyncio version of `weft.Node.batches`. `after` may also be a coroutine function."""
         sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
-                         partition)
+                         partition, commit_interval)
         return Batches(sink, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],

@@ -1,0 +1,189 @@
+/* Commit intervals: each stage commits at the pace that its sinks ask for.
+ *
+ *   node 1   leads
+ *   node 2   the sinks
+ *   node 3   the sources, and a second sink in some tests */
+#include "tests/cmocka.h"
+#include "tests/sim/commits/commits.h"
+#include "tests/sim/commits/progress.h"
+
+enum {
+    NODES = 3,
+    SINKS = 2,
+    SOURCES = 3,
+    ALIGN_MS = 4000,
+    SETTLE_MS = 4000,
+    MINUTE_MS = 60000,
+    MEMORY_BYTES = 17 << 20, /* the least memory_budget */
+};
+
+struct cluster {
+    struct node_options settings;
+    struct world *w;
+    struct recvs all;
+};
+
+static int set_up(void **context)
+{
+    struct cluster *c = xcalloc(1, sizeof(*c));
+
+    c->settings = commits_settings(NODES, ALIGN_MS);
+    commits_limit_memory(&c->settings, MEMORY_BYTES);
+    c->w = world_open(&(struct world_options){.nodes = NODES,
+            .seed = 1,
+            .link = {.delay_us = 200, .jitter_us = 300},
+            .has_disk = true,
+            .store_us = 1000,
+            .node_template = &c->settings});
+    recvs_open(&c->all, c->w);
+    *context = c;
+    return world_within(c->w, world_agrees, 0, 10000) ? 0 : 1;
+}
+
+static int tear_down(void **context)
+{
+    struct cluster *c = *context;
+
+    world_free(c->w);
+    recvs_close(&c->all);
+    free(c);
+    return 0;
+}
+
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+
+static struct world_recv *start_sink(
+        struct cluster *c, uint64_t node, const char *stage, uint32_t interval_ms)
+{
+    struct world_recv *r = world_recv_add(c->w, stage, 0, 0);
+
+    r->interval_ms = interval_ms;
+    world_recv_start(c->w, r, node);
+    return r;
+}
+
+/* Starts a source of 100 records a second. */
+static size_t start_source(struct cluster *c, const char *stage)
+{
+    size_t source = world_source(c->w,
+            &(struct world_source_options){
+                    .node = SOURCES, .stage = stage, .sinks = 1, .pace_us = 10000, .keys = 20});
+
+    world_recv_check_source(c->w, source);
+    return source;
+}
+
+static size_t count_files(const struct world_recv *r)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < r->directory.now.count; i++) {
+        count += r->directory.now.items[i].name[0] != '.' ? 1 : 0;
+    }
+    return count;
+}
+
+static size_t count_new_files(struct cluster *c, const struct world_recv *r, uint64_t ms)
+{
+    size_t before = count_files(r);
+
+    world_run(c->w, ms);
+    return count_files(r) - before;
+}
+
+static uint64_t latest_epoch(const struct cluster *c)
+{
+    return commit_log_head(&world_node(c->w, 1)->commit.log);
+}
+
+FIXTURE_TEST(stages_keep_their_intervals_next_to_a_fast_one)
+{
+    struct cluster *c = *state;
+    const struct world_recv *fast = start_sink(c, SINKS, "fast", 1);
+    const struct world_recv *usual = start_sink(c, SINKS, "usual", 0);
+    const struct world_recv *slow = start_sink(c, SINKS, "slow", 4000);
+    size_t before[3];
+
+    (void)start_source(c, "fast");
+    (void)start_source(c, "usual");
+    (void)start_source(c, "slow");
+    world_run(c->w, SETTLE_MS);
+    before[0] = count_files(fast);
+    before[1] = count_files(usual);
+    before[2] = count_files(slow);
+    for (int step = 0; step < 90; step++) {
+        world_run(c->w, 100);
+        for (uint64_t node = 1; node <= NODES; node++) {
+            assert_int_equal(world_node(c->w, node)->commit.waiting.count, 0);
+            assert_int_equal(world_node(c->w, node)->streams.waits.count, 0);
+        }
+    }
+    assert_in_range(count_files(fast) - before[0], 200, 910);
+    assert_in_range(count_files(usual) - before[1], 8, 9);
+    assert_in_range(count_files(slow) - before[2], 2, 3);
+}
+
+FIXTURE_TEST(idle_stage_causes_no_epochs)
+{
+    struct cluster *c = *state;
+    const struct world_recv *r = start_sink(c, SINKS, "fast", 1);
+    size_t source = start_source(c, "fast");
+    uint64_t epoch;
+
+    world_run(c->w, SETTLE_MS);
+    world_hang_program(c->w, source, true);
+    world_run(c->w, 500);
+    epoch = latest_epoch(c);
+    world_run(c->w, SETTLE_MS);
+    assert_int_equal(latest_epoch(c), epoch);
+    world_hang_program(c->w, source, false);
+    assert_true(count_new_files(c, r, 100) > 0);
+}
+
+FIXTURE_TEST(longest_interval_of_the_sinks_applies)
+{
+    struct cluster *c = *state;
+    const struct world_recv *eager = start_sink(c, SINKS, "orders", 1);
+    struct world_recv *patient = start_sink(c, SOURCES, "orders", 3000);
+
+    (void)start_source(c, "orders");
+    world_run(c->w, SETTLE_MS);
+    assert_in_range(count_new_files(c, eager, 9000), 2, 3);
+    world_recv_kill(c->w, patient);
+    world_run(c->w, 2000);
+    assert_true(count_new_files(c, eager, 1000) > 20);
+}
+
+FIXTURE_TEST(end_of_a_source_does_not_wait_for_the_interval)
+{
+    struct cluster *c = *state;
+    const struct world_recv *slow = start_sink(c, SINKS, "slow", MINUTE_MS);
+    size_t source = start_source(c, "slow");
+
+    (void)start_sink(c, SINKS, "fast", 100);
+    (void)start_source(c, "fast");
+    world_run(c->w, SETTLE_MS);
+    assert_int_equal(count_new_files(c, slow, 15000), 0);
+    world_end_source(c->w, source);
+    assert_int_equal(count_new_files(c, slow, 200), 1);
+}
+
+FIXTURE_TEST(lack_of_memory_does_not_wait_for_the_interval)
+{
+    struct cluster *c = *state;
+    const struct world_recv *slow = start_sink(c, SINKS, "slow", MINUTE_MS);
+
+    (void)world_source(c->w, &(struct world_source_options){.node = SOURCES,
+                                     .stage = "slow",
+                                     .sinks = 1,
+                                     .record_bytes = 10000,
+                                     .pace_us = 10000,
+                                     .keys = 20});
+    world_run(c->w, SETTLE_MS);
+    assert_true(count_new_files(c, slow, SETTLE_MS) >= 2);
+}
+
+int main(void)
+{
+    return tests_run(NULL, NULL);
+}
