@@ -12,7 +12,8 @@ Your program talks to the node on its own machine through a Unix socket. `weft.a
 same interface for asyncio.
 """
 
-from ._batches import Batch, Batches
+from ._batch import Batch
+from ._batches import Batches
 from ._client import Changes, Keys, Node, Sink, Source, connect
 from ._partition import partition_of
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError

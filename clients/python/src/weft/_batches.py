@@ -11,13 +11,12 @@ import os
 import threading
 import time
 import weakref
-from codecs import BOM_UTF8
-from typing import Any, Callable, Iterator, Optional, Union
+from typing import Any, Callable, Optional, Union
 
 from . import _partition, _steps
+from ._batch import Batch
 from ._blocking import run
-from ._files import (ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, encode, head_of,
-                     read_parts)
+from ._files import ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, encode, head_of
 from ._history import History
 from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
@@ -41,38 +40,6 @@ BEHIND_INTERVAL_MS = 1000  # The least commit interval while the program is behi
 CATCH_UP_S = 0.002  # The first pause between two checks whether the program has caught up.
 # The protocol has no code for a permanent refusal, so the advice in its text identifies it.
 PERMANENT_REFUSALS = ("weft forget stage", "without --partition")
-
-
-class Batch:
-    """The records of one committed epoch. `number` is the number of that epoch.
-
-    A batch can be read any number of times until the program requests the next batch."""
-
-    def __init__(self, number: int, paths: list[str]) -> None:
-        self.number = number
-        self._paths = paths
-
-    def __iter__(self) -> Iterator[bytes]:
-        """Yields the records exactly as they were sent."""
-        for path in self._paths:
-            parts = read_parts(path)
-            next(parts)
-            yield from parts
-
-    def text(self, encoding: str = "utf-8") -> Iterator[str]:
-        """Yields the records as text, which suits `csv.reader`."""
-        return (record.decode(encoding) for record in self)
-
-    def table(self, encoding: str = "utf-8") -> Iterator[str]:
-        """Yields the CSV header and then the records as text, which suits `csv.DictReader`."""
-        yield self.header.decode(encoding)
-        yield from self.text(encoding)
-
-    @property
-    def header(self) -> bytes:
-        """The CSV header that `weft send --csv` has sent, or empty bytes if there is none."""
-        header = next(read_parts(self._paths[0]))
-        return header[len(BOM_UTF8):] if header.startswith(BOM_UTF8) else header
 
 
 class _Closed(Exception):

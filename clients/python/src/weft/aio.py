@@ -22,7 +22,8 @@ from typing import (Any, AsyncIterable, AsyncIterator, Awaitable, Callable, Iter
                     TypeVar, Union)
 
 from . import _steps
-from ._batches import MAX_BYTES, Batch, BatchSink
+from ._batch import Batch
+from ._batches import MAX_BYTES, BatchSink
 from ._link import Link, socket_path
 from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, WeftError,
                         check_text, owner_fields)
