@@ -270,6 +270,10 @@ endif()
 add_test(NAME clients_lifecycle_replay_python COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/unit/clients/lifecycle/replay_test.py)
 
+# The readers of a Python batch must return exactly the records that its files contain.
+add_test(NAME clients_batch_python COMMAND Python3::Interpreter -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/unit/clients/batch_test.py)
+
 # The arrows between the folders, and that the test of them can fail.
 add_test(NAME layers COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers.py ${PROJECT_SOURCE_DIR})

@@ -207,6 +207,7 @@ class Loops(Batches):
                          {"id": "0", "customer": "customer 0", "cents": "0"})
         self.assertEqual(list(csv.reader(first.text())),
                          [record.decode().split(",") for record in first])
+        self.assertEqual(first.csv().read().splitlines(), [Orders.HEADER, *first])
         count = len(list(first))
         batches.close()
         others = self.batches(after=first.number, sources=0)  # joins a running source

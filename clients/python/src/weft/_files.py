@@ -32,6 +32,7 @@ import secrets
 import struct
 from typing import BinaryIO, Callable, Iterator, Optional
 
+from ._encoded import decode
 from ._protocol import Mark, Outcome, WeftError
 
 MAGIC = b"\x89WB\x01"
@@ -41,6 +42,7 @@ ENDED, ENDED_WITH_LOSS = 1, 2  # The size of a run marker once the sources have 
 WAITING_MAX = 64  # How many committed files may wait for an earlier file's outcome.
 _LENGTH = struct.Struct("<I")
 _PART_BYTES = 1024 * 1024
+_BLOCK_BYTES = 128 * 1024  # Records are decoded in blocks that fit into the processor's cache.
 _RECORD_BYTES = 16 * 1024 * 1024
 _NEVER = 1 << 64  # more than any epoch
 
@@ -254,25 +256,35 @@ def encode(records: list[bytes]) -> bytes:
 
 def _open(path: str) -> BinaryIO:
     try:
-        return open(path, "rb", buffering=_PART_BYTES // 4)
+        return open(path, "rb")
     except FileNotFoundError:
         raise WeftError(f"{path} was already processed and removed") from None
 
 
-def read_parts(path: str) -> Iterator[bytes]:
-    """Yields the CSV header of a batch file, and then each of its records."""
+def read_parts(path: str) -> Iterator[list[bytes]]:
+    """Yields the contents of a batch file as lists, none of which is empty. The first list holds
+    only the CSV header, and the others hold the records."""
     with _open(path) as file:
-        is_whole = file.read(len(MAGIC)) == MAGIC
-        while is_whole:
-            head = file.read(_LENGTH.size)
-            if not head:
-                return
-            size = _LENGTH.unpack(head)[0] if len(head) == _LENGTH.size else _NEVER
-            part = file.read(size) if size <= _RECORD_BYTES else b""
-            is_whole = len(part) == size
-            if is_whole:
-                yield part
-    raise WeftError(f"{path} is damaged or is not a batch file; move it away, or choose another "
+        if file.read(len(MAGIC)) != MAGIC:
+            raise _damaged(path)
+        yield [_read_record(file, path)]
+        while block := file.read(_BLOCK_BYTES):
+            records, size = decode(block)
+            file.seek(size - len(block), os.SEEK_CUR)
+            yield records or [_read_record(file, path)]
+
+
+def _read_record(file: BinaryIO, path: str) -> bytes:
+    head = file.read(_LENGTH.size)
+    size = _LENGTH.unpack(head)[0] if len(head) == _LENGTH.size else _NEVER
+    record = file.read(size) if size <= _RECORD_BYTES else b""
+    if len(record) != size:
+        raise _damaged(path)
+    return record
+
+
+def _damaged(path: str) -> WeftError:
+    return WeftError(f"{path} is damaged or is not a batch file; move it away, or choose another "
                     "directory")
 
 

@@ -1,0 +1,98 @@
+"""Reads batch files with the Python client, and compares the result with what was written."""
+
+import csv
+import io
+import os
+import pathlib
+import random
+import struct
+import sys
+import tempfile
+import unittest
+from unittest import mock
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"))
+
+from weft import Batch, WeftError, _files
+
+SEED = int(os.environ.get("WEFT_SEED", "1"))
+
+
+def encode(records):
+    return b"".join(struct.pack("<I", len(record)) + record for record in records)
+
+
+def random_records(chance, alphabet):
+    """Returns records whose contents look like lengths, and whose lengths look like line feeds."""
+    sizes = chance.choices((0, 1, 2, 4, 10, 11, 255, 256, 266, 2570), k=chance.randrange(30))
+    return [bytes(chance.choices(alphabet, k=size)) for size in sizes]
+
+
+class Readers(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.directory = pathlib.Path(directory.name)
+
+    def batch(self, *files):
+        """Each file is a list of its header and its records."""
+        paths = [self.directory / str(number) for number in range(len(files))]
+        for path, parts in zip(paths, files):
+            path.write_bytes(b"\x89WB\x01" + encode(parts))
+        return Batch(7, list(map(str, paths)))
+
+    def test_random_batches_are_read_exactly_or_rejected(self):
+        print(f"WEFT_SEED={SEED}")
+        chance = random.Random(SEED)
+        for _ in range(300):
+            alphabet = chance.choice((b"\0", b"\0\0\0\1\4", b"ab,\r\xff", b"\0\nabcdefgh"))
+            files = [random_records(chance, alphabet) for _ in range(chance.randint(1, 3))]
+            records = sum(files, [])
+            batch = self.batch(*([b"h", *file] for file in files))
+            with mock.patch.object(_files, "_BLOCK_BYTES", chance.choice((1, 5, 17, 300, 9999))):
+                self.assertEqual(list(batch), records)
+                if any(b"\n" in record for record in records):
+                    self.assertRaisesRegex(WeftError, "batch 7 contains a line feed", batch.lines)
+                    self.assertRaisesRegex(WeftError, "outside double quotes", batch.csv)
+                    continue
+                lines = b"".join(record + b"\n" for record in batch)
+                self.assertEqual(batch.lines().read(), lines)
+                self.assertEqual(batch.csv(header=False).read(), lines)
+                self.assertEqual(batch.csv().read(), b"h\n" + lines)
+
+    def test_largest_record_is_read(self):
+        records = [b"a", b"x" * (16 << 20), b"", b"b"]
+        self.assertTrue(self.batch([b"", *records]).lines().read().split(b"\n")[:-1] == records)
+
+    def test_only_csv_accepts_quoted_line_feeds(self):
+        batch = self.batch([b"a,b", b'1,"x ""\n"" y"', b"2,z\r"])
+        self.assertEqual(list(csv.reader(io.TextIOWrapper(batch.csv(), "ascii", newline=""))),
+                         [["a", "b"], ["1", 'x "\n" y'], ["2", "z"]])
+        self.assertRaisesRegex(WeftError, "line feed", batch.lines)
+        for record in (b'1,"x"\n2,"y"', b'1,"x\n', b"1,x\n"):
+            self.assertRaisesRegex(WeftError, "line feed", self.batch([b"a,b", record]).csv)
+
+    def test_csv_has_one_header_for_all_files(self):
+        batch = self.batch([b"", b"1,2"], [b"\xef\xbb\xbfa,b", b"3,4"], [b'"a","b"', b"5,6"])
+        self.assertEqual(batch.csv().read(), b"a,b\n1,2\n3,4\n5,6\n")
+
+    def test_csv_rejects_missing_and_different_headers(self):
+        self.assertRaisesRegex(WeftError, "has no CSV header", self.batch([b"", b"1,2"]).csv)
+        batch = self.batch([b"a,b", b"1,2"], [b"b,a", b"3,4"])
+        self.assertRaisesRegex(WeftError, "different columns", batch.csv, header=False)
+
+    def test_file_that_ends_within_a_record_is_rejected(self):
+        parts = [b"h", b"one", b"", b"\0\0\0\0\0"]
+        ends = {4 + len(encode(parts[:count])): parts[1:count] for count in range(1, 5)}
+        for size in range(max(ends) + 1):
+            batch = self.batch(parts)
+            os.truncate(self.directory / "0", size)
+            if size in ends:
+                self.assertEqual(list(batch), ends[size])
+            else:
+                self.assertRaises(WeftError, list, batch)
+                self.assertRaises(WeftError, batch.lines)
+
+
+if __name__ == "__main__":
+    unittest.main()
