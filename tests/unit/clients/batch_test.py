@@ -14,6 +14,8 @@ from unittest import mock
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"))
 
 from weft import Batch, WeftError, _files
+from weft._encoded import EncodedSinkStream
+from weft._protocol import DATA, GRANT, MARK, Frames, frame
 
 SEED = int(os.environ.get("WEFT_SEED", "1"))
 
@@ -92,6 +94,39 @@ class Readers(unittest.TestCase):
             else:
                 self.assertRaises(WeftError, list, batch)
                 self.assertRaises(WeftError, batch.lines)
+
+
+class Acknowledgements(unittest.TestCase):
+    def test_records_are_acknowledged_by_the_next_frame_or_by_counting(self):
+        stream = EncodedSinkStream("s", 1, None, None, is_committing=True)
+
+        def deliver(first, records):
+            stream.receive(frame(DATA, struct.pack("<IQ", 0, first) + encode(records)))
+            taken = stream.take()
+            self.assertEqual(taken, [encode(records)])
+            stream.mark_processed(taken)
+
+        def granted():
+            self.assertIsNone(stream.take())
+            grants = [body for tag, body in Frames().feed(stream.output) if tag == GRANT]
+            return struct.unpack_from("<IQ", grants[-1])[1]
+
+        many = [b"x" * 100] * 100
+        deliver(0, [b"", b"a"])
+        self.assertEqual(granted(), 2)
+        deliver(2, many)
+        self.assertEqual(granted(), 2)
+        deliver(102, many)
+        self.assertEqual(granted(), 102)
+        stream.count_rest()
+        self.assertEqual(granted(), 202)
+        deliver(202, many)
+        stream.receive(frame(MARK, struct.pack("<IQQQQ", 0, 302, 1, 1, 0)))
+        self.assertEqual(granted(), 302)
+        deliver(302, [b"x" * 100000])
+        self.assertEqual(granted(), 303)
+        deliver(303, many)
+        self.assertEqual(stream.acknowledged(), 403)
 
 
 if __name__ == "__main__":

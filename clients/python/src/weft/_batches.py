@@ -16,7 +16,8 @@ from typing import Any, Callable, Optional, Union
 from . import _partition, _steps
 from ._batch import Batch
 from ._blocking import run
-from ._files import ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, encode, head_of
+from ._encoded import EncodedSinkStream
+from ._files import ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, head_of
 from ._history import History
 from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
@@ -25,6 +26,7 @@ from ._reporter import Reporter
 
 PAUSE_S = 0.1  # The pause before an operation is retried.
 SETTLE_S = 0.5  # The pause between two requests for the same outcome.
+COUNT_S = 0.01  # How long the acknowledgement of a frame may wait for the next frame.
 ANSWER_S = 0.2  # The timeout of a request during which the sink reads no records.
 BEGIN_S = 2.0  # The timeout of the requests that are made before a sink attaches.
 JOIN_S = 10.0  # How long to wait for the node to learn the latest epoch.
@@ -496,11 +498,11 @@ class BatchSink:
             return True
         self._columns = ""
         self._committed_records = 0
-        stream = SinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
-                            self._on_header, is_committing=True, since=self._since,
-                            is_shared=self._can_share, ended=self._ended,
-                            partition=self._partition, on_claim=self._on_claim,
-                            interval_ms=self._interval_ms)
+        stream = EncodedSinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
+                                   self._on_header, is_committing=True, since=self._since,
+                                   is_shared=self._can_share, ended=self._ended,
+                                   partition=self._partition, on_claim=self._on_claim,
+                                   interval_ms=self._interval_ms)
         self._steps = _Steps(self._path, stream)
         self._pause(0)  # Notices a call of close() that came too early to shut down the new sink.
         try:
@@ -568,9 +570,10 @@ class BatchSink:
                 status.refresh()
                 self._pause(PAUSE_S)
 
-    def _receive(self, steps: _Steps, stream: SinkStream, writer: Writer) -> None:
+    def _receive(self, steps: _Steps, stream: EncodedSinkStream, writer: Writer) -> None:
         settle_at = time.monotonic() + SETTLE_S
         kept_up_at = time.monotonic()
+        count_at = math.inf
         while True:
             now = time.monotonic()
             wake_at = settle_at if writer.must_settle else math.inf
@@ -583,22 +586,24 @@ class BatchSink:
                 kept_up_at = now
             self._waits_for = "no batch is complete yet" if stream.is_attached else stream.waits_for
             try:
-                if not run(steps.fill(), wake_at, str):
+                if not run(steps.fill(), min(wake_at, count_at), str):
                     return
-                self._write(steps.take_rest(), writer)
+                for data in steps.take_rest():
+                    self._write(data, writer)
+                count_at = time.monotonic() + COUNT_S
             except TimeoutError:
-                pass
+                if time.monotonic() >= count_at:
+                    stream.count_rest()
+                    count_at = math.inf
             if writer.must_settle and time.monotonic() >= settle_at:
                 settle_at = time.monotonic() + SETTLE_S
                 writer.settle(self._outcome)
                 self.on_change()
 
-    def _write(self, records: list[bytes], writer: Writer) -> None:
-        if records:
-            data = encode(records)
-            if not writer.take_room(len(data), self._max_bytes):
-                raise _AtLimit
-            writer.write(data)
+    def _write(self, data: bytes, writer: Writer) -> None:
+        if not writer.take_room(len(data), self._max_bytes):
+            raise _AtLimit
+        writer.write(data)
 
     def _settle_last(self) -> None:
         """Settles the remaining files. The outcome of an earlier epoch may become known only when

@@ -8,8 +8,13 @@ from __future__ import annotations
 import io
 import itertools
 import struct
+from typing import Optional
+
+from ._protocol import MARK, WINDOW_BYTES, SinkStream
 
 _LENGTH = struct.Struct("<I")
+_PLACE = struct.Struct("<IQ")  # DATA and MARK begin with a stream and a count of earlier records.
+_COUNTED_BYTES = 2048  # The records of a frame of up to this size are counted at once.
 
 
 class _Lengths(dict[bytes, int]):
@@ -39,3 +44,50 @@ def decode(data: bytes) -> tuple[list[bytes], int]:
     if _LENGTH.unpack_from(data, start)[0] != len(records[-1]):
         return records[:-1], start
     return records, size
+
+
+class EncodedSinkStream(SinkStream):
+    """A sink that leaves records encoded: `take` returns all records of a frame as one item.
+
+    Acknowledging records requires their number, which the next DATA or MARK frame reveals. The
+    acknowledgement of a large frame therefore waits for the next frame. The node may in turn be
+    waiting for the acknowledgement, so the owner must call `count_rest` if no frame arrives."""
+
+    uncounted: Optional[bytes] = None  # Records that were processed but not yet acknowledged.
+
+    def count_rest(self) -> None:
+        """Counts and acknowledges the records of the latest frame."""
+        if self.uncounted is not None:
+            self._count()
+            if not self.is_over:
+                self._grant()
+
+    def acknowledged(self) -> int:
+        self.count_rest()
+        return self._records
+
+    def mark_processed(self, records: list[bytes]) -> None:
+        for data in records:
+            self.uncounted = data
+            self._bytes += len(data)
+            if len(data) <= _COUNTED_BYTES or _LENGTH.unpack_from(data)[0] > _COUNTED_BYTES:
+                self._count()  # The frame probably has few records.
+        if self._bytes - self._granted_bytes > WINDOW_BYTES // 4:
+            self._grant()
+
+    def _count(self) -> None:
+        self._records += len(decode(self.uncounted or b"")[0])
+        self.uncounted = None
+
+    def _take_count_from(self, payload: bytes) -> None:
+        self._records = _PLACE.unpack_from(payload)[1]
+        self.uncounted = None
+
+    def _split(self, payload: bytes) -> list[bytes]:
+        self._take_count_from(payload)
+        return [payload[_PLACE.size:]]
+
+    def _handle(self, tag: int, payload: bytes) -> None:
+        if tag == MARK:
+            self._take_count_from(payload)
+        super()._handle(tag, payload)

@@ -247,13 +247,6 @@ def head_of(header: bytes) -> bytes:
     return MAGIC + _LENGTH.pack(len(header)) + header
 
 
-def encode(records: list[bytes]) -> bytes:
-    parts = [b""] * (2 * len(records))
-    parts[::2] = map(_LENGTH.pack, map(len, records))
-    parts[1::2] = records
-    return b"".join(parts)
-
-
 def _open(path: str) -> BinaryIO:
     try:
         return open(path, "rb")
