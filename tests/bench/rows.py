@@ -12,14 +12,20 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "e2e"))
 JSON = False
 
 
-def begin(description):
-    """Reads the command line; then `support.cluster` finds the program."""
+def begin(description, groups=()):
+    """Reads the command line, and tells `support.cluster` which program to run. A benchmark with
+    `groups` of rows runs those that the command line selects, or all of them."""
     global JSON
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--weft", default="build/release/weft")
     parser.add_argument("--rounds", default=9, type=int)
     parser.add_argument("--json", action="store_true", help="rows as objects, for run.py")
+    if groups:
+        parser.add_argument("groups", nargs="*", metavar="GROUP", default=groups,
+                            help="one of " + ", ".join(groups))
     arguments = parser.parse_args()
+    if groups and not set(arguments.groups) <= set(groups):
+        parser.error("the groups are " + ", ".join(groups))
     JSON = arguments.json
     os.environ["WEFT"] = str(pathlib.Path(arguments.weft).absolute())
     return arguments

@@ -30,11 +30,11 @@ def program(name, *more):
         build / "tests" / f"{name}_bench", "--json", "--rounds", rounds, *more]
 
 
-def nodes(name):
+def nodes(name, *more):
     """A bench of Python, which runs whole nodes."""
     return lambda build, rounds: [
         sys.executable, "-B", HERE / f"{name}_bench.py", "--json",
-        "--weft", build / "weft", "--rounds", rounds]
+        "--weft", build / "weft", "--rounds", rounds, *more]
 
 
 # What each bench is, and how it is run in a build for so many rounds.
@@ -56,14 +56,20 @@ BENCHES = {
                    nodes("checkpoint")),
     "commit": ("each record in one file: its price, and what a failure takes",
                nodes("commit")),
+    "job": ("totals per customer on three workers, compared with NATS JetStream", nodes("job")),
+    "job-totals": ("the job's time and processor time", nodes("job", "totals")),
+    "job-latency": ("the job's latency at 1,000 rows a second", nodes("job", "latency")),
+    "job-awk": ("the job with weft pipe and awk", nodes("job", "awk")),
+    "job-start": ("starting a cluster, and a small job", nodes("job", "start")),
     "static": ("processor time and memory of the static executable, beside the dynamic one",
                nodes("static")),
     "laminar": ("one process to another, beside LaminarDB's own shuffle",
                 nodes("laminar")),
 }
 
-# Those that run only by name: LaminarDB compiles for minutes, and the other needs ./dev package.
-BY_NAME = {"laminar", "static"}
+# These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, and the
+# others are parts of "job".
+BY_NAME = {"laminar", "static", "job-totals", "job-latency", "job-awk", "job-start"}
 
 # By a row's name: of its ratio where there is a baseline, else of its value.
 TARGETS = {
@@ -148,6 +154,15 @@ TARGETS = {
     "lines of 100 B into committed files": (AT_LEAST, 0.9, 0.95),
     "lines of 100 B into files of 2 fixed partitions": (AT_LEAST, 0.95, 1.0),
     "lines of 100 B through weft pipe": (AT_LEAST, 0.33, 0.5),
+    "job with polars, time": (AT_MOST, 0.6, 0.5),
+    "job with polars, CPU": (AT_MOST, 0.45, 0.35),
+    "latency at 1,000 rows/s, p50": (AT_MOST, 1, 0.7),
+    "latency at 1,000 rows/s, p99": (AT_MOST, 1, 0.7),
+    "latency through a pipe, p50": (AT_MOST, 3, 2),
+    "latency through a pipe, p99": (AT_MOST, 3, 2),
+    "job with awk, time": (AT_MOST, 2, 1.5),
+    "starting three nodes until the cluster is usable": (AT_MOST, 0.2, 0.1),
+    "job of 1,000 rows": (AT_MOST, 0.1, 0.05),
     "static: lines between two nodes": (AT_MOST, 1.15, 1.0),
     "static: lines, encrypted": (AT_MOST, 1.15, 1.0),
     "static: lines into committed files": (AT_MOST, 1.3, 1.0),

@@ -1,0 +1,238 @@
+#!/usr/bin/env python3
+"""A whole job, compared with NATS JetStream: totals per customer on three workers.
+
+    tests/bench/job_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
+
+totals   Two million CSV rows go to three workers that use polars and SQLite. The time and the
+         processor time include starting the programs, but not starting the cluster.
+latency  The same programs get 1,000 rows a second. A row's latency ends when the transaction
+         that contains it has been committed. A second run puts `weft pipe` with `cat` in between.
+awk      Three pipes compute subtotals with awk, and a last awk adds them up. The baseline is
+         one awk process that reads the file.
+start    Three nodes form a cluster, and then commit 1,000 rows to files.
+
+Every run has a new cluster, and its result must equal the totals of its input. Weft syncs each
+record to disk before a worker sees it. NATS keeps one copy, and does not wait for the disk.
+`./dev bench job` fetches NATS and the Python packages.
+"""
+
+import collections
+import contextlib
+import functools
+import itertools
+import json
+import os
+import pathlib
+import random
+import sqlite3
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from typing import Any, Callable, Iterable, Sequence
+
+import rows
+from job.systems import (AWK, NATS_SERVER, PACKAGES, WORKERS, Nats, PipedWeft, System, Weft,
+                         wait_until_ready)
+
+ROWS = 2_000_000
+SMALL_ROWS = 1000
+CUSTOMERS = 100_000
+NOTE = b"please leave the parcel with the neighbour at number 12"
+ROWS_PER_S = 1000
+WARM_UP_S, MEASURED_S = 2, 4
+ADD_SUBTOTALS = ('{ orders[$1] += $2; cents[$1] += $3 } '
+                 'END { for (c in orders) printf "%s,%d,%.0f\\n", c, orders[c], cents[c] }')
+
+Totals = dict[str, tuple[int, int]]
+Figures = tuple[float, ...]
+
+
+def add_up(subtotals: Iterable[Sequence[Any]]) -> Totals:
+    totals: Totals = collections.defaultdict(lambda: (0, 0))
+    for customer, orders, cents in subtotals:
+        before = totals[customer]
+        totals[customer] = (before[0] + int(orders), before[1] + int(cents))
+    return totals
+
+
+class Orders:
+    """Random orders of about 100 bytes. The nth customer orders 1/n as often as the first."""
+
+    def __init__(self, count: int) -> None:
+        chance = random.Random(1)
+        names = [f"c{n:06}" for n in range(CUSTOMERS)]
+        weights = list(itertools.accumulate(1 / (n + 1) for n in range(CUSTOMERS)))
+        self.customers = chance.choices(names, cum_weights=weights, k=count)
+        self.cents = chance.choices(range(1, 50_000), k=count)
+        self.totals = add_up(zip(self.customers, itertools.repeat(1), self.cents))
+
+    def row(self, n: int, sent_us: int = 1_000_000_000_000) -> bytes:
+        return b"%d,%s,%d,%d,article-%d,%s\n" % (n, self.customers[n].encode(), self.cents[n],
+                                                 sent_us, n % 9973, NOTE)
+
+    def write(self, path: pathlib.Path) -> pathlib.Path:
+        with open(path, "wb") as file:
+            file.writelines(map(self.row, range(len(self.cents))))
+            file.flush()
+            os.fsync(file.fileno())  # Otherwise the disk would write the file during a round.
+        return path
+
+    def check(self, subtotals: Iterable[Sequence[Any]]) -> None:
+        if add_up(subtotals) != self.totals:
+            raise AssertionError("the result of the job differs from the totals of its input")
+
+    def check_databases(self, system: System) -> None:
+        subtotals = []
+        for n in WORKERS:
+            with contextlib.closing(sqlite3.connect(system.dir / f"worker{n}.db")) as db:
+                subtotals += db.execute("SELECT * FROM totals")
+        self.check(subtotals)
+
+
+def interleave(rounds: int, *runs: Callable[[], Figures]) -> list[list[Figures]]:
+    """Returns the figures of each run in each round. The order of the runs alternates."""
+    found: dict[Callable[[], Figures], list[Figures]] = {run: [] for run in runs}
+    for turn in range(rounds):
+        for run in runs[::-1] if turn % 2 else runs:
+            found[run].append(run())
+    return list(found.values())
+
+
+def compare(names: Sequence[str], unit: str, ours: list[Figures], beside: str,
+            theirs: list[Figures]) -> None:
+    for name, values, baselines in zip(names, zip(*ours), zip(*theirs)):
+        rows.tell(name, statistics.median(values), unit, beside, statistics.median(baselines),
+                  statistics.median(value / base for value, base in zip(values, baselines)))
+
+
+def bench_totals(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) -> None:
+    orders, path = large()
+
+    def run(kind: type) -> Figures:
+        with kind() as system, open(path, "rb") as file:
+            system.start()
+            began, cpu = time.monotonic(), system.cpu_seconds()
+            system.start_workers()
+            system.start_sender(file)
+            system.finish()
+            figures = time.monotonic() - began, system.cpu_seconds() - cpu
+            orders.check_databases(system)
+        return figures
+
+    weft, nats = interleave(rounds, lambda: run(Weft), lambda: run(Nats))
+    compare(["job with polars, time", "job with polars, CPU"], "s", weft, "NATS", nats)
+
+
+def feed(orders: Orders, sender: Any) -> int:
+    """Writes the orders at a steady rate, and returns the time at which the warm-up ended. A row
+    carries the time at which it was due, so a sender that blocks cannot hide its delay."""
+    began_us = time.monotonic_ns() // 1000
+    with sender.stdin:
+        for n in range(len(orders.cents)):
+            due_us = began_us + n * 1_000_000 // ROWS_PER_S
+            time.sleep(max(0, due_us / 1e6 - time.monotonic()))
+            sender.stdin.write(orders.row(n, due_us))
+            sender.stdin.flush()
+    return began_us + WARM_UP_S * 1_000_000
+
+
+def bench_latency(rounds: int) -> None:
+    orders = Orders((WARM_UP_S + MEASURED_S) * ROWS_PER_S)
+
+    def run(kind: type) -> Figures:
+        with kind() as system:
+            system.start()
+            sender = system.start_sender(subprocess.PIPE)
+            wait_until_ready(system.start_workers("timed") + ([sender] if kind is Nats else []))
+            warm_us = feed(orders, sender)
+            system.finish()
+            orders.check_databases(system)
+            delays_ms = [(stored_us - sent_us) / 1000 for n in WORKERS for sent_us, stored_us
+                         in json.loads((system.dir / f"worker{n}.json").read_text())
+                         if sent_us >= warm_us]
+        assert len(delays_ms) == MEASURED_S * ROWS_PER_S
+        percentiles = statistics.quantiles(delays_ms, n=100)
+        return percentiles[49], percentiles[98]
+
+    weft, nats, piped = interleave(rounds, lambda: run(Weft), lambda: run(Nats),
+                                   lambda: run(PipedWeft))
+    for name, ours in (("latency at 1,000 rows/s", weft), ("latency through a pipe", piped)):
+        compare([f"{name}, p50", f"{name}, p99"], "ms", ours, "NATS", nats)
+
+
+def bench_awk(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) -> None:
+    orders, path = large()
+
+    def finish_with(system: System, began: float, *command: object) -> Figures:
+        with open(system.dir / "result", "wb") as result:
+            system.spawn(*command, stdout=result)
+        system.finish()
+        took = time.monotonic() - began
+        orders.check(line.split(",") for line in (system.dir / "result").read_text().split())
+        return (took,)
+
+    def run_alone() -> Figures:
+        with System() as system:
+            return finish_with(system, time.monotonic(), *AWK, path)
+
+    def run_piped() -> Figures:
+        with Weft() as system, open(path, "rb") as file:
+            system.start()
+            began = time.monotonic()
+            system.weft(0, "recv", "piped", "--sources", len(WORKERS), "--commit-to", "out", "-q")
+            system.start_pipes("--key-field", 1, "--", *AWK)
+            system.start_sender(file)
+            system.finish()
+            return finish_with(system, began, "awk", "-F,", ADD_SUBTOTALS,
+                               *system.dir.glob("out/piped-*"))
+
+    piped, alone = interleave(rounds, run_piped, run_alone)
+    compare(["job with awk, time"], "s", piped, "one awk", alone)
+
+
+def bench_start(rounds: int) -> None:
+    orders = Orders(SMALL_ROWS)
+
+    def run() -> Figures:
+        with Weft() as system, open(orders.write(system.dir / "orders"), "rb") as file:
+            began = time.monotonic()
+            system.start()
+            usable = time.monotonic()
+            for n in WORKERS:
+                system.weft(n, "recv", "orders", "--commit-to", f"out{n}", "-q")
+            system.start_sender(file)
+            system.finish()
+            figures = usable - began, time.monotonic() - usable
+            stored = [line.split(",") for path in system.dir.glob("out*/orders-*")
+                      for line in path.read_text().split()]
+            orders.check((fields[1], 1, fields[2]) for fields in stored)
+        return figures
+
+    names = ("starting three nodes until the cluster is usable", "job of 1,000 rows")
+    for name, seconds in zip(names, zip(*interleave(rounds, run)[0])):
+        rows.tell(name, statistics.median(seconds), "s")
+
+
+def main() -> None:
+    arguments = rows.begin(__doc__.splitlines()[0], ("totals", "latency", "awk", "start"))
+    if {"totals", "latency"} & set(arguments.groups) and not (
+            NATS_SERVER.exists() and PACKAGES.exists()):
+        sys.exit("NATS or the Python packages are missing; `./dev bench job` fetches them")
+    with tempfile.TemporaryDirectory(prefix="weft-job-") as directory:
+        @functools.cache
+        def large() -> tuple[Orders, pathlib.Path]:
+            orders = Orders(ROWS)
+            return orders, orders.write(pathlib.Path(directory, "orders"))
+
+        benches = {"totals": lambda: bench_totals(arguments.rounds, large),
+                   "latency": lambda: bench_latency(arguments.rounds),
+                   "awk": lambda: bench_awk(arguments.rounds, large),
+                   "start": lambda: bench_start(arguments.rounds)}
+        for group in arguments.groups:
+            benches[group]()
+
+
+if __name__ == "__main__":
+    main()
