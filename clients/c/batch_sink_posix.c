@@ -114,13 +114,15 @@ void batch_sink_note_taken(struct batch_sink *s, uint64_t number)
     notify_eventfd(s->resume_fd);
 }
 
-/* Returns the interval to ask for, which is longer while the program is behind. */
+/* Returns the interval to ask for, which is longer while the program is behind or a file is
+ * unsettled. */
 static uint32_t wanted_interval_ms(const struct batch_sink *s)
 {
     uint64_t taken = atomic_load(&s->taken);
     bool is_behind = s->previous_ready > taken && s->previous_ready > s->after;
+    uint32_t interval_ms = settle_interval_ms(&s->committer.lifecycle.settle, s->interval_ms);
 
-    return is_behind && s->interval_ms < SHUFFLE_COMMIT_MS ? SHUFFLE_COMMIT_MS : s->interval_ms;
+    return is_behind && interval_ms < SHUFFLE_COMMIT_MS ? SHUFFLE_COMMIT_MS : interval_ms;
 }
 
 /* --- waiting --- */

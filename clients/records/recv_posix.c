@@ -173,6 +173,14 @@ static void settle_if_due(struct recv *r)
     report_lost_file(r);
 }
 
+/* Only a shared sink states a commit interval. */
+static void update_interval(struct recv *r)
+{
+    if (r->options->committer->lifecycle.node.can_share) {
+        sink_set_interval(r->sink, settle_interval_ms(settle_of(r), r->options->interval_ms));
+    }
+}
+
 /* --- the sink's events --- */
 
 /* With files this is an error, because a file would contain records under the wrong header. On
@@ -561,6 +569,7 @@ static void receive_all(struct recv *r)
         if (r->files != NULL && r->state != ENDED) {
             follow_rotation(r);
             settle_if_due(r);
+            update_interval(r);
         }
         if (r->state == ENDED) {
             break;
@@ -620,7 +629,7 @@ static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 
     if (c != NULL && c->lifecycle.node.can_share) {
         sink.kind = SINK_SHARED;
-        sink.interval_ms = options->interval_ms;
+        sink.interval_ms = settle_interval_ms(&c->lifecycle.settle, options->interval_ms);
         sink.partition = c->lifecycle.options.partition;
     } else if (options->workers > 1) {
         sink.kind = SINK_FIXED_WORKER;

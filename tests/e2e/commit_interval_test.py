@@ -1,5 +1,6 @@
 """The commit interval of `recv --commit-to`, pipes and batches."""
 
+import fcntl
 import os
 import subprocess
 import sys
@@ -98,6 +99,39 @@ class Intervals(OneNode):
         sizes = [int(line.split()[1]) for line in self.batches(python)]
         self.assertEqual(sum(sizes), RECORDS)
         self.assertLessEqual(len(sizes), 5 + seconds)
+
+    def test_sinks_outlast_a_locked_file_of_an_earlier_run(self):
+        node, stages, planted = self.nodes[0], ("recv", "python", "c"), []
+        for stage in stages:
+            os.mkdir(self.path(stage))
+            planted.append(open(self.path(f"{stage}/.{stage}-000000000001-1.7"), "wb"))
+            self.addCleanup(planted[-1].close)
+            fcntl.flock(planted[-1], fcntl.LOCK_EX)
+        first = Program(self, node, "recv", "first", "--commit-to", self.path("first"))
+        source = Program(self, node, "send", "first", stdin=subprocess.PIPE)
+        source.write([b"0"])
+        source.stdin.close()
+        self.assertEqual(first.wait(), DONE, first.said())  # Epoch 1 now exists.
+        recv = Program(self, node, "recv", "recv", "--commit-to", self.path("recv"),
+                       "--commit-interval", "1ms")
+        python = self.python("python", 0)
+        c = self.start([CLIENT, "batches", node.socket, "c", "1", self.path("c"),
+                        self.path("c.results")])
+        sources = [Program(self, node, "send", stage, stdin=subprocess.PIPE) for stage in stages]
+        for number in range(3000):
+            time.sleep(0.001)
+            for source in sources:
+                source.write([b"%d" % number])
+        for stage, file in zip(stages, planted):
+            self.assertEqual(self.files(stage), [])
+            self.assertLess(len(os.listdir(self.path(stage))), 64, stage)
+            file.close()
+        for source in sources:
+            source.stdin.close()
+        for command in (*sources, recv):
+            self.assertEqual(command.wait(), DONE, command.said())
+        self.assertEqual(sum(int(line.split()[1]) for line in self.batches(python)), 3000)
+        self.assertTrue(self.batches(c))
 
     def test_invalid_intervals_are_refused(self):
         for flags, message in (

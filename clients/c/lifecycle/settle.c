@@ -22,6 +22,13 @@ bool settle_has_lost(const struct settle *s)
     return s->due_ms == UINT64_MAX && s->left != SETTLE_LEFT_NONE;
 }
 
+uint32_t settle_interval_ms(const struct settle *s, uint32_t wanted_ms)
+{
+    bool is_short = wanted_ms != 0 && wanted_ms < SHUFFLE_COMMIT_MS;
+
+    return is_short && s->own_files->earliest != UINT64_MAX ? SHUFFLE_COMMIT_MS : wanted_ms;
+}
+
 /* --- finding the next file --- */
 
 static void begin_listing(struct settle *s)

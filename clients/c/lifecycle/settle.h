@@ -91,6 +91,11 @@ void settle_request_pass(struct settle *s);
 /* True if a file stays unfinished for good, because the node has forgotten its outcome. */
 bool settle_has_lost(const struct settle *s);
 
+/* Returns the commit interval to ask for, given the one that the user wants (0 for the default). It
+ * is at least the default while the sink's files wait for an unsettled file, because each commit
+ * then brings the sink closer to COMMIT_WAITING_MAX. */
+uint32_t settle_interval_ms(const struct settle *s, uint32_t wanted_ms);
+
 /* --- a pass --- */
 
 /* Starts a pass if one is due. */

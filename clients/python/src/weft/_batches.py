@@ -38,7 +38,7 @@ FULL_MAX_S = 30.0
 RECOVERY_S = 10.0
 MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
 INTERVAL_MAX_S = 3600  # The longest commit interval.
-BEHIND_INTERVAL_MS = 1000  # The least commit interval while the program is behind.
+BEHIND_INTERVAL_MS = 1000  # The least commit interval while batches or files are waiting.
 CATCH_UP_S = 0.002  # The first pause between two checks whether the program has caught up.
 # The protocol has no code for a permanent refusal, so the advice in its text identifies it.
 PERMANENT_REFUSALS = ("weft forget stage", "without --partition")
@@ -502,7 +502,7 @@ class BatchSink:
                                    self._on_header, is_committing=True, since=self._since,
                                    is_shared=self._can_share, ended=self._ended,
                                    partition=self._partition, on_claim=self._on_claim,
-                                   interval_ms=self._interval_ms)
+                                   interval_ms=self._wanted_interval_ms())
         self._steps = _Steps(self._path, stream)
         self._pause(0)  # Notices a call of close() that came too early to shut down the new sink.
         try:
@@ -570,6 +570,13 @@ class BatchSink:
                 status.refresh()
                 self._pause(PAUSE_S)
 
+    def _wanted_interval_ms(self) -> int:
+        """While a file is unsettled, each commit adds a waiting file. Their number is limited, so
+        the sink then asks for at most one commit a second."""
+        if self._writer is not None and self._writer.must_settle:
+            return max(self._interval_ms, BEHIND_INTERVAL_MS)
+        return self._interval_ms
+
     def _receive(self, steps: _Steps, stream: EncodedSinkStream, writer: Writer) -> None:
         settle_at = time.monotonic() + SETTLE_S
         kept_up_at = time.monotonic()
@@ -582,7 +589,7 @@ class BatchSink:
                 # The checks become rarer, so that a program that is stuck costs little.
                 wake_at = min(wake_at, now + min(CATCH_UP_S + (now - kept_up_at) / 16, PAUSE_S))
             else:
-                stream.set_interval(self._interval_ms)
+                stream.set_interval(self._wanted_interval_ms())
                 kept_up_at = now
             self._waits_for = "no batch is complete yet" if stream.is_attached else stream.waits_for
             try:
