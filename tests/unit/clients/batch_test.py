@@ -59,6 +59,9 @@ class Readers(unittest.TestCase):
                     continue
                 lines = b"".join(record + b"\n" for record in batch)
                 self.assertEqual(batch.lines().read(), lines)
+                if any(b"\r" in record[:-1] for record in records):
+                    self.assertRaisesRegex(WeftError, "outside double quotes", batch.csv)
+                    continue
                 self.assertEqual(batch.csv(header=False).read(), lines)
                 self.assertEqual(batch.csv().read(), b"h\n" + lines)
 
@@ -73,6 +76,24 @@ class Readers(unittest.TestCase):
         self.assertRaisesRegex(WeftError, "line feed", batch.lines)
         for record in (b'1,"x"\n2,"y"', b'1,"x\n', b"1,x\n"):
             self.assertRaisesRegex(WeftError, "line feed", self.batch([b"a,b", record]).csv)
+
+    def test_csv_rejects_records_that_would_merge_or_split(self):
+        for delimiter in (b",", b";", b"\t", b":", b" ", b"\1"):
+            for records in ([b'a,"x', b"b,2", b'c,y"'], [b'a,5" x\nb,6" y'], [b"a,1\rb,2"],
+                            [b'a,"x""'], [b"a,1\r\r"]):
+                for header in (b"k,v", b""):
+                    batch = self.batch([part.replace(b",", delimiter)
+                                        for part in (header, *records)])
+                    self.assertRaisesRegex(WeftError, "one CSV row", batch.csv, bool(header))
+
+    def test_csv_accepts_rows_with_any_delimiter(self):
+        rows = (b"k,v", b'a,5" disk', b'"a,""",""\r', b'a,"1\r\n2"', b"a,1\r")
+        for byte in set(range(256)) - set(b'"\r\n5'):
+            parts = [row.replace(b",", bytes([byte])) for row in rows]
+            is_inferred = byte < 128 and not chr(byte).isalnum()
+            file = self.batch(parts).csv(delimiter=None if is_inferred else chr(byte))
+            self.assertEqual(file.read(), b"\n".join(parts) + b"\n")
+        self.assertRaises(ValueError, self.batch(rows).csv, delimiter='"')
 
     def test_csv_has_one_header_for_all_files(self):
         batch = self.batch([b"", b"1,2"], [b"\xef\xbb\xbfa,b", b"3,4"], [b'"a","b"', b"5,6"])

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import io
+import itertools
+import re
 from codecs import BOM_UTF8
-from typing import Iterator
+from typing import Callable, Iterator, Optional
 
 from ._files import columns_of, read_parts
 from ._protocol import WeftError
+
+# Possible CSV delimiters, from the most to the least likely.
+_DELIMITER_GROUPS = (b",\t;|", re.sub(rb'[\w\r\n" .-]', b"", bytes(range(128))), b" ", b"_.-")
 
 
 class Batch:
@@ -21,24 +26,26 @@ class Batch:
 
     def __iter__(self) -> Iterator[bytes]:
         """Yields the records exactly as they were sent."""
-        for path in self._paths:
-            parts = read_parts(path)
-            next(parts)
-            for records in parts:
-                yield from records
+        for records in self._blocks():
+            yield from records
 
     def lines(self) -> io.BytesIO:
         """Returns a file in memory that has each record on a line, without the CSV header.
 
         Raises WeftError if a record contains a line feed, because it would be read as two."""
-        return self._join(b"", is_csv=False)
+        return self._join(b"", self._check_lines)
 
-    def csv(self, header: bool = True) -> io.BytesIO:
+    def csv(self, header: bool = True, delimiter: Optional[str] = None) -> io.BytesIO:
         """Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. It begins with the
         CSV header, unless `header` is False.
 
-        Raises WeftError if the header is wanted but none was sent, or if a record contains a line
-        feed that is not between double quotes."""
+        Raises WeftError if the header is wanted but none was sent, or if a record is not exactly
+        one CSV row. `delimiter` is used only for that check. By default it is inferred from the
+        header, or from the first record if there is no header."""
+        if delimiter is not None and (len(delimiter) != 1 or delimiter in '"\r\n'
+                                      or ord(delimiter) > 255):
+            raise ValueError(f"delimiter is {delimiter!r}, and must be a single byte other than a "
+                             "quote or a line break")
         headers = list(filter(None, map(_read_header, self._paths)))
         if len({columns_of(found.decode(errors="surrogateescape")) for found in headers}) > 1:
             raise WeftError(f"batch {self.number} mixes records from sources with different "
@@ -46,29 +53,49 @@ class Batch:
         if header and not headers:
             raise WeftError(f"batch {self.number} has no CSV header; send one with "
                             "`weft send --csv --header`, or call csv(header=False)")
-        return self._join(headers[0] + b"\n" if header else b"", is_csv=True)
+        if delimiter is None:
+            delimiters = _find_delimiters(headers[0] if headers else next(filter(None, self), b""))
+        else:
+            delimiters = delimiter.encode("latin-1")
+        if header:
+            self._check_rows(delimiters, headers[:1])
+        return self._join(headers[0] + b"\n" if header else b"",
+                          lambda records: self._check_rows(delimiters, records))
 
-    def _join(self, first_line: bytes, is_csv: bool) -> io.BytesIO:
-        file = io.BytesIO()
-        file.write(first_line)
+    def _blocks(self) -> Iterator[list[bytes]]:
         for path in self._paths:
             parts = read_parts(path)
             next(parts)
-            for records in parts:
-                if b"\n" in b"".join(records):
-                    self._check_line_feeds(records, is_csv)
-                file.write(b"\n".join(records))
-                file.write(b"\n")
+            yield from parts
+
+    def _join(self, first_line: bytes, check: Callable[[list[bytes]], None]) -> io.BytesIO:
+        file = io.BytesIO()
+        file.write(first_line)
+        for records in self._blocks():
+            check(records)
+            file.write(b"\n".join(records))
+            file.write(b"\n")
         file.seek(0)
         return file
 
-    def _check_line_feeds(self, records: list[bytes], is_csv: bool) -> None:
-        for record in records:
-            if b"\n" in record and not (is_csv and _has_only_quoted_line_feeds(record)):
-                where = " outside double quotes" if is_csv else ""
-                raise WeftError(f"a record of batch {self.number} contains a line feed{where}, and "
-                                "would be read as two; iterate over the batch instead (the record "
-                                f"begins with {record[:60]!r})")
+    def _check_lines(self, records: list[bytes]) -> None:
+        if b"\n" in b"".join(records):
+            record = next(record for record in records if b"\n" in record)
+            raise WeftError(f"a record of batch {self.number} contains a line feed, and would be "
+                            "read as two; iterate over the batch instead (the record begins with "
+                            f"{record[:60]!r})")
+
+    def _check_rows(self, delimiters: bytes, records: list[bytes]) -> None:
+        data = b"".join(records)
+        if b'"' not in data and b"\r" not in data and b"\n" not in data:
+            return
+        for delimiter in delimiters:
+            for record in itertools.filterfalse(_row_pattern(delimiter).fullmatch, records):
+                raise WeftError(
+                    f"a record of batch {self.number} is not exactly one CSV row with the "
+                    f"delimiter {chr(delimiter)!r}, because it has an unclosed quote, or a line "
+                    "feed or carriage return outside double quotes; pass the right delimiter to "
+                    f"csv(), or iterate over the batch (the record begins with {record[:60]!r})")
 
     def text(self, encoding: str = "utf-8") -> Iterator[str]:
         """Yields the records as text, which suits `csv.reader`."""
@@ -89,6 +116,16 @@ def _read_header(path: str) -> bytes:
     return next(read_parts(path))[0].removeprefix(BOM_UTF8)
 
 
-def _has_only_quoted_line_feeds(record: bytes) -> bool:
-    pieces = record.split(b'"')  # Every second piece is between quotes.
-    return len(pieces) % 2 == 1 and b"\n" not in b"".join(pieces[::2])
+def _find_delimiters(line: bytes) -> bytes:
+    """Returns the likely delimiters of a line, because a batch does not store its delimiter."""
+    unquoted = set(re.sub(rb'(?<![A-Za-z0-9])(?:"[^"]*")+', b"", line))
+    found = (bytes(sorted(unquoted.intersection(group))) for group in _DELIMITER_GROUPS)
+    return next(filter(None, found), b",")
+
+
+def _row_pattern(delimiter: int) -> re.Pattern[bytes]:
+    """Matches one CSV row. A quote opens a quoted field only at the start of a field. The
+    alternatives exclude each other, so a match takes linear time."""
+    quoted = rb'(?<![^\x%02x])"[^"]*(?:""[^"]*)*"(?!")' % delimiter
+    stray = rb'(?<=[^\x%02x])"' % delimiter
+    return re.compile(rb'[^"\r\n]*(?:(?:%b|%b)[^"\r\n]*)*\r?' % (quoted, stray))
