@@ -28,6 +28,13 @@ enum need {
     NOW, /* a program is waiting for the next epoch */
 };
 
+/* What one program needs from the leader. */
+struct demand {
+    struct shuffle_stage *stage;
+    enum need need;
+    uint32_t interval_ms;
+};
+
 /* True if the stage cannot be cut, so that requesting an epoch for it would be useless. */
 static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
@@ -105,11 +112,14 @@ static bool is_resting(const struct shuffle_streams *st, const struct shuffle_st
 }
 
 /* The next cut would probably leave a blocked stage out again, so a request for such a stage is not
- * urgent. The leader begins an epoch by itself as soon as the stage can be cut. */
-static enum need demote_if_skipped(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
+ * urgent. The leader begins an epoch by itself as soon as the stage can be cut. A new leader does
+ * not know that the stage is waiting, so the request is delayed by at most the default interval. */
+static void demote_if_skipped(const struct shuffle_streams *st, struct demand *d)
 {
-    return need == NOW && find_skipped(st, stage) != NULL && !is_resting(st, stage) ? SOON : need;
+    if (d->need == NOW && find_skipped(st, d->stage) != NULL && !is_resting(st, d->stage)) {
+        d->need = SOON;
+        d->interval_ms = d->interval_ms < SHUFFLE_COMMIT_MS ? d->interval_ms : SHUFFLE_COMMIT_MS;
+    }
 }
 
 /* Returns the longest commit interval of the source's sinks. The default applies while the source
@@ -137,13 +147,6 @@ static uint32_t find_source_interval_ms(
     return longest_ms < SHUFFLE_COMMIT_MAX_MS ? longest_ms : SHUFFLE_COMMIT_MAX_MS;
 }
 
-/* What one program needs from the leader. */
-struct demand {
-    struct shuffle_stage *stage;
-    enum need need;
-    uint32_t interval_ms;
-};
-
 /* A sink needs an epoch only when its sources are gone, so it has no reason to await its own
  * interval. */
 static struct demand demand_of(const struct shuffle_streams *st, const struct shuffle_program *p)
@@ -152,12 +155,13 @@ static struct demand demand_of(const struct shuffle_streams *st, const struct sh
 
     if (p->source != NULL && p->source->mode->is_exactly_once) {
         d.stage = p->source->stage;
-        d.need = demote_if_skipped(st, d.stage, find_source_need(st, p->source));
+        d.need = find_source_need(st, p->source);
         d.interval_ms = find_source_interval_ms(st, p->source);
     } else if (p->source == NULL && p->sink->mode->is_exactly_once) {
         d.stage = p->sink->stage;
-        d.need = demote_if_skipped(st, d.stage, find_sink_need(st, p->sink));
+        d.need = find_sink_need(st, p->sink);
     }
+    demote_if_skipped(st, &d);
     return d;
 }
 
