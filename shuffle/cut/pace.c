@@ -49,7 +49,7 @@ static void enter(
 
 /* Returns the longest interval that a worker wants, or 0 for the default. A slow sink and a worker
  * without keys both wait for the next commit, so they must not be kept waiting for longer than the
- * default. */
+ * default. The standby of a fixed partition does not wait for a commit, and is ignored. */
 static uint32_t find_interval_ms(const struct shuffle_sink *sink)
 {
     uint32_t longest_ms = 0;
@@ -61,6 +61,9 @@ static uint32_t find_interval_ms(const struct shuffle_sink *sink)
     for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
         uint32_t wanted_ms = w->interval_ms != 0 ? w->interval_ms : SHUFFLE_COMMIT_MS;
 
+        if (!w->is_active && sink->workers->claims != NULL) {
+            continue;
+        }
         longest_ms = wanted_ms > longest_ms ? wanted_ms : longest_ms;
         max_ms = w->is_active ? max_ms : SHUFFLE_COMMIT_MS;
     }
