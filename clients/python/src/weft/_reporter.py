@@ -13,8 +13,8 @@ from ._blocking import run
 from ._files import parse
 from ._link import Link, connect
 from ._partition import Partition
-from ._protocol import Answers, NoNodeError, WeftError, request
-from ._steps import Steps
+from ._protocol import Answers, WeftError, request
+from ._steps import await_answer
 
 TICK_S = 1.0  # The minimum time between two reports.
 REPEAT_S = 5.0  # The maximum time between two reports.
@@ -70,19 +70,6 @@ class _Meter:
         self._files = files
         return Backlog(len(files), sum(size for size, _ in files.values()),
                        min((committed for _, committed in files.values()), default=math.inf))
-
-
-def _answer(link: Link, answers: Answers) -> Steps[Any]:
-    while True:
-        link.send()
-        data = link.receive()
-        if data is None:
-            yield link
-        elif not data:
-            raise NoNodeError("the node closed the connection")
-        else:
-            for answer in answers.feed(data):
-                return answer
 
 
 def _milliseconds(seconds: float) -> int:
@@ -219,7 +206,7 @@ class Reporter:
         link.output += request(command, fields)
         while True:
             try:
-                return run(_answer(link, answers), time.monotonic() + SLICE_S, str)
+                return run(await_answer(link, answers, command), time.monotonic() + SLICE_S, str)
             except TimeoutError:
                 if time.monotonic() >= self._stop_deadline:
                     raise

@@ -32,21 +32,26 @@ def _open(path: str, output: bytearray) -> Steps[Link]:
     return link
 
 
+def await_answer(link: Link, answers: Answers, command: str) -> Steps[Any]:
+    """Sends the request that is queued on the link, and returns its answer."""
+    while True:
+        link.send()
+        data = link.receive()
+        if data is None:
+            yield link
+        elif not data:
+            raise NoNodeError(f"the node closed the connection before answering {command}")
+        else:
+            for answer in answers.feed(data):
+                return answer
+
+
 def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
     """Sends a request on a new connection, and returns the answer."""
     answers = Answers(command)
     link = yield from _open(path, bytearray(request(command, fields)))
     try:
-        while True:
-            link.send()
-            data = link.receive()
-            if data is None:
-                yield link
-            elif not data:
-                raise NoNodeError(f"the node closed the connection before answering {command}")
-            else:
-                for answer in answers.feed(data):
-                    return answer
+        return (yield from await_answer(link, answers, command))
     finally:
         link.close()
 
