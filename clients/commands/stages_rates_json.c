@@ -33,7 +33,7 @@ static bool has_same(struct json_object *a, struct json_object *b, const char *f
     return bytes_equal(json_text(a, field), json_text(b, field));
 }
 
-/* Returns the row whose two identifying fields equal those of `wanted`, or NULL. */
+/* Returns the row that has the same values as `wanted` in both identifying fields, or NULL. */
 static struct json_object *find_row(
         struct json_object *rows, struct json_object *wanted, const char *one, const char *other)
 {

@@ -42,8 +42,8 @@ static struct shuffle_sink_id sink_of_hash(
     return sink;
 }
 
-/* Returns the at-most-once sinks that a new source would use: those of the running sources, or else
- * all of them. */
+/* Returns the at-most-once sinks that a new source would use: the sinks that running sources
+ * use, or all of the stage's sinks if no source is running. */
 static struct shuffle_wire_sinks at_most_once_sinks(const struct node *n, struct bytes name)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
