@@ -11,7 +11,9 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/files/descriptor_posix.h"
 #include "base/files/owner_posix.h"
+#include "base/files/rename_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "conf/key_file_posix.h"
@@ -23,6 +25,8 @@ enum {
     DECISIONS_BYTES_MAX = STORE_DECISIONS_MAX * DECISION_BYTES_MAX,
     RESERVATION_BYTES_MAX = 32, /* Room for twenty digits, a line feed and a NUL. */
 };
+
+#define SPARE_COMMITS STORE_COMMITS ".new"
 
 /* --- opening --- */
 
@@ -250,18 +254,32 @@ int store_open(struct store *s, const char *dir, struct error *err)
 
 /* --- writing --- */
 
-static bool write_synced(const struct store *s, const char *name, const char *text)
+/* Makes `text` the durable content of the file, and closes the file. `fd` may be -1. */
+static bool fill_and_close(int fd, const char *text)
 {
     size_t size = strlen(text);
-    int fd = open_own(s, name, O_WRONLY | O_TRUNC);
+    struct stat file;
     bool ok;
 
     if (fd < 0) {
         return false;
     }
     errno = ENOSPC; /* A short write does not set errno. */
-    ok = write(fd, text, size) == (ssize_t)size && fsync(fd) == 0;
+    ok = write(fd, text, size) == (ssize_t)size && fstat(fd, &file) == 0 &&
+         (file.st_size == (off_t)size || ftruncate(fd, (off_t)size) == 0) && fdatasync(fd) == 0;
     return close(fd) == 0 && ok;
+}
+
+/* Reports errno. `what` describes the contents of the file. */
+static int fail_to_save(const char *what, struct error *err)
+{
+    int reason = errno;
+    char why[64];
+
+    if (strerror_r(reason, why, sizeof(why)) != 0) { /* Unlike strerror, this is thread-safe. */
+        (void)snprintf(why, sizeof(why), "error %d", reason);
+    }
+    return error_set(err, ERR_IO, "cannot save %s: %s", what, why);
 }
 
 /* Replaces a file atomically. `is_replaced` is set once the rename has happened, even if syncing
@@ -270,20 +288,11 @@ static int replace(const struct store *s, const char *name, const char *text, co
         bool *is_replaced, struct error *err)
 {
     char temporary[32];
-    char why[64];
-    int reason;
 
     (void)snprintf(temporary, sizeof(temporary), "%s.new", name);
-    *is_replaced = write_synced(s, temporary, text) &&
+    *is_replaced = fill_and_close(open_own(s, temporary, O_WRONLY | O_TRUNC), text) &&
                    renameat(s->dir_fd, temporary, s->dir_fd, name) == 0;
-    if (*is_replaced && fsync(s->dir_fd) == 0) {
-        return 0;
-    }
-    reason = errno;
-    if (strerror_r(reason, why, sizeof(why)) != 0) { /* Unlike strerror, this is thread-safe. */
-        (void)snprintf(why, sizeof(why), "error %d", reason);
-    }
-    return error_set(err, ERR_IO, "cannot save %s: %s", what, why);
+    return *is_replaced && fsync(s->dir_fd) == 0 ? 0 : fail_to_save(what, err);
 }
 
 int store_write_identity(struct store *s, uint64_t id, uint64_t generation, struct error *err)
@@ -406,13 +415,39 @@ char *store_read_text(const struct store *s, const char *name, struct error *err
     return text;
 }
 
-int store_write_text(const struct store *s, const char *name, const char *text, struct error *err)
+int store_write_values(const struct store *s, const char *text, struct error *err)
 {
     bool is_replaced;
-    char what[64];
 
-    (void)snprintf(what, sizeof(what), "%s in node.data_dir", name);
-    return replace(s, name, text, what, &is_replaced, err);
+    return replace(s, STORE_VALUES, text, STORE_VALUES " in node.data_dir", &is_replaced, err);
+}
+
+/* Opens the spare file for overwriting, or creates a new one. An existing file is not reused unless
+ * the previous write has succeeded, because it could otherwise still be STORE_COMMITS on disk. Nor
+ * is it reused if it has a second link, which may belong to a backup. */
+static int open_spare(const struct store *s)
+{
+    int fd = s->may_reuse_spare ? open_own(s, SPARE_COMMITS, O_WRONLY) : -1;
+    struct stat file;
+
+    if (fd >= 0 && fstat(fd, &file) == 0 && file.st_nlink == 1) {
+        return fd;
+    }
+    descriptor_close(&fd);
+    return unlinkat(s->dir_fd, SPARE_COMMITS, 0) == 0 || errno == ENOENT
+                   ? open_own(s, SPARE_COMMITS, O_WRONLY | O_EXCL)
+                   : -1;
+}
+
+int store_write_commits(struct store *s, const char *text, struct error *err)
+{
+    bool ok = fill_and_close(open_spare(s), text) &&
+              (rename_exchange(s->dir_fd, SPARE_COMMITS, STORE_COMMITS) ||
+                      renameat(s->dir_fd, SPARE_COMMITS, s->dir_fd, STORE_COMMITS) == 0) &&
+              fsync(s->dir_fd) == 0;
+
+    s->may_reuse_spare = ok;
+    return ok ? 0 : fail_to_save(STORE_COMMITS " in node.data_dir", err);
 }
 
 int store_read_keys(const struct store *s, struct keyring *ring, struct error *err)
@@ -441,6 +476,9 @@ int store_write_keys(const struct store *s, const struct keyring *ring, struct e
 
 void store_close(struct store *s)
 {
+    if (s->may_reuse_spare) {
+        (void)unlinkat(s->dir_fd, SPARE_COMMITS, 0);
+    }
     if (s->lock_fd >= 0) {
         (void)close(s->lock_fd);
     }

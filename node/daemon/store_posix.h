@@ -5,6 +5,11 @@
  * directory is locked while the node runs, since two nodes with the same data would have the same
  * identity.
  *
+ * The file `commits` is replaced twice for each epoch, which can be hundreds of times a second.
+ * Allocating and freeing a file costs as much as both syncs, so its previous version is kept as
+ * the spare file `commits.new`. The next write overwrites the spare and exchanges the two names.
+ * The spare is never read.
+ *
  * The files are given to the directory's owner, so that this user's node can still start after
  * root has run a node in the directory.
  *
@@ -47,6 +52,7 @@ struct store {
     size_t decisions_count;
     uint64_t reserved_epoch; /* 0 if no reservation is stored yet. */
     bool in_doubt; /* A decision may or may not be on disk (see store_write_decision). */
+    bool may_reuse_spare; /* The latest call of store_write_commits has succeeded. */
 };
 
 /* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files. If `dir` is empty,
@@ -77,9 +83,10 @@ int store_write_reservation(struct store *s, uint64_t epoch, struct error *err);
  * latter case. */
 char *store_read_text(const struct store *s, const char *name, struct error *err);
 
-/* Replaces the file STORE_COMMITS or STORE_VALUES. After ERR_IO, either version may survive a
- * crash. That is harmless, because no reply has relied on the new text. */
-int store_write_text(const struct store *s, const char *name, const char *text, struct error *err);
+/* These two replace the files STORE_COMMITS and STORE_VALUES. After ERR_IO, either version may
+ * survive a crash. That is harmless, because no reply has relied on the new text. */
+int store_write_commits(struct store *s, const char *text, struct error *err);
+int store_write_values(const struct store *s, const char *text, struct error *err);
 
 /* Adds the stored cluster keys to the ring. Returns ERR_NOT_FOUND if there are none. */
 int store_read_keys(const struct store *s, struct keyring *ring, struct error *err);

@@ -30,10 +30,10 @@ static void on_work(uv_work_t *work)
         self->code = store_write_reservation(self->store, job->epoch, &self->err);
         break;
     case STORE_WRITER_COMMITS:
-        self->code = store_write_text(self->store, STORE_COMMITS, job->text, &self->err);
+        self->code = store_write_commits(self->store, job->text, &self->err);
         break;
     case STORE_WRITER_VALUES:
-        self->code = store_write_text(self->store, STORE_VALUES, job->text, &self->err);
+        self->code = store_write_values(self->store, job->text, &self->err);
         break;
     }
 }

@@ -1,5 +1,6 @@
 /* The files in data_dir: written atomically, locked, and rejected if invalid. */
 #define _GNU_SOURCE /* O_PATH */
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -12,12 +13,17 @@
 #include "tests/cmocka.h"
 
 static ino_t first_synced; /* 0: nothing yet */
+static bool is_sync_failing;
 
 /* In place of the library's, to see what the store syncs. */
 int fsync(int fd)
 {
     struct stat st;
 
+    if (is_sync_failing) {
+        errno = EIO;
+        return -1;
+    }
     if (first_synced == 0 && fstat(fd, &st) == 0) {
         first_synced = st.st_ino;
     }
@@ -47,7 +53,7 @@ static int make_directory(void **context)
 static int remove_directory(void **context)
 {
     static const char *const NAMES[] = {"identity", "identity.new", "decisions", "decisions.new",
-            "promise", "promise.new", "lock"};
+            "promise", "promise.new", "lock", "commits", "commits.new", "backup"};
     struct fixture *f = *context;
     char path[96];
 
@@ -546,4 +552,84 @@ FIXTURE_TEST(decisions_without_a_directory_are_forgotten)
     assert_int_equal(store_open(&f->s, "", &f->err), 0);
     keep_decision(f, 1, true);
     assert_int_equal(f->s.decisions_count, 0);
+}
+
+static void assert_stored(struct fixture *f, const char *name, const char *expected)
+{
+    char *text = store_read_text(&f->s, name, &f->err);
+
+    assert_non_null(text);
+    assert_string_equal(text, expected);
+    free(text);
+}
+
+static void write_commits(struct fixture *f, const char *text)
+{
+    assert_int_equal(store_write_commits(&f->s, text, &f->err), 0);
+    assert_stored(f, STORE_COMMITS, text);
+}
+
+static void assert_content(int fd, const char *expected)
+{
+    char text[32] = "";
+
+    assert_true(pread(fd, text, sizeof(text) - 1, 0) > 0);
+    assert_string_equal(text, expected);
+    close(fd);
+}
+
+FIXTURE_TEST(commits_of_any_length_alternate_between_two_files)
+{
+    struct fixture *f = *state;
+    int first;
+
+    open_store(f);
+    write_commits(f, "a long first state");
+    first = openat(f->s.dir_fd, STORE_COMMITS, O_RDONLY);
+    write_commits(f, "second");
+    write_commits(f, "third");
+    write_commits(f, "a longer fourth state");
+    assert_content(first, "third");
+    open_store(f);
+    assert_stored(f, STORE_COMMITS, "a longer fourth state");
+    assert_int_equal(faccessat(f->s.dir_fd, "commits.new", F_OK, 0), -1);
+}
+
+FIXTURE_TEST(a_hard_link_to_commits_keeps_its_content)
+{
+    struct fixture *f = *state;
+
+    open_store(f);
+    write_commits(f, "first");
+    assert_int_equal(linkat(f->s.dir_fd, STORE_COMMITS, f->s.dir_fd, "backup", 0), 0);
+    write_commits(f, "second");
+    write_commits(f, "third");
+    assert_stored(f, "backup", "first");
+}
+
+FIXTURE_TEST(commits_are_not_overwritten_while_they_may_be_current_on_disk)
+{
+    struct fixture *f = *state;
+    int durable;
+
+    open_store(f);
+    write_commits(f, "durable");
+    durable = openat(f->s.dir_fd, STORE_COMMITS, O_RDONLY);
+    is_sync_failing = true;
+    assert_int_equal(store_write_commits(&f->s, "in doubt", &f->err), ERR_IO);
+    is_sync_failing = false;
+    assert_contains(f->err.text, "cannot save commits in node.data_dir");
+    write_commits(f, "retried");
+    assert_content(durable, "durable");
+}
+
+FIXTURE_TEST(a_spare_file_left_by_a_crash_is_ignored)
+{
+    struct fixture *f = *state;
+
+    write_file(f, "commits", bytes_text("current"));
+    write_file(f, "commits.new", bytes_text("a torn and much longer text"));
+    open_store(f);
+    assert_stored(f, STORE_COMMITS, "current");
+    write_commits(f, "next");
 }
