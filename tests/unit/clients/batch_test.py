@@ -150,5 +150,27 @@ class Acknowledgements(unittest.TestCase):
         self.assertEqual(stream.acknowledged(), 403)
 
 
+class Markers(unittest.TestCase):
+    def test_marker_only_advances_even_if_it_is_deleted_in_between(self):
+        with tempfile.TemporaryDirectory() as path:
+            directory = _files.Directory(path, "a-1-2")
+            for epoch, expected in ((3, 3), (5, 5), (4, 5), (6, 6), (None, 0), (7, 7), (8, 8)):
+                if epoch is None:
+                    os.unlink(os.path.join(path, *os.listdir(path)))
+                else:
+                    directory.advance(_files.REMOVED, _files.File(epoch, 1))
+                    self.assertEqual(len(os.listdir(path)), 1)
+                self.assertEqual(directory.marker(_files.REMOVED).epoch, expected)
+
+    def test_files_of_similar_stages_are_not_listed(self):
+        with tempfile.TemporaryDirectory() as path:
+            for name in ("a-1-000000000007-2", "a-000000000008-2", "a-1-2-000000000009-2",
+                         "a-1-7-2", ".a-1-000000000010-2.55", ".a-1-000000000007-2.55.latest"):
+                pathlib.Path(path, name).touch()
+            directory = _files.Directory(path, "a-1")
+            self.assertEqual(directory.batches(), [_files.File(7, 2)])
+            self.assertEqual(directory.unfinished(), [_files.File(10, 2, 55)])
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import io
 import itertools
 import re
@@ -46,21 +47,26 @@ class Batch:
                                       or ord(delimiter) > 255):
             raise ValueError(f"delimiter is {delimiter!r}, and must be a single byte other than a "
                              "quote or a line break")
-        headers = list(filter(None, map(_read_header, self._paths)))
-        if len({columns_of(found.decode(errors="surrogateescape")) for found in headers}) > 1:
+        if len(self._paths) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
+                                         for found in self._headers}) > 1:
             raise WeftError(f"batch {self.number} mixes records from sources with different "
                             "columns; send them to different stages")
-        if header and not headers:
+        check = functools.partial(self._check_rows, delimiter)
+        if not header:
+            return self._join(b"", check)
+        if not self._headers:
             raise WeftError(f"batch {self.number} has no CSV header; send one with "
                             "`weft send --csv --header`, or call csv(header=False)")
-        if delimiter is None:
-            delimiters = _find_delimiters(headers[0] if headers else next(filter(None, self), b""))
-        else:
-            delimiters = delimiter.encode("latin-1")
-        if header:
-            self._check_rows(delimiters, headers[:1])
-        return self._join(headers[0] + b"\n" if header else b"",
-                          lambda records: self._check_rows(delimiters, records))
+        check(self._headers[:1])
+        return self._join(self._headers[0] + b"\n", check)
+
+    @functools.cached_property
+    def _headers(self) -> list[bytes]:
+        return list(filter(None, map(_read_header, self._paths)))
+
+    @functools.cached_property
+    def _likely_delimiters(self) -> bytes:
+        return _find_delimiters(next(filter(None, itertools.chain(self._headers, self)), b""))
 
     def _blocks(self) -> Iterator[list[bytes]]:
         for path in self._paths:
@@ -85,11 +91,11 @@ class Batch:
                             "read as two; iterate over the batch instead (the record begins with "
                             f"{record[:60]!r})")
 
-    def _check_rows(self, delimiters: bytes, records: list[bytes]) -> None:
+    def _check_rows(self, given: Optional[str], records: list[bytes]) -> None:
         data = b"".join(records)
         if b'"' not in data and b"\r" not in data and b"\n" not in data:
             return
-        for delimiter in delimiters:
+        for delimiter in self._likely_delimiters if given is None else given.encode("latin-1"):
             for record in itertools.filterfalse(_row_pattern(delimiter).fullmatch, records):
                 raise WeftError(
                     f"a record of batch {self.number} is not exactly one CSV row with the "

@@ -249,7 +249,7 @@ class BatchSink:
         if directory is None or writer is None or writer.ready <= self._taken:
             return None
         if not self._known:
-            self._known = directory.files()[0]
+            self._known = directory.batches()
         if not self._known or self._known[0].epoch > writer.ready:
             return None
         number = self._known[0].epoch

@@ -41,6 +41,7 @@ LATEST, REMOVED = ".latest", ".removed"  # suffixes of the markers that record a
 ENDED, ENDED_WITH_LOSS = 1, 2  # The size of a run marker once the sources have ended.
 WAITING_MAX = 64  # How many committed files may wait for an earlier file's outcome.
 _LENGTH = struct.Struct("<I")
+_NUMBERS = re.compile(r"-(\d+)-(\d+)(?:\.(\d+))?\Z", re.ASCII)  # The end of a file's name.
 _PART_BYTES = 1024 * 1024
 _BLOCK_BYTES = 128 * 1024  # Records are decoded in blocks that fit into the processor's cache.
 _RECORD_BYTES = 16 * 1024 * 1024
@@ -69,10 +70,10 @@ class File:
 def parse(stage: str, name: str) -> Optional[File]:
     """Parses a file's name. Returns None unless this module would have written the name in exactly
     the same way."""
-    found = re.fullmatch(r"\.?" + re.escape(stage) + r"-(\d+)-(\d+)(?:\.(\d+))?", name, re.ASCII)
+    found = _NUMBERS.search(name)
     if found is None:
         return None
-    file = File(*(int(number or 0) for number in found.groups()))
+    file = File(int(found[1]), int(found[2]), int(found[3] or 0))
     return file if name in (file.name(stage), file.final_name(stage)) else None
 
 
@@ -89,6 +90,7 @@ class Directory:
         self.path = path
         self.stage = stage
         self.fd = -1
+        self._advanced: dict[str, File] = {}  # The markers that `advance` has set, by suffix.
         try:
             os.mkdir(path)
             _sync_directory(os.path.dirname(path))
@@ -109,15 +111,17 @@ class Directory:
     def sync(self) -> None:
         _sync(self.fd)
 
-    def files(self) -> tuple[list[File], list[File]]:
-        """Returns the committed files and the unfinished files, as two sorted lists."""
-        final: list[File] = []
-        unfinished: list[File] = []
-        for name in os.listdir(self.path):
-            file = parse(self.stage, name)
-            if file is not None:
-                (unfinished if name.startswith(".") else final).append(file)
-        return sorted(final), sorted(unfinished)
+    def batches(self) -> list[File]:
+        """Returns the committed files, sorted."""
+        return self._list(is_hidden=False)
+
+    def unfinished(self) -> list[File]:
+        """Returns the files that have no final name yet, sorted."""
+        return self._list(is_hidden=True)
+
+    def _list(self, is_hidden: bool) -> list[File]:
+        return sorted(filter(None, (parse(self.stage, name) for name in os.listdir(self.path)
+                                    if name.startswith(".") == is_hidden)))
 
     def remove(self, files: list[File]) -> None:
         """Durably removes batches. The marker is advanced first, so that a crash cannot hide a
@@ -154,13 +158,20 @@ class Directory:
         """Advances the marker LATEST or REMOVED; the caller syncs the directory. A marker is only
         a lower bound, so a failure is not an error, and the next batch tries again."""
         path = self.path_of(file) + suffix
+        known = self._advanced.pop(suffix, None)
         with contextlib.suppress(OSError):
-            markers = list(self._markers(suffix))
+            # The directory is locked, so it needs to be searched only if a marker was deleted.
+            if known is not None and os.path.exists(known_path := self.path_of(known) + suffix):
+                markers = [(known, known_path)]
+            else:
+                markers = list(self._markers(suffix))
             for old, old_path in markers:
                 if old.epoch < file.epoch:
                     os.rename(old_path, path)
             if not markers:
                 self.create_marker(path)
+            if all(old.epoch < file.epoch for old, _ in markers):
+                self._advanced[suffix] = file
 
     def check_gap(self, after: int) -> None:
         """Fails if a batch later than `after` has been removed."""
@@ -209,10 +220,10 @@ class Directory:
             os.chown(fd, owner.st_uid, owner.st_gid)
 
     def path_of(self, file: File) -> str:
-        return os.path.join(self.path, file.name(self.stage))
+        return f"{self.path}/{file.name(self.stage)}"
 
     def final_path(self, file: File) -> str:
-        return os.path.join(self.path, file.final_name(self.stage))
+        return f"{self.path}/{file.final_name(self.stage)}"
 
     def close(self) -> None:
         if self.fd >= 0:
@@ -288,7 +299,7 @@ class Writer:
 
     def __init__(self, directory: Directory, after: int) -> None:
         self._directory = directory
-        final, unfinished = directory.files()
+        final, unfinished = directory.batches(), directory.unfinished()
         directory.remove([file for file in final if file.epoch <= after])
         directory.sync()  # An earlier run may have crashed before it synced the directory.
         self._highest = max([after, *(file.epoch for file in final)])
@@ -336,7 +347,7 @@ class Writer:
 
     def measure(self) -> None:
         """Measures the size of the directory. The program may remove batches meanwhile."""
-        files = self._directory.files()[0]
+        files = self._directory.batches()
         ready = [file for file in files if file.epoch <= self.ready]
         self.middle = self._directory.final_path(ready[(len(ready) - 1) // 2]) if ready else None
         self._used = os.fstat(self._current_fd).st_size if self.has_current else 0
@@ -473,7 +484,7 @@ class Writer:
         self._earliest = _NEVER
         own = {file for file, fd in ((self._current, self._current_fd),
                                      (self._marked, self._marked_fd)) if fd >= 0}
-        for file in self._directory.files()[1]:
+        for file in self._directory.unfinished():
             if file not in own and not self._settle_file(file, ask):
                 self._earliest = file.epoch
                 self.must_settle = True

@@ -61,13 +61,13 @@ def _marked(directory: Directory) -> list[Partition]:
 
 def latest_commit(directory: Directory) -> int:
     """Returns the latest epoch that added a batch to the directory, or 0."""
-    files = directory.files()[0] + [directory.marker(LATEST), directory.marker(REMOVED)]
+    files = directory.batches() + [directory.marker(LATEST), directory.marker(REMOVED)]
     return max(files).epoch
 
 
 def is_used(directory: Directory) -> bool:
     """Returns True if the directory has received a commit, or may have."""
-    return latest_commit(directory) > 0 or any(file.epoch for file in directory.files()[1])
+    return latest_commit(directory) > 0 or any(file.epoch for file in directory.unfinished())
 
 
 def check(directory: Directory, partition: Optional[Partition]) -> None:
