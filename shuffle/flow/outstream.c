@@ -611,15 +611,24 @@ void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstrea
     send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
 }
 
-/* True if a partly filled block should wait for more records. With many sinks, each receives only a
- * few KiB in a turn, and full frames save a copy and most of the per-frame work at both ends. */
-static bool keeps_filling(const struct shuffle_streams *st, const struct shuffle_outstream *out)
+/* Returns how long a partly filled block may wait for more records.
+ *
+ * If the sink wants frequent commits, the next cut sends the block soon, and its program could not
+ * read the records any earlier. Sending them together with the mark saves several wake-ups for each
+ * record. With many sinks, each receives only a few KiB in a turn, and full frames save a copy and
+ * most of the per-frame work at both ends. */
+static uint64_t filling_limit_ms(const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
-    return source->input.has_more && source->input.is_reading &&
-           source->placement.sinks_count > 1 && out->filling != NULL && !out->has_cut_mark &&
-           !out->is_leaving && st->now_ms < out->filling_ms + SHUFFLE_FILLING_MS;
+    if (!source->input.is_reading || out->filling == NULL || out->is_leaving ||
+            (out->has_cut_mark && out->sent_records < out->records_before_cut)) {
+        return 0;
+    }
+    if (out->interval_ms != 0 && out->interval_ms < SHUFFLE_AWAIT_CUT_MS) {
+        return SHUFFLE_AWAIT_CUT_MS;
+    }
+    return source->input.has_more && source->placement.sinks_count > 1 ? SHUFFLE_FILLING_MS : 0;
 }
 
 void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source)
@@ -627,9 +636,11 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
     struct shuffle_outstream *next;
 
     for (struct shuffle_outstream *out = source->unsent; out != NULL; out = next) {
+        uint64_t due_ms = out->filling_ms + filling_limit_ms(out);
+
         next = out->next_unsent;
-        if (keeps_filling(st, out)) {
-            shuffle_streams_arm(st, out->filling_ms + SHUFFLE_FILLING_MS);
+        if (st->now_ms < due_ms) {
+            shuffle_streams_arm(st, due_ms);
             continue;
         }
         shuffle_outstream_flush(st, out);

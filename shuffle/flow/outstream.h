@@ -24,6 +24,8 @@ enum {
      * KiB. */
     SHUFFLE_PACK_BYTES = SHUFFLE_DATA_FRAME_MAX - SHUFFLE_DATA_HEAD_BYTES - 5,
     SHUFFLE_FILLING_MS = 4,
+    /* How long records may wait for the mark of a cut, if their sink has a shorter interval. */
+    SHUFFLE_AWAIT_CUT_MS = 20,
 };
 
 /* Pseudo-links to our own node: towards its sinks, and back to its sources. */
@@ -158,8 +160,9 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
 /* Sends the full block and the partly filled one, as far as credit allows. */
 void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Flushes all streams of the source that have records to send. While a source with several sinks
- * has more input, each block may keep filling for up to SHUFFLE_FILLING_MS. */
+/* Flushes all streams of the source that have records to send. A partly filled block may keep
+ * filling for up to SHUFFLE_FILLING_MS while a source with several sinks has more input, and for up
+ * to SHUFFLE_AWAIT_CUT_MS while a cut is expected. */
 void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Sends MARK DRAIN, with the number of all routed records, once on each

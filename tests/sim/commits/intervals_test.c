@@ -3,6 +3,8 @@
  *   node 1   leads
  *   node 2   the sinks
  *   node 3   the sources, and a second sink in some tests */
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/source_state.h"
 #include "tests/cmocka.h"
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/commits/progress.h"
@@ -181,6 +183,31 @@ FIXTURE_TEST(lack_of_memory_does_not_wait_for_the_interval)
                                      .keys = 20});
     world_run(c->w, SETTLE_MS);
     assert_true(count_new_files(c, slow, SETTLE_MS) >= 2);
+}
+
+FIXTURE_TEST(frequent_commits_carry_one_frame_each_and_do_not_wait_for_it)
+{
+    struct cluster *c = *state;
+    const struct world_recv *r = start_sink(c, SINKS, "fast", 5);
+    const struct shuffle_outstream *out;
+    size_t frames = 0;
+    size_t files;
+
+    (void)world_source(c->w,
+            &(struct world_source_options){
+                    .node = SOURCES, .stage = "fast", .sinks = 1, .pace_us = 1000, .keys = 20});
+    world_run(c->w, SETTLE_MS);
+    out = world_node(c->w, SOURCES)->streams.sources->streams[0];
+    files = count_files(r);
+    for (int ms = 0; ms < 1000; ms++) {
+        uint64_t sent_records = out->sent_records;
+
+        world_run(c->w, 1);
+        frames += out->sent_records > sent_records ? 1 : 0;
+    }
+    files = count_files(r) - files;
+    assert_true(files > 1000 / SHUFFLE_AWAIT_CUT_MS + 10);
+    assert_in_range(frames, files - 1, files + 1);
 }
 
 int main(void)
