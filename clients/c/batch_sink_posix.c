@@ -28,6 +28,9 @@ enum {
     FULL_MAX_MS = 30000,
     /* A sink that attaches again reports a full disk for this long, unless it commits records. */
     RECOVERY_MS = 10000,
+    /* The default commit interval. Commits that follow each other without a pause take the
+     * processor away from the programs, whose batches then wait longer than this pause. */
+    INTERVAL_MS = 5,
 };
 
 /* A function of the thread returns 0, this value, or a negative code with a message in `error`. */
@@ -846,7 +849,7 @@ struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_
     s->sources = sources;
     s->after = after;
     s->progress.ready = after;
-    s->interval_ms = interval_ms > 0 ? interval_ms : 1;
+    s->interval_ms = interval_ms > 0 ? interval_ms : INTERVAL_MS;
     atomic_init(&s->taken, after);
     atomic_init(&s->max_bytes, WEFT_BATCHES_MAX_BYTES);
     s->status.fd = -1;

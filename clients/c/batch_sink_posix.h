@@ -17,8 +17,8 @@
  * program has no batch to remove, and while it awaits an outcome, which may end a source. It also
  * detaches when the disk is full, and then retries with growing pauses as well.
  *
- * Commit interval. While two or more batches are waiting for the program, the sink asks for at least
- * the default interval of one second. It returns to its own interval as soon as the program has
+ * Commit interval. While two or more batches are waiting for the program, the sink asks for at most
+ * one commit a second. It returns to its own interval as soon as the program has
  * caught up. A slow program thus receives larger batches instead of more of them, and a batch that
  * is delivered again after a crash still has the same records and the same number.
  *
@@ -102,7 +102,7 @@ struct batch_sink {
 /* Starts the thread, which writes to `subject->batches`. That path, the socket and the stage are
  * copied, and the other strings are borrowed. If `subject->directory` is NULL, the reports name the
  * batch directory. Returns NULL if memory, file descriptors or threads are exhausted. With a
- * partition, `after` must be 0. An `interval_ms` of 0 means as soon as possible. */
+ * partition, `after` must be 0. An `interval_ms` of 0 selects the default. */
 struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_t sources,
         uint64_t after, uint32_t interval_ms);
 

@@ -37,6 +37,9 @@ FULL_MAX_S = 30.0
 # A sink that attaches again reports a full disk for this long, unless it commits records.
 RECOVERY_S = 10.0
 MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
+# The default commit interval. Commits that follow each other without a pause take the processor
+# away from the programs, whose batches then wait longer than this pause.
+INTERVAL_S = 0.005
 INTERVAL_MAX_S = 3600  # The longest commit interval.
 BEHIND_INTERVAL_MS = 1000  # The least commit interval while batches or files are waiting.
 CATCH_UP_S = 0.002  # The first pause between two checks whether the program has caught up.
@@ -139,7 +142,8 @@ class BatchSink:
 
     def __init__(self, path: str, stage: str, directory: str,
                  after: Union[int, Callable[[], object], None], sources: int, max_bytes: int,
-                 partition: Optional[tuple[int, int]] = None, commit_interval: float = 0) -> None:
+                 partition: Optional[tuple[int, int]] = None,
+                 commit_interval: float = INTERVAL_S) -> None:
         SinkStream(stage, sources, None, None)  # This only validates the arguments.
         self._partition = _partition.parse(partition)
         self._interval_ms = _interval_ms_of(commit_interval)

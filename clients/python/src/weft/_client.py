@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import Any, Callable, Iterable, Iterator, Optional, TypeVar, Union
 
 from . import _steps
-from ._batches import MAX_BYTES, Batches, BatchSink
+from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchSink
 from ._blocking import deadline_of as _deadline
 from ._blocking import run as _run
 from ._link import socket_path
@@ -116,7 +116,8 @@ class Node:
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
                 after: Union[int, Callable[[], int], None], sources: int = 1,
                 timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
-                partition: Optional[tuple[int, int]] = None, commit_interval: float = 0) -> Batches:
+                partition: Optional[tuple[int, int]] = None,
+                commit_interval: float = INTERVAL_S) -> Batches:
         """Reads a stage in batches, for exactly-once delivery. The program stores the number of
         each batch in the same transaction as its results, and passes the stored number as `after`
         when it restarts. At its first start it passes 0. `after` may also be a function that reads
@@ -132,8 +133,8 @@ class Node:
         time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for
         each batch.
 
-        `commit_interval` is the time between two commits in seconds, up to an hour. With 0, records
-        are committed as soon as possible. A stage uses the longest interval of its sinks."""
+        `commit_interval` is the time between two commits in seconds, up to an hour. With 0, commits
+        follow each other without a pause. A stage uses the longest interval of its sinks."""
         sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
                          partition, commit_interval)
         return Batches(sink, timeout)

@@ -23,7 +23,7 @@ from typing import (Any, AsyncIterable, AsyncIterator, Awaitable, Callable, Iter
 
 from . import _steps
 from ._batch import Batch
-from ._batches import MAX_BYTES, BatchSink
+from ._batches import INTERVAL_S, MAX_BYTES, BatchSink
 from ._link import Link, socket_path
 from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, WeftError,
                         check_text, owner_fields)
@@ -147,7 +147,8 @@ class Node:
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
                 after: Union[int, Callable[[], Union[int, Awaitable[int]]], None],
                 sources: int = 1, timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
-                partition: Optional[tuple[int, int]] = None, commit_interval: float = 0) -> Batches:
+                partition: Optional[tuple[int, int]] = None,
+                commit_interval: float = INTERVAL_S) -> Batches:
         """The asyncio version of `weft.Node.batches`. `after` may also be a coroutine function."""
         sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
                          partition, commit_interval)
