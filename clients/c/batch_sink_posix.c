@@ -30,7 +30,7 @@ enum {
     RECOVERY_MS = 10000,
     /* The default commit interval. Commits that follow each other without a pause take the
      * processor away from the programs, whose batches then wait longer than this pause. */
-    INTERVAL_MS = 5,
+    INTERVAL_MS = 7,
 };
 
 /* A function of the thread returns 0, this value, or a negative code with a message in `error`. */

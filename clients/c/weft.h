@@ -266,7 +266,7 @@ struct weft_batches *weft_batches_open_partition(const char *path, const char *s
         weft_after_function *read_after, void *context);
 
 /* Like the two functions above, but with a commit interval of up to one hour. An interval of 0
- * selects their default of 5 ms. A stage uses the longest interval of its sinks. Batches come
+ * selects their default of 7 ms. A stage uses the longest interval of its sinks. Batches come
  * sooner when a source ends or its node is short of memory, and up to a second apart while a
  * program of the stage has two or more batches waiting. */
 struct weft_batches *weft_batches_open_every(const char *path, const char *stage, uint32_t sources,

@@ -39,7 +39,7 @@ RECOVERY_S = 10.0
 MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
 # The default commit interval. Commits that follow each other without a pause take the processor
 # away from the programs, whose batches then wait longer than this pause.
-INTERVAL_S = 0.005
+INTERVAL_S = 0.007
 INTERVAL_MAX_S = 3600  # The longest commit interval.
 BEHIND_INTERVAL_MS = 1000  # The least commit interval while batches or files are waiting.
 CATCH_UP_S = 0.002  # The first pause between two checks whether the program has caught up.
