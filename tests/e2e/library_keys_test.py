@@ -2,13 +2,13 @@
 
 import asyncio
 import collections
-import csv
 import json
 import os
 import random
 import re
 import subprocess
 import sys
+import textwrap
 import unittest
 from unittest import mock
 
@@ -34,8 +34,8 @@ def readme_key(flags):
     """Returns the key function that the Python README gives for these flags of `weft send`."""
     with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as f:
         readme = f.read()
-    names = {"csv": csv, "json": json}
-    exec(re.search(r"def text\(record\):\n.*\n", readme)[0], names)
+    names = {"json": json, "re": re}
+    exec(textwrap.dedent(re.search(r"    def text\(record\):\n(    .*\n|\n)*", readme)[0]), names)
     expression = re.search(rf"^\| `{flags}`[^|]*\| `(.*)` \|$", readme, re.MULTILINE)[1]
     return eval(f"lambda record: {expression}", names)
 
@@ -80,6 +80,11 @@ class LibraryKeys(Shared):
 
     def test_csv_fields_with_doubled_quotes(self):
         lines = windows_lines([f'{n},"a ""b"", {n}"' for n in range(100)])
+        self.check_owners(lines, "--csv --key-field 2", readme_key("--csv --key-field 2"))
+
+    def test_csv_fields_with_spaces_outside_and_inside_quotes(self):
+        forms = ("x, a {} ,y", 'x,\t"a, {}" ,y', 'x," a {} ",y', ',5" disk {}\t,y')
+        lines = [form.format(n).encode() for form in forms for n in range(25)]
         self.check_owners(lines, "--csv --key-field 2", readme_key("--csv --key-field 2"))
 
     def test_last_field_of_windows_lines(self):
