@@ -9,7 +9,8 @@ latency  The same programs get 1,000 rows a second. A row's latency ends when th
          that contains it has been committed. A second run puts `weft pipe` with `cat` in between.
 awk      Three pipes compute subtotals with awk, and a last awk adds them up. The baseline is
          one awk process that reads the file.
-start    Three nodes form a cluster, and then commit 1,000 rows to files.
+start    Three nodes form a cluster, and then commit 1,000 rows to files. One node is then killed
+         twice and restarted at a new address: after it has been declared dead, and at once.
 
 Every run has a new cluster, and its result must equal the totals of its input. Weft syncs each
 record to disk before a worker sees it. NATS keeps one copy, and does not wait for the disk.
@@ -24,6 +25,7 @@ import json
 import os
 import pathlib
 import random
+import socket
 import sqlite3
 import statistics
 import subprocess
@@ -34,7 +36,7 @@ from typing import Any, Callable, Iterable, Sequence
 
 import rows
 from job.systems import (AWK, NATS_SERVER, PACKAGES, WORKERS, Nats, PipedWeft, System, Weft,
-                         wait_until_ready)
+                         free_ports, wait_until_ready)
 
 ROWS = 2_000_000
 SMALL_ROWS = 1000
@@ -192,6 +194,19 @@ def bench_awk(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) -> 
     compare(["job with awk, time"], "s", piped, "one awk", alone)
 
 
+def time_return(system: Weft, waits_for_death: bool) -> float:
+    """Kills a node, and times its return with the same data directory and a new address."""
+    n = WORKERS[-1]
+    address = f"127.0.0.1:{free_ports(1, socket.SOCK_DGRAM)[0]}"
+    system.kill_last_node()
+    if waits_for_death:
+        system.wait_until_shown(WORKERS[:-1], n, live=False)
+    began = time.monotonic()
+    system.start_node(n, address)
+    system.wait_until_shown(WORKERS, n, gossip_addr=address, live=True, state="active")
+    return time.monotonic() - began
+
+
 def bench_start(rounds: int) -> None:
     orders = Orders(SMALL_ROWS)
 
@@ -206,11 +221,12 @@ def bench_start(rounds: int) -> None:
             system.finish()
             figures = usable - began, time.monotonic() - usable
             stored = [line.split(",") for path in system.dir.glob("out*/orders-*")
-                      for line in path.read_text().split()]
+                      for line in path.read_text().splitlines()]
             orders.check((fields[1], 1, fields[2]) for fields in stored)
-        return figures
+            return *figures, time_return(system, True), time_return(system, False)
 
-    names = ("starting three nodes until the cluster is usable", "job of 1,000 rows")
+    names = ("starting three nodes until the cluster is usable", "job of 1,000 rows",
+             "return of a dead node at a new address", "restart of a killed node at a new address")
     for name, seconds in zip(names, zip(*interleave(rounds, run)[0])):
         rows.tell(name, statistics.median(seconds), "s")
 

@@ -1,6 +1,7 @@
 """Three Weft nodes or three NATS servers on loopback, and the programs of the job on each."""
 
 import contextlib
+import json
 import os
 import pathlib
 import resource
@@ -107,19 +108,42 @@ class Weft(System):
 
     def start(self) -> None:
         """Starts the nodes at the same time, and waits until each of them sees all three."""
-        addresses = [f"127.0.0.1:{port}" for port in free_ports(len(WORKERS), socket.SOCK_DGRAM)]
+        ports = free_ports(len(WORKERS), socket.SOCK_DGRAM)
+        self.seeds = [f"127.0.0.1:{port}" for port in ports]
         for n in WORKERS:
-            settings = [f"node.id={n + 1}", f"node.socket={self.socket(n)}",
-                        f"node.data_dir={self.dir}/data{n}", f"gossip.bind={addresses[n]}",
-                        "shuffle.bind=127.0.0.1:0", "admin.bind=", "checkpoint.expect=3",
-                        *(f"cluster.seed={address}" for address in addresses)]
-            self.serve(os.environ["WEFT"], "run", *(word for s in settings for word in ("-s", s)))
+            self.start_node(n, self.seeds[n])
         until = time.monotonic() + TIMEOUT_S
         for n in WORKERS:
             while not self.socket(n).exists():
                 self.check(until)
             self.weft(n, "members", "--wait", len(WORKERS))
         self.finish()
+
+    def start_node(self, n: int, address: str) -> None:
+        settings = [f"node.id={n + 1}", f"node.socket={self.socket(n)}",
+                    f"node.data_dir={self.dir}/data{n}", f"gossip.bind={address}",
+                    "shuffle.bind=127.0.0.1:0", "admin.bind=", "checkpoint.expect=3",
+                    *(f"cluster.seed={seed}" for seed in self.seeds)]
+        self.serve(os.environ["WEFT"], "run", *(word for s in settings for word in ("-s", s)))
+
+    def kill_last_node(self) -> None:
+        node = self.servers.pop()
+        node.kill()
+        node.wait()
+        self.socket(WORKERS[-1]).unlink()
+
+    def wait_until_shown(self, viewers: Iterable[int], n: int, **fields: object) -> None:
+        """Waits until each of the viewers shows node `n` with these fields in its members."""
+        until = time.monotonic() + TIMEOUT_S
+        for viewer in viewers:
+            while not (self.socket(viewer).exists() and any(
+                    member["id"] == str(n + 1) and fields.items() <= member.items()
+                    for member in self.members(viewer))):
+                self.check(until)
+
+    def members(self, n: int) -> Any:
+        command = [os.environ["WEFT"], "-S", str(self.socket(n)), "members", "-o", "json"]
+        return json.loads(subprocess.check_output(command, timeout=TIMEOUT_S))
 
     def socket(self, n: int) -> pathlib.Path:
         return self.dir / f"socket{n}"
