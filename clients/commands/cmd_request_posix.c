@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/hash.h"
+#include "base/macros.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "clients/commands/progress_posix.h"
@@ -18,7 +19,11 @@
 enum {
     VALUE_MAX = 64 << 10, /* larger than any value that a node accepts */
     BARRIER_GRACE_MS = 4000,
-    REPEAT_MS = 200, /* The pause before a waiting command repeats its request. */
+    /* Before a waiting command repeats its request, it pauses for a fraction of the time that it
+     * has waited so far, within these limits. */
+    REPEAT_FRACTION = 8,
+    REPEAT_MIN_MS = 5,
+    REPEAT_MAX_MS = 200,
     MISSING_BYTES = 1024,
 };
 
@@ -232,12 +237,14 @@ int cmd_request(const struct cli *cli)
 bool cmd_wait(
         struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence)
 {
+    uint64_t pause_ms = (client_now_ms() - began_ms) / REPEAT_FRACTION;
+
     /* The sentence contains ages that change all the time, so one message is enough. */
     if (!progress->is_reported) {
         progress_wait(progress, began_ms, bytes_text(sentence));
     }
     progress_tick(progress, client_now_ms());
-    (void)poll(NULL, 0, REPEAT_MS);
+    (void)poll(NULL, 0, (int)MIN(MAX(pause_ms, REPEAT_MIN_MS), REPEAT_MAX_MS));
     progress_clear(progress);
     return client_now_ms() < deadline_ms;
 }
