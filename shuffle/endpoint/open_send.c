@@ -27,6 +27,9 @@
 enum {
     RETRY_MIN_MS = 50,
     RETRY_MAX_MS = 200,
+    /* The number of times that the pause of an exactly-once source doubles before it reaches its
+     * usual length. */
+    QUICK_RETRIES = 7,
     /* Longest delay before a client learns that its reason for waiting has changed. */
     CHANGE_NOTIFY_MS = 500,
     /* Delay before a client is told that its node is waiting for the placement. */
@@ -629,10 +632,17 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
     shuffle_route_resume(st, source);
 }
 
-/* Backs off four times as long as usual, because hundreds of sources may be waiting for memory. */
+/* Backs off four times as long as usual, because hundreds of sources may be waiting for memory.
+ * An exactly-once sink gives the same answer if its node has yet to learn of the latest placement.
+ * That usually takes a moment, so the first pauses of such a source are much shorter. */
 static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    source->opening.retry_ms += 3 * (source->opening.retry_ms - st->now_ms);
+    uint64_t pause_ms = 4 * (source->opening.retry_ms - st->now_ms);
+
+    if (source->mode->is_placed_by_epochs && source->opening.quick_retries < QUICK_RETRIES) {
+        pause_ms >>= QUICK_RETRIES - source->opening.quick_retries++;
+    }
+    source->opening.retry_ms = st->now_ms + pause_ms;
     shuffle_streams_arm(st, source->opening.retry_ms);
 }
 

@@ -69,6 +69,7 @@ struct shuffle_source_spill {
 struct shuffle_source_opening {
     size_t unanswered; /* sinks of the placement that have not accepted their stream yet */
     uint64_t retry_ms; /* the earliest time of the next attempt */
+    unsigned quick_retries; /* How many of the retries came after a shortened pause. */
     uint64_t asked_ms; /* when the node was asked for a placement, plus 1; 0 if it was not */
     uint8_t *hint; /* the memory of `hint_sinks` */
     struct shuffle_wire_sinks hint_sinks; /* the placement that the latest refusal suggested */
