@@ -190,7 +190,11 @@ bool checkpoint_note_epoch(
     uint64_t highest = highest_valid(c);
 
     if (may_raise_partly && epoch > highest) {
-        raise_epoch(c, highest, from);
+        /* Checkpoint ids contain only the low half of the epoch. If that half started again from
+         * zero, this node would announce an id twice. */
+        uint64_t lost_half = (uint32_t)(c->epoch - highest);
+
+        raise_epoch(c, epoch - highest > lost_half ? highest + lost_half : epoch, from);
         highest = highest_valid(c);
     }
     if (epoch <= highest) {
