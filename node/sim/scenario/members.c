@@ -135,16 +135,18 @@ static void observe_agreement(struct run *r)
     char took[FORMAT_TEXT_BYTES];
     size_t up = 0;
 
-    if (agree && !m->agree) {
-        for (uint64_t i = 1; i <= r->nodes_count; i++) {
-            up += r->world->nodes[i]->is_up ? 1 : 0;
-        }
+    for (uint64_t i = 1; i <= r->nodes_count; i++) {
+        up += r->world->nodes[i]->is_up ? 1 : 0;
+    }
+    /* A node can join between two observations, so that no disagreement is ever seen. */
+    if (agree && (!m->agree || up != m->up_count)) {
         report_declarations(r);
         run_report(r, now_ms, "members", "all %zu nodes agree on the members%s, after %s", up,
                 m->have_agreed ? " again" : "", format_ms(since(now_ms, r->event_ms), took));
         m->have_agreed = true;
     }
     m->agree = agree;
+    m->up_count = up;
     if (agree && m->healed_ms > 0) {
         run_add_sample(r, SCENARIO_RECONVERGENCE, now_ms - m->healed_ms);
         m->healed_ms = 0;

@@ -35,6 +35,7 @@ struct run_members {
     uint64_t declared_ms; /* The time of the latest unreported declaration, or 0. */
     size_t false_deaths; /* The false declarations that have been reported. */
     bool agree;
+    size_t up_count; /* The number of nodes that were up at the latest observation. */
     bool have_agreed; /* The nodes have agreed on the members at least once. */
     bool have_changed; /* The members have changed since the latest observation. */
     uint64_t healed_ms; /* When the network was healed, or 0 if no recovery is being measured. */
