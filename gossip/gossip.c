@@ -92,6 +92,7 @@ int gossip_init(
     g->self->is_hidden = options->is_passive;
     gossip_reach_start(&g->reach, now_ms);
     gossip_suspects_init(&g->suspects);
+    gossip_early_init(&g->early);
     g->self->heartbeat++;
     return 0;
 }
@@ -117,6 +118,7 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
     uint64_t due_ms = gossip_failure_detector_deadline_ms(&g->members);
 
     due_ms = deadline_earlier(due_ms, g->next_round_ms);
+    due_ms = deadline_earlier(due_ms, g->early.next_round_ms);
     return deadline_earlier(due_ms, g->suspects.next_step_ms);
 }
 
@@ -291,6 +293,7 @@ static void run_round(struct gossip *g)
             next_ms > g->members.now_ms ? next_ms : g->members.now_ms + g->options.interval_ms;
     g->counters.rounds++;
     gossip_reach_begin_round(&g->reach);
+    gossip_early_refill(&g->early);
     gossip_versions_reassign(&g->versions, &g->members);
     gossip_members_clear_cache(&g->members); /* The steps below change the members. */
     pick_targets(g);
@@ -311,6 +314,7 @@ void gossip_tick(struct gossip *g, uint64_t now_ms)
     } else {
         gossip_failure_detector_check(&g->members, true);
     }
+    gossip_early_tick(g);
     gossip_suspects_tick(g);
 }
 
@@ -384,6 +388,7 @@ bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct 
     g->self->state.last_gc_version = 0;
     g->options.self = g->self->id;
     g->counters.exchanges = 0;
+    gossip_early_forget_peers(&g->early);
     g->started_ms = g->members.now_ms;
     gossip_reach_start(&g->reach, g->members.now_ms);
     g->next_round_ms = g->members.now_ms;
@@ -431,4 +436,5 @@ void gossip_check(const struct gossip *g)
     assert(g->own_budget.used_bytes <= g->own_budget.max_bytes);
     assert(g->remote_budget.used_bytes <= g->remote_budget.max_bytes);
     assert(g->sending.pending_count <= GOSSIP_PENDING_MAX);
+    assert(g->early.tokens <= GOSSIP_EARLY_BURST_SYNS);
 }

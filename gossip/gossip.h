@@ -26,7 +26,10 @@
  * kind, so an entry that changes twice before it is fetched is reported once.
  *
  * Failure detection. Each round checks all members, and between rounds each live member is checked
- * at its own deadline.
+ * at its own deadline. A member that is not live is also checked when its own message arrives.
+ *
+ * Urgent changes. In a small cluster, gossip_early_start sends this node's changes to all peers
+ * without waiting for the next round (gossip/early.h).
  *
  * Pauses. If a call arrives more than `late_intervals` after gossip_deadline_ms, this node assumes
  * that it was paused. It subtracts the pause from every member's silence, and checks no member for
@@ -78,6 +81,7 @@
 
 #include "base/error.h"
 #include "gossip/delta.h"
+#include "gossip/early.h"
 #include "gossip/members/failure_detector.h"
 #include "gossip/members/members.h"
 #include "gossip/members/removed.h"
@@ -129,7 +133,9 @@ struct gossip_options {
     size_t node_state_max_bytes;
     size_t remote_max_bytes;
     bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
-    bool is_plain; /* Use only chitchat's message format, without trailers or spans. */
+    /* Behave like chitchat: send no trailers or spans, run no early rounds, and declare members
+     * live only in rounds. */
+    bool is_plain;
     uint64_t seed; /* The seed for all random choices. */
 };
 
@@ -153,6 +159,7 @@ struct gossip {
     struct gossip_sending sending;
     struct gossip_reach reach;
     struct gossip_suspects suspects;
+    struct gossip_early early;
     struct gossip_counters counters;
     struct prng prng;
 
@@ -188,7 +195,7 @@ void gossip_close(struct gossip *g);
 void gossip_receive(
         struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 
-/* Runs the round, the failure checks and the probes of suspects that are due at `now_ms`. */
+/* Runs the rounds, the failure checks and the probes of suspects that are due at `now_ms`. */
 void gossip_tick(struct gossip *g, uint64_t now_ms);
 
 /* Advances the clock and detects a pause, without doing other work. This lets the caller fetch

@@ -106,6 +106,14 @@ static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t 
     m->heartbeat = heartbeat;
 }
 
+/* A member whose own message completes the evidence that it is alive need not wait for a round. */
+static void check_sender(struct gossip *g, struct gossip_member *m, const struct addr *from)
+{
+    if (!m->is_live && !g->options.is_plain && addr_equal(&m->id.addr, from)) {
+        gossip_failure_detector_check_alive(&g->members, m);
+    }
+}
+
 static void apply_digest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     size_t index = 0;
@@ -126,6 +134,7 @@ static void apply_digest(struct gossip *g, const struct gossip_message *m, const
         }
         if (member != NULL) {
             apply_heartbeat(g, member, entry->heartbeat);
+            check_sender(g, member, from);
         }
     }
 }
@@ -270,6 +279,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);
         gossip_suspects_asked(g, m->trailer.wanted, from);
+        g->receiving.was_own_name_wanted |= bytes_equal(m->trailer.wanted, g->self->id.node_id);
         gossip_send_reply(g, m, GOSSIP_SYN_ACK, from);
         return;
     case GOSSIP_SYN_ACK:
@@ -278,6 +288,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
             return;
         }
         gossip_reach_reply_received(&g->reach, g->members.now_ms, from);
+        gossip_early_reply_received(&g->early, m, from);
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);
         count_reply(g, m);

@@ -42,6 +42,9 @@ struct gossip_receiving {
     /* A member or an entry was added since the deferred messages were last retried. */
     bool has_progress;
     struct addr progress_from; /* The peer whose message last set `has_progress`. */
+    /* A Syn has asked for members with this node's name. If this node is passive, the Syn was its
+     * own, or came from a node that has the same name. */
+    bool was_own_name_wanted;
 };
 
 void gossip_receiving_close(struct gossip_receiving *r);

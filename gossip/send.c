@@ -467,6 +467,13 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
     return message;
 }
 
+/* Probes and early Syns are repeated rapidly, and often go to a node that is dead. They therefore
+ * count neither toward the estimate of packet loss nor toward the fallback to V0. */
+static bool is_regular(const struct gossip_pending_syn *syn)
+{
+    return syn->wanted.size == 0 && !syn->is_early;
+}
+
 static bool can_reuse_span(const struct gossip_sending *s, const struct gossip_pending_syn *syn)
 {
     return s->span.size > 0 && syn->index == s->span_start.index &&
@@ -482,12 +489,13 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
     struct gossip_sending *s = &g->sending;
     const struct gossip_pending_syn start = *syn;
 
-    if (syn->wanted.size == 0) {
+    if (is_regular(syn)) {
         count_syn(g, syn->version, &syn->to);
     }
     if (can_reuse_span(s, syn)) {
         *syn = s->span_end;
         syn->to = start.to;
+        syn->is_early = start.is_early;
     } else {
         s->span = write_span(g, syn);
         s->span_start = start;
@@ -511,14 +519,12 @@ static void choose_first_span(
     }
 }
 
-/* Chooses the protocol version of a Syn. A probe about a suspect does not count toward the fallback
- * to V0, because it may go unanswered simply because the suspect is dead. */
 static enum gossip_version choose_version(struct gossip *g, const struct gossip_pending_syn *syn)
 {
     enum gossip_version version;
     bool is_new_fallback;
 
-    if (syn->wanted.size > 0) {
+    if (!is_regular(syn)) {
         return gossip_versions_peek(&g->versions, &syn->to, g->members.now_ms);
     }
     version =
@@ -605,6 +611,8 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
     r->next = g->ranking.first;
     r->end = type == GOSSIP_SYN_ACK ? g->ranking.end : r->next;
     r->trailer.start_index = (uint32_t)r->next;
+    r->trailer.is_in_sync =
+            type == GOSSIP_SYN_ACK && g->ranking.count == 0 && gossip_early_may_confirm(g, m, to);
     find_wanted(g, r, m);
     r->is_due = type == GOSSIP_SYN_ACK || !r->is_small || g->ranking.count > 0;
 }

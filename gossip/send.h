@@ -37,7 +37,7 @@ enum {
 struct gossip;
 
 /* An exchange that this node initiates, with one Syn or with one Syn per span. The caller sets the
- * first four fields. */
+ * first five fields. */
 struct gossip_pending_syn {
     struct addr to;
     uint32_t index; /* The index of the first member of the next span. */
@@ -45,6 +45,7 @@ struct gossip_pending_syn {
     /* The name of the suspect to ask about (gossip/suspects.h), or empty. Borrowed from the
      * member. */
     struct bytes wanted;
+    bool is_early; /* The Syn belongs to an early round (gossip/early.h). */
     bool is_open; /* The first span has been sent, and more are to follow. */
     bool is_misaddressed; /* No member advertises the address `to`. */
     enum gossip_version version;

@@ -38,6 +38,15 @@ static void declare_live(struct gossip_members *t, struct gossip_member *m)
     gossip_members_add_event(t, m, GOSSIP_LIVE);
 }
 
+void gossip_failure_detector_check_alive(struct gossip_members *t, struct gossip_member *m)
+{
+    if (!m->is_live && t->now_ms >= t->suspended_until_ms &&
+            gossip_phi_is_alive(&m->phi, t->now_ms)) {
+        declare_live(t, m);
+        update_deadline(t, m);
+    }
+}
+
 void gossip_failure_detector_declare_dead(struct gossip_members *t, struct gossip_member *m)
 {
     bool is_silent = !m->phi.has_heartbeat || t->now_ms >= gossip_phi_deadline_ms(&m->phi);

@@ -27,6 +27,9 @@ void gossip_failure_detector_heartbeat(struct gossip_members *t, struct gossip_m
  * a deadline has passed. */
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live);
 
+/* Declares the member live if a check of all members would, and otherwise changes nothing. */
+void gossip_failure_detector_check_alive(struct gossip_members *t, struct gossip_member *m);
+
 /* Declares a member dead regardless of its phi. Two new heartbeats revive it. */
 void gossip_failure_detector_declare_dead(struct gossip_members *t, struct gossip_member *m);
 

@@ -231,6 +231,13 @@ const struct gossip_member *gossip_members_newest(const struct gossip_members *t
     return *t->newest;
 }
 
+bool gossip_member_is_superseded(const struct gossip_members *t, const struct gossip_member *m)
+{
+    const struct gossip_member *newest = gossip_members_newest(t, m->id.node_id);
+
+    return gossip_member_is_live(newest) && newest->id.generation > m->id.generation;
+}
+
 void gossip_members_clear_cache(struct gossip_members *t)
 {
     *t->newest = NULL;

@@ -179,6 +179,9 @@ size_t gossip_members_index_after(const struct gossip_members *t, const struct g
 const struct gossip_member *gossip_members_newest(
         const struct gossip_members *t, struct bytes name);
 
+/* True if a higher generation of the same node is live. */
+bool gossip_member_is_superseded(const struct gossip_members *t, const struct gossip_member *m);
+
 /* Call this whenever time has passed, and before changing any member. */
 void gossip_members_clear_cache(struct gossip_members *t);
 

@@ -25,13 +25,14 @@ enum flag {
     FLAG_BACK_TO_LAST = 1 << 2,
     FLAG_MORE = 1 << 3,
     FLAG_MISADDRESSED = 1 << 4,
+    FLAG_IN_SYNC = 1 << 5,
 };
 
 static unsigned flags_of(const struct gossip_trailer *t)
 {
     return (t->reaches_start ? FLAG_FROM_FIRST : 0U) | (t->reaches_end ? FLAG_TO_LAST : 0U) |
            (t->request_reaches_end ? FLAG_BACK_TO_LAST : 0U) | (t->has_more ? FLAG_MORE : 0U) |
-           (t->is_misaddressed ? FLAG_MISADDRESSED : 0U);
+           (t->is_misaddressed ? FLAG_MISADDRESSED : 0U) | (t->is_in_sync ? FLAG_IN_SYNC : 0U);
 }
 
 void gossip_trailer_encode(struct writer *w, const struct gossip_trailer *t)
@@ -56,6 +57,7 @@ bool gossip_trailer_decode(struct reader *r, struct gossip_trailer *t)
             .request_reaches_end = (flags & FLAG_BACK_TO_LAST) != 0,
             .has_more = (flags & FLAG_MORE) != 0,
             .is_misaddressed = (flags & FLAG_MISADDRESSED) != 0,
+            .is_in_sync = (flags & FLAG_IN_SYNC) != 0,
     };
     t->start_index = reader_u32le(r);
     t->request_start_index = reader_u32le(r);

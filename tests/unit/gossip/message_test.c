@@ -39,13 +39,14 @@ TEST(trailer_has_its_golden_bytes)
 
 TEST(trailer_fields_round_trip)
 {
-    for (unsigned bits = 0; bits < 32; bits++) {
+    for (unsigned bits = 0; bits < 64; bits++) {
         const struct gossip_trailer t = {.cluster_hash = UINT64_MAX - bits,
                 .reaches_start = (bits & 1) != 0,
                 .reaches_end = (bits & 2) != 0,
                 .request_reaches_end = (bits & 4) != 0,
                 .has_more = (bits & 8) != 0,
                 .is_misaddressed = (bits & 16) != 0,
+                .is_in_sync = (bits & 32) != 0,
                 .start_index = bits,
                 .request_start_index = UINT32_MAX - bits};
         uint8_t memory[64];
@@ -59,6 +60,7 @@ TEST(trailer_fields_round_trip)
         assert_int_equal(read.request_reaches_end, t.request_reaches_end);
         assert_int_equal(read.has_more, t.has_more);
         assert_int_equal(read.is_misaddressed, t.is_misaddressed);
+        assert_int_equal(read.is_in_sync, t.is_in_sync);
         assert_int_equal(read.start_index, t.start_index);
         assert_int_equal(read.request_start_index, t.request_start_index);
         assert_int_equal(read.wanted.size, 0);

@@ -1,0 +1,285 @@
+#include "gossip/early.h"
+
+#include <string.h>
+
+#include "base/deadline.h"
+#include "base/macros.h"
+#include "gossip/gossip.h"
+
+void gossip_early_init(struct gossip_early *e)
+{
+    *e = (struct gossip_early){.next_round_ms = DEADLINE_NEVER, .tokens = GOSSIP_EARLY_BURST_SYNS};
+}
+
+void gossip_early_refill(struct gossip_early *e)
+{
+    e->tokens = MIN(e->tokens + GOSSIP_EARLY_REFILL_SYNS, GOSSIP_EARLY_BURST_SYNS);
+}
+
+void gossip_early_forget_peers(struct gossip_early *e)
+{
+    e->count = 0;
+}
+
+/* --- peers --------------------------------------------------------------- */
+
+/* Returns the index of the peer with this address, or `count` if there is none. */
+static size_t find_peer(
+        const struct gossip_early_peer *peers, size_t count, const struct addr *addr)
+{
+    size_t i = 0;
+
+    while (i < count && !addr_equal(&peers[i].addr, addr)) {
+        i++;
+    }
+    return i;
+}
+
+/* Returns the record of the address, which is empty if the address is not a peer. */
+static struct gossip_early_peer peer_at(const struct gossip_early *e, const struct addr *addr)
+{
+    size_t i = find_peer(e->peers, e->count, addr);
+
+    return i < e->count ? e->peers[i] : (struct gossip_early_peer){.addr = *addr};
+}
+
+static uint64_t sum_heartbeats(const struct gossip *g, const struct addr *addr)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < g->members.count; i++) {
+        const struct gossip_member *m = g->members.list[i];
+
+        sum += addr_equal(&m->id.addr, addr) ? m->heartbeat : 0;
+    }
+    return sum;
+}
+
+/* A joining node also asks the members that have its own name, to find out whether they run. */
+static bool is_in_audience(const struct gossip *g, const struct gossip_member *m)
+{
+    bool has_own_name = bytes_equal(m->id.node_id, g->self->id.node_id);
+    bool is_current = !has_own_name && !gossip_member_is_superseded(&g->members, m);
+
+    switch (g->early.audience) {
+    case GOSSIP_AUDIENCE_LIVE:
+        return is_current && m->is_live;
+    case GOSSIP_AUDIENCE_ALL:
+        break;
+    }
+    return (is_current || has_own_name) && !gossip_member_is_unconfirmed(m);
+}
+
+/* Appends the address to a new list of peers, with what is known about it. An address that does not
+ * fit is left to regular rounds. */
+static void list_peer(const struct gossip *g, const struct addr *addr,
+        struct gossip_early_peer peers[static GOSSIP_EARLY_PEERS_MAX], size_t *count)
+{
+    if (*count < GOSSIP_EARLY_PEERS_MAX && addr_is_target(addr) &&
+            !addr_equal(addr, &g->self->id.addr) && find_peer(peers, *count, addr) == *count &&
+            gossip_versions_form(&g->versions, addr) != GOSSIP_FORM_WHOLE) {
+        peers[(*count)++] = peer_at(&g->early, addr);
+    }
+}
+
+static void update_peers(struct gossip *g)
+{
+    struct gossip_early_peer peers[GOSSIP_EARLY_PEERS_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; g->early.audience == GOSSIP_AUDIENCE_ALL && i < g->seed_count; i++) {
+        list_peer(g, &g->seeds[i], peers, &count);
+    }
+    for (size_t i = 0; i < g->members.count; i++) {
+        if (is_in_audience(g, g->members.list[i])) {
+            list_peer(g, &g->members.list[i]->id.addr, peers, &count);
+        }
+    }
+    memcpy(g->early.peers, peers, count * sizeof(peers[0]));
+    g->early.count = count;
+}
+
+/* --- rounds -------------------------------------------------------------- */
+
+static uint64_t step_ms(const struct gossip *g, unsigned round)
+{
+    uint64_t first_ms = g->options.interval_ms / GOSSIP_EARLY_FIRST_STEPS + 1;
+    uint64_t last_ms = g->options.interval_ms / GOSSIP_EARLY_LAST_STEPS + 1;
+
+    return MIN(first_ms << round, last_ms);
+}
+
+void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience)
+{
+    struct gossip_early *e = &g->early;
+
+    if (g->options.is_plain || g->members.count > GOSSIP_EARLY_PEERS_MAX) {
+        return;
+    }
+    e->audience = audience;
+    e->urgent_version = g->self->state.max_version;
+    e->round = 0;
+    e->next_round_ms = MAX(now_ms, e->last_round_ms + step_ms(g, 0));
+    for (size_t i = 0; i < e->count; i++) {
+        e->peers[i].answers = 0;
+    }
+}
+
+/* A passive node keeps asking everyone, because any peer may know of a node with the same name. */
+static bool is_pending(const struct gossip *g, const struct gossip_early_peer *peer)
+{
+    const struct gossip_member *m = gossip_versions_member(&g->versions, &peer->addr);
+    bool is_done = m != NULL && m->is_live && peer->confirmed_version >= g->early.urgent_version &&
+                   peer->confirmed_version > 0;
+
+    return g->self->is_hidden || (!is_done && peer->answers < GOSSIP_EARLY_ANSWERS_MAX);
+}
+
+/* A seed about which nothing is known may be overloaded by a large cluster that is starting. It is
+ * therefore asked only in the rounds 0, 1, 2, 4, 8 and so on. */
+static bool is_due(const struct gossip *g, const struct gossip_early_peer *peer)
+{
+    unsigned round = g->early.round;
+
+    return peer->has_answered || gossip_versions_member(&g->versions, &peer->addr) != NULL ||
+           (round & (round - 1)) == 0;
+}
+
+static void measure_silence(const struct gossip *g, struct gossip_early_peer *peer)
+{
+    const struct gossip_early *e = &g->early;
+    uint64_t heartbeats = sum_heartbeats(g, &peer->addr);
+
+    if (heartbeats != peer->heartbeats) {
+        peer->heartbeats = heartbeats;
+        peer->silent_ms = 0;
+    } else if (e->round > 0 && e->has_answer && peer->asked_version > 0) {
+        peer->silent_ms += step_ms(g, e->round - 1);
+    }
+}
+
+static void ask(struct gossip *g, struct gossip_early_peer *peer)
+{
+    if (gossip_send_syn(g, &(struct gossip_pending_syn){.to = peer->addr, .is_early = true}) == 0) {
+        g->early.tokens--;
+        peer->is_awaited = true;
+        peer->asked_version = g->self->state.max_version;
+    }
+}
+
+/* Returns true if any peer has yet to confirm. */
+static bool run_round(struct gossip *g)
+{
+    struct gossip_early *e = &g->early;
+    bool any = false;
+
+    gossip_send_discard(g); /* A cached span would show the previous heartbeat and version. */
+    g->self->heartbeat++;
+    for (size_t i = 0; i < e->count; i++) {
+        struct gossip_early_peer *peer = &e->peers[i];
+
+        measure_silence(g, peer);
+        if (is_pending(g, peer)) {
+            any = true;
+            if (is_due(g, peer)) {
+                ask(g, peer);
+            }
+        }
+    }
+    return any;
+}
+
+void gossip_early_tick(struct gossip *g)
+{
+    struct gossip_early *e = &g->early;
+    uint64_t now_ms = g->members.now_ms;
+
+    if (now_ms < e->next_round_ms) {
+        return;
+    }
+    e->next_round_ms = DEADLINE_NEVER;
+    if (g->members.count > GOSSIP_EARLY_PEERS_MAX) {
+        return;
+    }
+    update_peers(g);
+    if (e->tokens < e->count || !run_round(g)) {
+        return;
+    }
+    e->has_answer = false;
+    e->last_round_ms = now_ms;
+    if (e->round + 1 < GOSSIP_EARLY_ROUNDS) {
+        e->next_round_ms = now_ms + step_ms(g, e->round++);
+    }
+}
+
+/* --- answers ------------------------------------------------------------- */
+
+void gossip_early_reply_received(
+        struct gossip_early *e, const struct gossip_message *m, const struct addr *from)
+{
+    size_t i = find_peer(e->peers, e->count, from);
+    struct gossip_early_peer *peer;
+
+    if (i == e->count) {
+        return;
+    }
+    peer = &e->peers[i];
+    e->has_answer = true;
+    peer->has_answered = true;
+    peer->answers += peer->is_awaited ? 1 : 0;
+    peer->is_awaited = false;
+    if (m->has_trailer && m->trailer.is_in_sync) {
+        peer->confirmed_version = peer->asked_version;
+    }
+}
+
+/* Returns the digest entry of the Syn's sender, which is the newest at its address, or NULL. */
+static const struct gossip_digest_entry *find_sender(
+        const struct gossip_message *m, const struct addr *from)
+{
+    const struct gossip_digest_entry *found = NULL;
+
+    for (size_t i = 0; i < m->digest_count; i++) {
+        const struct gossip_digest_entry *entry = &m->digest[i];
+
+        if (addr_equal(&entry->id.addr, from) &&
+                (found == NULL || entry->id.generation > found->id.generation)) {
+            found = entry;
+        }
+    }
+    return found;
+}
+
+/* The Syn must cover all members. It must not ask about a name either, because a passive node does
+ * that, and the entry at its address would then be that of an earlier generation. */
+bool gossip_early_may_confirm(
+        const struct gossip *g, const struct gossip_message *m, const struct addr *from)
+{
+    const struct gossip_digest_entry *entry;
+    const struct gossip_member *sender;
+
+    if (g->self->is_hidden || !m->has_trailer || !m->trailer.reaches_start ||
+            !m->trailer.reaches_end || m->trailer.wanted.size > 0) {
+        return false;
+    }
+    entry = find_sender(m, from);
+    sender = entry != NULL ? gossip_members_find(&g->members, &entry->id) : NULL;
+    return sender != NULL && sender->is_live && sender->state.max_version >= entry->max_version;
+}
+
+bool gossip_early_has_answered(const struct gossip *g, const struct addr *addr)
+{
+    return peer_at(&g->early, addr).has_answered;
+}
+
+bool gossip_early_has_confirmed(const struct gossip *g, const struct addr *addr)
+{
+    return peer_at(&g->early, addr).confirmed_version > 0;
+}
+
+uint64_t gossip_early_silence_ms(const struct gossip *g, const struct addr *addr)
+{
+    const struct gossip_early_peer peer = peer_at(&g->early, addr);
+
+    return peer.silent_ms > 0 && peer.heartbeats == sum_heartbeats(g, addr) ? peer.silent_ms : 0;
+}

@@ -1,0 +1,113 @@
+/* Early rounds: exchanges that carry urgent changes without waiting for the next regular round.
+ *
+ * When this node starts, or writes an entry that other nodes are waiting for, its owner calls
+ * gossip_early_start. The node then sends a Syn to every peer at once, and repeats it at short,
+ * growing intervals to the peers that have not confirmed:
+ *
+ *   this node                               peer
+ *     Syn                         --->
+ *                                 <---    SynAck
+ *     Ack(the new entries)        --->
+ *     Syn, a few ms later         --->
+ *                                 <---    SynAck(is_in_sync)
+ *
+ * These are ordinary exchanges. Each also carries a higher heartbeat in both directions, so two
+ * nodes that have just met consider each other live after three of them. A peer confirms by setting
+ * `is_in_sync` in its trailer, which means that it considers this node live, that it has all of
+ * this node's entries, and that this node lacks none of the entries that the peer has. Earlier
+ * releases never confirm, and are asked until they have answered GOSSIP_EARLY_ANSWERS_MAX times.
+ * chitchat gets no early Syns once it is recognized, because its failure detector would take their
+ * rate for the usual one.
+ *
+ * Nothing depends on early rounds. Whatever they fail to deliver, regular rounds deliver later.
+ *
+ * Bounds. A node sends its changes to all peers itself, and peers do not pass them on early. That
+ * suits only a small cluster, so there are no early rounds while the table holds more than
+ * GOSSIP_EARLY_PEERS_MAX members. One series has at most GOSSIP_EARLY_ROUNDS rounds, which take
+ * less than an interval, and a token bucket limits the Syns of all series together. */
+#pragma once
+
+#include "gossip/members/members.h"
+#include "gossip/wire/message.h"
+
+enum {
+    GOSSIP_EARLY_PEERS_MAX = 32,
+    GOSSIP_EARLY_ROUNDS = 17,
+    GOSSIP_EARLY_ANSWERS_MAX = 5,
+    /* The time between two rounds of a series doubles from the first fraction of the interval to
+     * the second. */
+    GOSSIP_EARLY_FIRST_STEPS = 128,
+    GOSSIP_EARLY_LAST_STEPS = 16,
+    /* The size of the token bucket, and the tokens that each regular round adds. */
+    GOSSIP_EARLY_BURST_SYNS = 1024,
+    GOSSIP_EARLY_REFILL_SYNS = 16,
+};
+
+/* The addresses to which a series sends its Syns. */
+enum gossip_audience {
+    GOSSIP_AUDIENCE_LIVE, /* The live members. */
+    /* The seeds, and all members of which more than the identity is known. This is meant for a node
+     * that is joining, and so cannot tell yet which members are live. */
+    GOSSIP_AUDIENCE_ALL,
+};
+
+/* What early rounds have found out about one address. */
+struct gossip_early_peer {
+    struct addr addr;
+    bool has_answered;
+    bool is_awaited; /* No answer has arrived since the latest early Syn. */
+    unsigned answers; /* The number of rounds of the current series that it has answered. */
+    uint64_t asked_version; /* This node's max_version when it last sent an early Syn there. */
+    uint64_t confirmed_version; /* The `asked_version` at the latest confirmation, or 0. */
+    uint64_t heartbeats; /* The sum of the heartbeats of the members at this address. */
+    uint64_t silent_ms; /* See gossip_early_silence_ms. */
+};
+
+struct gossip_early {
+    struct gossip_early_peer peers[GOSSIP_EARLY_PEERS_MAX];
+    size_t count;
+    enum gossip_audience audience;
+    uint64_t urgent_version; /* The version of this node's state that peers have to confirm. */
+    unsigned round; /* The number of rounds that the current series has run. */
+    uint64_t last_round_ms;
+    uint64_t next_round_ms; /* DEADLINE_NEVER if no series is running. */
+    bool has_answer; /* Some peer has answered since the latest early round. */
+    size_t tokens;
+};
+
+struct gossip;
+
+void gossip_early_init(struct gossip_early *e);
+
+/* Starts a series, which replaces a running one. Its first round is due at once, unless an early
+ * round has just run. Has no effect with the option `is_plain`. */
+void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience);
+
+/* Runs the next early round if it is due. */
+void gossip_early_tick(struct gossip *g);
+
+/* Refills the token bucket. Call this once per regular round. */
+void gossip_early_refill(struct gossip_early *e);
+
+/* Forgets all answers, which were given to this node's previous identity. */
+void gossip_early_forget_peers(struct gossip_early *e);
+
+/* Records a SynAck. */
+void gossip_early_reply_received(
+        struct gossip_early *e, const struct gossip_message *m, const struct addr *from);
+
+/* True if the reply to this Syn may set `is_in_sync`, provided that its delta is empty. Call this
+ * after applying the Syn's digest. */
+bool gossip_early_may_confirm(
+        const struct gossip *g, const struct gossip_message *m, const struct addr *from);
+
+/* True if the address has answered since early rounds began to ask it. */
+bool gossip_early_has_answered(const struct gossip *g, const struct addr *addr);
+
+/* True if the node at this address has confirmed at least once that it is in sync. */
+bool gossip_early_has_confirmed(const struct gossip *g, const struct addr *addr);
+
+/* Returns for how long early rounds have probed this address without learning of a new heartbeat of
+ * any member there. Only the time between two rounds in which another peer answered is counted, so
+ * a pause of this node or a failure of its network is not mistaken for silence. */
+uint64_t gossip_early_silence_ms(const struct gossip *g, const struct addr *addr);

@@ -1,0 +1,156 @@
+/* The schedule and the bounds of early rounds. Whole nodes are in
+ * tests/sim/node/joining_test.c. */
+#include "tests/unit/gossip/fixture.h"
+
+enum {
+    INTERVAL_MS = 500,
+    STRANGER = 9999,
+};
+
+static void receive_heartbeats(struct world *w, struct gossip *g, size_t last, uint64_t heartbeat)
+{
+    struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
+
+    for (size_t number = 2; number <= last; number++) {
+        script_digest_entry(s, number, heartbeat, 0, 0);
+    }
+    script_deliver(s, w, g, STRANGER);
+}
+
+static struct gossip *add_node(struct world *w, size_t number)
+{
+    struct gossip_options o = gossip_options_default(INTERVAL_MS);
+    struct gossip *g;
+
+    o.cluster = bytes_text("weft");
+    g = world_add(w, number, o);
+    set(g, "weft:gossip", "1");
+    return g;
+}
+
+/* Returns node 1 of a cluster whose other nodes are live, but never answer. */
+static struct gossip *add_node_among(struct world *w, size_t nodes)
+{
+    struct gossip *g = add_node(w, 1);
+
+    for (uint64_t heartbeat = 1; heartbeat <= 4; heartbeat++) {
+        w->now_ms += INTERVAL_MS;
+        receive_heartbeats(w, g, nodes, heartbeat);
+        tick(w, g, w->now_ms);
+    }
+    assert_int_equal(gossip_live_count(g), nodes - 1);
+    return g;
+}
+
+/* Returns the number of datagrams sent until shortly before the next regular round. With
+ * `keeps_changing`, a new series starts every millisecond. */
+static size_t count_early_syns(struct world *w, struct gossip *g, bool keeps_changing)
+{
+    struct gossip_action action;
+    size_t count = 0;
+
+    for (; w->now_ms + 1 < g->next_round_ms; w->now_ms++) {
+        if (keeps_changing) {
+            gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE);
+        }
+        gossip_tick(g, w->now_ms);
+        while (gossip_next(g, &action)) {
+            count += action.kind == GOSSIP_SEND ? 1 : 0;
+        }
+    }
+    return count;
+}
+
+TEST(series_to_silent_peers_ends_within_an_interval)
+{
+    struct world w = {.is_cut = true};
+    struct gossip *g = add_node_among(&w, 3);
+    unsigned sent = g->reach.sent;
+
+    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_LIVE);
+    assert_int_equal(gossip_deadline_ms(g), w.now_ms);
+    assert_int_equal(count_early_syns(&w, g, false), 2 * GOSSIP_EARLY_ROUNDS);
+    assert_int_equal(gossip_deadline_ms(g), g->next_round_ms);
+    assert_int_equal(g->reach.sent, sent);
+    world_close(&w);
+}
+
+TEST(silence_does_not_count_while_no_peer_answers)
+{
+    struct world w = {.is_cut = true};
+    struct gossip *g = add_node_among(&w, 3);
+
+    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_LIVE);
+    assert_true(count_early_syns(&w, g, false) > 0);
+    assert_int_equal(gossip_early_silence_ms(g, &g->members.list[1]->id.addr), 0);
+    world_close(&w);
+}
+
+TEST(constant_changes_are_limited_by_the_token_bucket)
+{
+    struct world w = {.is_cut = true};
+    struct gossip *g = add_node_among(&w, 9);
+
+    assert_int_equal(count_early_syns(&w, g, true), 8 * (INTERVAL_MS / 4));
+    for (int round = 0; round < 3; round++) {
+        size_t count;
+
+        tick(&w, g, g->next_round_ms);
+        count = count_early_syns(&w, g, true);
+        assert_true(round == 0 || count <= GOSSIP_EARLY_REFILL_SYNS);
+    }
+    world_close(&w);
+}
+
+TEST(large_cluster_has_no_early_rounds)
+{
+    struct world w = {.is_cut = true};
+    struct gossip *g = add_node_among(&w, GOSSIP_EARLY_PEERS_MAX + 1);
+
+    assert_int_equal(count_early_syns(&w, g, true), 0);
+    world_close(&w);
+}
+
+TEST(members_that_a_stranger_mentions_get_no_early_syns)
+{
+    struct world w = {.is_cut = true};
+    struct gossip *g = add_node(&w, 1);
+
+    tick(&w, g, w.now_ms);
+    receive_heartbeats(&w, g, 20, 1);
+    assert_int_equal(g->members.count, 20);
+    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_ALL);
+    assert_int_equal(count_early_syns(&w, g, false), 0);
+    world_close(&w);
+}
+
+TEST(unknown_seed_is_asked_less_and_less_often)
+{
+    struct world w = {.is_cut = true};
+    struct gossip *g = add_node(&w, 1);
+    struct addr seed = addr_ipv4(10, 0, 0, 2, 7741);
+
+    gossip_seeds(g, &seed, 1);
+    tick(&w, g, w.now_ms);
+    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_ALL);
+    assert_int_equal(count_early_syns(&w, g, false), 6);
+    world_close(&w);
+}
+
+TEST(member_is_live_with_its_own_third_heartbeat_but_not_with_a_relayed_one)
+{
+    struct world w = {.is_cut = true};
+    struct gossip *g = add_node(&w, 1);
+
+    for (uint64_t heartbeat = 1; heartbeat <= 3; heartbeat++) {
+        struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
+
+        assert_int_equal(gossip_live_count(g), 0);
+        script_digest_entry(s, 2, heartbeat, 0, 0);
+        script_digest_entry(s, 3, heartbeat, 0, 0);
+        script_deliver(s, &w, g, 2);
+    }
+    assert_int_equal(gossip_live_count(g), 1);
+    assert_true(g->members.list[1]->is_live);
+    world_close(&w);
+}
