@@ -99,7 +99,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"checkpoint", "patience", CONF_COUNT, AT(checkpoint.patience), 0, 1000, "2", "",
      "The number of checkpoints in a row that one member may cause to fail. The leader then suspends the member, and checkpoints exclude it until it is readmitted. With 0, members are never suspended."},
     {"checkpoint", "expect", CONF_COUNT, AT(checkpoint.expect), 0, 4096, "0", "",
-     "The number of nodes in the cluster. A checkpoint requires more than half of this number, and so does the first exactly-once commit of a new cluster; later commits require a majority of the voters. With 0, nodes that start without a connection to each other may begin to commit separately."},
+     "The number of nodes in the cluster. A checkpoint requires more than half of this number, and so does the first exactly-once commit of a new cluster; later commits require a majority of the voters. With 0, nodes that start without a connection to each other may begin to commit separately, and a new cluster waits six gossip intervals before its first commit."},
     {"checkpoint", "voters_max", CONF_COUNT, AT(checkpoint.voters_max), 1, 5, "5", "",
      "The greatest number of nodes that vote on exactly-once commits: 1, 3 or 5. An even number is rounded down. A commit is stored by a majority of the voters, so three survive the loss of one machine, and five the loss of two at once. With 1, the leader decides alone and keeps committing without the others, but commits stop while it is down."},
 

@@ -305,6 +305,11 @@ uint64_t commit_deadline_ms(const struct commit *c)
             deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms));
 }
 
+bool commit_knows_history(const struct commit *c)
+{
+    return c->roster.history != 0 || commit_history_find_holder(c) != 0;
+}
+
 bool commit_delays_shutdown(const struct commit *c)
 {
     uint64_t leader = commit_participants_find_leader(c);

@@ -303,6 +303,10 @@ const struct shuffle_partition *commit_find_partitions(const struct commit *c, s
 const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
         const struct commit *c, struct bytes stage);
 
+/* Returns whether this node has a history or knows a member that has one. It then never starts
+ * another history, except in a forced recovery. */
+bool commit_knows_history(const struct commit *c);
+
 /* Returns whether this draining node has to keep running, because the leader has not yet released
  * it from its role as a voter or as the keeper. */
 bool commit_delays_shutdown(const struct commit *c);

@@ -13,6 +13,7 @@
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/encrypt.h"
 #include "node/core/cluster/health.h"
+#include "node/core/cluster/joining.h"
 #include "node/core/cluster/key_changes.h"
 #include "node/core/cluster/keys.h"
 #include "node/core/cluster/members.h"
@@ -31,8 +32,6 @@
 enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
     ALONE_AFTER_MS = 10000, /* The node runs alone if no seed has answered in this time. */
-    /* A joining node listens for this many gossip intervals, to learn about all members. */
-    LISTEN_INTERVALS = 3,
     DRAIN_MS = 6000, /* The time that running streams have to finish at shutdown. */
     STOP_MS = 7800, /* The time limit for the whole shutdown. */
     /* The node announces that it has left for this many gossip rounds. */
@@ -246,11 +245,15 @@ void node_suspended(struct node *n, uint64_t away_ms)
 void node_seeds(struct node *n, const struct addr *addrs, size_t count)
 {
     gossip_seeds(&n->gossip, addrs, count);
+    if (n->state == NODE_JOINING) {
+        node_gossip_early(n);
+    }
 }
 
-void node_set_has_seeds(struct node *n, bool has_seeds)
+void node_set_has_seeds(struct node *n, bool has_seeds, bool has_unresolved_seeds)
 {
     n->options.has_seeds = has_seeds;
+    n->options.has_unresolved_seeds = has_unresolved_seeds;
 }
 
 void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
@@ -299,22 +302,29 @@ void node_begin_draining(struct node *n)
 
 /* --- state --- */
 
+/* A node that rejoins has a view of the members from before its fault, so it always waits. */
+static bool may_skip_wait(const struct node *n)
+{
+    return !n->life.has_rejoined && node_has_met_cluster(n);
+}
+
 static bool is_ready(const struct node *n)
 {
     uint64_t age_ms = n->now_ms - n->life.started_ms;
-    uint64_t listened_ms = LISTEN_INTERVALS * n->options.gossip.interval_ms;
+    uint64_t listened_ms = NODE_LISTEN_INTERVALS * n->options.gossip.interval_ms;
 
     if (n->shuffle_addr.family == ADDR_NONE || n->gossip.self->is_hidden ||
             !node_id_is_uncontested(n)) {
         return false;
     }
     return !n->options.has_seeds || age_ms >= ALONE_AFTER_MS ||
-           (n->gossip.counters.exchanges > 0 && age_ms >= listened_ms);
+           (n->gossip.counters.exchanges > 0 && age_ms >= listened_ms) || may_skip_wait(n);
 }
 
 void node_return_to_joining(struct node *n)
 {
     set_state(n, NODE_JOINING);
+    n->life.has_rejoined = true;
     n->life.started_ms = n->now_ms;
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, false);
 }
@@ -328,6 +338,7 @@ static void become_active(struct node *n)
     }
     set_state(n, NODE_ACTIVE);
     n->life.active_ms = n->now_ms;
+    n->life.has_met_cluster = may_skip_wait(n);
     node_queue_action(n, &(struct node_action){.type = NODE_READY});
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), true, false);
     node_attach_waiting(n);
@@ -363,6 +374,7 @@ bool node_advance(struct node *n)
     case NODE_JOINING:
         if (n->gossip.self->is_hidden && node_may_announce(n)) {
             gossip_announce(&n->gossip, n->now_ms);
+            node_gossip_early(n);
         }
         if (is_ready(n)) {
             become_active(n);
@@ -394,10 +406,10 @@ static uint64_t life_deadline_ms(const struct node *n)
 
     switch (n->state) {
     case NODE_JOINING:
-        deadline =
-                n->life.started_ms +
-                (n->gossip.counters.exchanges > 0 ? LISTEN_INTERVALS * n->options.gossip.interval_ms
-                                                  : ALONE_AFTER_MS);
+        deadline = n->life.started_ms +
+                   (n->gossip.counters.exchanges > 0
+                                   ? NODE_LISTEN_INTERVALS * n->options.gossip.interval_ms
+                                   : ALONE_AFTER_MS);
         break;
     case NODE_ACTIVE:
         break;

@@ -24,8 +24,9 @@
  *      └──────────────────────┘
  *
  * A node that has no seed other than itself becomes active immediately. Any other node becomes
- * active three gossip intervals after its start, provided that it has exchanged state with another
- * member, or after ten seconds if no member has answered.
+ * active as soon as all seeds and members have confirmed that they know it (cluster/joining.h).
+ * Failing that, or when it rejoins, it becomes active after three gossip intervals, provided that
+ * it has exchanged state with another member, or after ten seconds if no member has answered.
  *
  * Shutdown. A leader first decides the running checkpoint and runs one more, which moves its stages
  * to other nodes (checkpoint.h); any other member asks the leader for such a checkpoint. While
@@ -84,8 +85,8 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
 /* Sets the addresses of the seeds, which are the nodes to contact in order to join. */
 void node_seeds(struct node *n, const struct addr *addrs, size_t count);
 
-/* Updates `has_seeds` of the options after names were resolved. */
-void node_set_has_seeds(struct node *n, bool has_seeds);
+/* Updates the options of the same names after a seed's name was looked up. */
+void node_set_has_seeds(struct node *n, bool has_seeds, bool has_unresolved_seeds);
 
 /* Registers a program that has connected. Returns its client number, or ERR_FULL. While there is
  * no room, the caller should leave new connections waiting, because most clients disconnect

@@ -6,8 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/control/compat.h"
+#include "node/core/cluster/joining.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/requests/names.h"
@@ -85,11 +87,20 @@ void node_publish_committing_sinks(struct node *n)
 }
 
 /* Returns the time by which a node that has become active can be assumed to know the other
- * members. */
+ * members. Having met the cluster is not enough for a node that could start a history, unless
+ * `checkpoint.expect` says how many nodes there are: all seeds may have been replaced by empty
+ * nodes, and the nodes that hold the history need a few gossip rounds to find them. */
 static uint64_t settled_ms(const struct node *n)
 {
-    return n->life.active_ms +
-           (n->options.has_seeds ? SETTLE_INTERVALS * n->options.gossip.interval_ms : 0);
+    uint64_t interval_ms = n->options.gossip.interval_ms;
+    uint64_t listened_ms = n->life.started_ms + NODE_LISTEN_INTERVALS * interval_ms;
+
+    if (!n->options.has_seeds ||
+            (n->life.has_met_cluster &&
+                    (n->options.checkpoint.expect > 0 || commit_knows_history(&n->commit)))) {
+        return n->life.active_ms;
+    }
+    return MAX(n->life.active_ms, listened_ms) + SETTLE_INTERVALS * interval_ms;
 }
 
 void node_update_commit_eligibility(struct node *n)

@@ -362,6 +362,32 @@ static bool is_shown_in_members(struct bytes key)
     return bytes_starts_with(key, bytes_text("node:")) || bytes_equal_text(key, "shuffle:addr");
 }
 
+void node_gossip_early(struct node *n)
+{
+    gossip_early_start(&n->gossip, n->now_ms,
+            n->state == NODE_JOINING ? GOSSIP_AUDIENCE_ALL : GOSSIP_AUDIENCE_LIVE);
+}
+
+/* Returns true if a change of this KV entry must not wait for the next gossip round. Programs on
+ * other nodes wait for this node's state, address and sinks. A joining node also has to greet each
+ * member that it learns of.
+ *
+ * Draining often lasts only a moment, so the node reports it together with the state `left`.
+ * Otherwise its successor as the leader would begin a checkpoint that includes it, just before it
+ * leaves. */
+static bool is_urgent(const struct node *n, const struct gossip_member *m, struct bytes key)
+{
+    if (n->state == NODE_DRAINING) {
+        return false;
+    }
+    if (bytes_equal_text(key, "node:state")) {
+        return m->is_self || n->state == NODE_JOINING;
+    }
+    return m->is_self &&
+           (bytes_equal_text(key, "weft:protocol") || bytes_equal_text(key, NODE_COMMITS_KEY) ||
+                   bytes_starts_with(key, bytes_text("weft:sinks")));
+}
+
 void node_on_gossip(struct node *n, const struct gossip_action *event)
 {
     const struct gossip_member *m = event->member;
@@ -403,6 +429,9 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         on_liveness(n, m);
         break;
     case GOSSIP_KEY:
+        if (is_urgent(n, m, event->entry->node.key)) {
+            node_gossip_early(n);
+        }
         log_leaving(n, event);
         node_notify_kv_changed(n, event);
         if (is_shown_in_members(event->entry->node.key)) {

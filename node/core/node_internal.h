@@ -50,6 +50,9 @@ bool node_advance(struct node *n);
 
 /* --- node_gossip.c: from gossip to the other cores --- */
 
+/* Sends the state of this node to its peers without waiting for the next gossip round. */
+void node_gossip_early(struct node *n);
+
 /* Handles any gossip event other than GOSSIP_SEND. */
 void node_on_gossip(struct node *n, const struct gossip_action *event);
 

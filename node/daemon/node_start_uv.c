@@ -66,12 +66,15 @@ static int choose_identity(struct process *p, struct error *err)
             .name = bytes_text(p->name),
             .random = random_u64(),
     };
+    uint64_t id;
 
     if (code != 0) {
         return code;
     }
-    return store_write_identity(&p->store, identity_id(&facts),
-            identity_generation(wall_clock_ms(), p->store.generation), err);
+    id = identity_id(&facts);
+    p->previous_generation = id == p->store.id ? p->store.generation : 0;
+    return store_write_identity(
+            &p->store, id, identity_generation(wall_clock_ms(), p->store.generation), err);
 }
 
 /* --- cluster keys --- */
@@ -185,7 +188,9 @@ static void fill_options(struct process *p, struct node_options *o, const struct
 
     *o = node_options_of(p->conf);
     o->has_seeds = has_other_seeds(p);
+    o->has_unresolved_seeds = !seeds_uv_all_resolved(&p->seeds);
     o->id = p->store.id;
+    o->previous_generation = p->previous_generation;
     o->generation = p->store.generation;
     o->name = p->name;
     o->version = version_text();
@@ -614,7 +619,7 @@ static void on_seeds_resolved(void *owner, const char *failure)
         log_line(&p->log, LOG_WARN, "%s", failure);
     }
     if (p->phase == RUNNING) {
-        node_set_has_seeds(&p->node, has_other_seeds(p));
+        node_set_has_seeds(&p->node, has_other_seeds(p), !seeds_uv_all_resolved(&p->seeds));
         node_seeds(&p->node, addrs, seeds_uv_addrs(&p->seeds, addrs));
         process_drain(p);
     } else {

@@ -46,6 +46,7 @@ struct process {
     struct error failure; /* The reason for a nonzero exit code. */
     struct log log;
     struct store store; /* The store also holds the id and the generation of this run. */
+    uint64_t previous_generation; /* The generation that the store held for this id, or 0. */
     struct keyring keys; /* Holds the cluster keys until the node has its own copy. */
     char name[CONF_NAME_BYTES];
     char socket[SOCKET_PATH_BYTES];

@@ -116,6 +116,7 @@ static void start_node(struct world *w, struct world_node *n)
     if (n->store.generation == 0) {
         n->store.first_generation = generation;
     }
+    n->settings.previous_generation = n->store.generation;
     n->store.generation = w->options.has_disk ? generation : 0;
     n->settings.generation = generation;
     world_start_process(w, n);

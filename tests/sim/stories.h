@@ -108,9 +108,10 @@ static inline void expect_health(
         struct world *w, uint64_t node, bool is_healthy, const char *expected)
 {
     struct error reason;
+    bool found = node_is_healthy(world_node(w, node), &reason);
 
-    assert_int_equal(node_is_healthy(world_node(w, node), &reason), is_healthy);
     print_message("node %" PRIu64 ": %s\n", node, reason.text);
+    assert_int_equal(found, is_healthy);
     assert_contains(reason.text, expected);
 }
 

@@ -1,14 +1,46 @@
 #include "node/core/cluster/duplicate.h"
 
+#include "base/macros.h"
+#include "node/core/cluster/members.h"
+
 enum {
-    UNANSWERED_INTERVALS = 2, /* The node advertises itself if no seed answers for this long. */
     SILENT_INTERVALS = 5, /* A live member is never silent for this many gossip intervals. */
     NEW_INTERVALS = 2, /* A live member's heartbeat rises within this many gossip intervals. */
+    /* An earlier run from this node's data directory must ignore probes for this long, and for at
+     * least half a gossip interval. */
+    PROBED_MS = 300,
 };
 
 /* A generation is a start time in milliseconds, so a value beyond the year 10,889 must be bogus.
  * Such a value is ignored, because exceeding it could exhaust the range of generations. */
 static const uint64_t GENERATION_MAX = UINT64_C(1) << 48;
+
+/* Returns true if the member ran from this node's data directory, or from the directory of which
+ * that is a copy. That includes all generations before the latest one, provided that the latest one
+ * had finished joining, and had thus found them to be gone. */
+static bool is_earlier_run(const struct node *n, const struct gossip_member *m)
+{
+    uint64_t previous = n->options.previous_generation;
+
+    for (size_t i = 0; m->id.generation < previous && i < n->gossip.members.count; i++) {
+        const struct gossip_member *latest = n->gossip.members.list[i];
+
+        if (latest->id.generation == previous && bytes_equal(latest->id.node_id, m->id.node_id)) {
+            return latest->state.max_version > 0 && !node_member_is_in_state(latest, "joining");
+        }
+    }
+    return previous != 0 && m->id.generation == previous;
+}
+
+/* The lock on the data directory shows that an earlier run has ended, unless the directory is a
+ * copy. A short silence is enough to rule that out, because the member is probed many times, both
+ * directly and through the other members (gossip/early.h, gossip/suspects.h). */
+static bool has_ended(const struct node *n, const struct gossip_member *m)
+{
+    return gossip_early_silence_ms(&n->gossip, &m->id.addr) >=
+                   MAX(PROBED_MS, n->options.gossip.interval_ms / 2) &&
+           is_earlier_run(n, m);
+}
 
 /* Classifies a member that has this node's id. Shortly after the node starts, delayed messages may
  * still raise the heartbeat of its previous generation, so early heartbeats do not prove a
@@ -31,7 +63,7 @@ static enum node_claim claim_of(const struct node *n, const struct gossip_member
     if (m->is_live && m->phi.last_heartbeat_ms >= judged_ms) {
         return is_predecessor && n->state == NODE_JOINING ? NODE_CLAIM_NONE : NODE_CLAIM_LIVE;
     }
-    if (is_predecessor) {
+    if (is_predecessor || has_ended(n, m)) {
         return NODE_CLAIM_NONE;
     }
     if (n->now_ms < decided_ms) {
@@ -71,16 +103,4 @@ bool node_id_is_uncontested(const struct node *n)
     const struct gossip_member *claimant;
 
     return node_find_claim(n, &claimant) == NODE_CLAIM_NONE;
-}
-
-bool node_may_announce(const struct node *n)
-{
-    uint64_t age_ms = n->now_ms - n->life.started_ms;
-
-    if (!n->options.has_seeds) {
-        return true; /* There is no other node to ask. */
-    }
-    return n->gossip.counters.exchanges > 0
-                   ? node_id_is_uncontested(n)
-                   : age_ms >= UNANSWERED_INTERVALS * n->options.gossip.interval_ms;
 }

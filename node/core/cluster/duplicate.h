@@ -12,10 +12,6 @@ const struct gossip_member *node_duplicate(const struct node *n);
 /* Returns true if no other member has, or may turn out to have, a claim on this node's id. */
 bool node_id_is_uncontested(const struct node *n);
 
-/* Returns true if the node may advertise itself: it has no seeds, or a member has answered and
- * no other member claims its id, or no member has answered in time. */
-bool node_may_announce(const struct node *n);
-
 /* The claim that another member has on this node's id, from weakest to strongest. */
 enum node_claim {
     NODE_CLAIM_NONE, /* There is no such member, or it is an older generation of this node. */

@@ -31,6 +31,8 @@ enum node_state {
 struct node_options {
     uint64_t id;
     uint64_t generation;
+    /* The generation that last ran with this id from the same data directory, or 0. */
+    uint64_t previous_generation;
     const char *name;
     const char *cluster;
     const char *version; /* The version of Weft. */
@@ -39,6 +41,7 @@ struct node_options {
     /* The machine's memory size, which is published as `load:memory_bytes`. */
     uint64_t memory_bytes;
     bool has_seeds; /* There is a seed other than this node. */
+    bool has_unresolved_seeds; /* The address of some seed is not known yet. */
     uint64_t seed; /* The seed for all random choices. */
 
     /* The options of the cores. The node fills in identities, seeds and memory pools. */
@@ -103,7 +106,7 @@ struct node_action {
 /* Fields are grouped by the file that writes them, apart from their initial values. All files may
  * read them. Paths are relative to node/core. */
 struct node {
-    /* The node updates the generation, the address and `has_seeds` when they change. */
+    /* The node updates the generation, the address and the facts about seeds when they change. */
     struct node_options options;
 
     /* The cores and their memory. Each core is changed through its own functions. */

@@ -224,6 +224,7 @@ TEST(a_failed_write_aborts_and_the_next_checkpoint_commits)
         struct flow f;
 
         begin(&f, 60 + seed, 0.5);
+        world_run(f.w, 5000); /* The first reservations may fail too, and are retried. */
         for (int i = 0; i < 10; i++) {
             size_t barrier = world_barrier(f.w, 1);
 

@@ -614,6 +614,7 @@ FIXTURE_TEST(restarted_node_finds_a_quiet_stage)
 
     start_nodes(c);
     join(c);
+    world_run_intervals(c->w, 6); /* Without `expect`, a new cluster waits before it commits. */
     (void)world_recv(c->w, 2, orders);
     check_new_source(c, 3);
     restart_idle_node(c);

@@ -185,33 +185,19 @@ TEST(one_auto_node_among_old_ones_sends_the_same_bytes_as_v0)
     }
 }
 
-/* Several nodes exchange V1 with each other, and old nodes see no
- * difference. */
-TEST(several_auto_nodes_send_v0_to_old_ones)
+TEST(several_auto_nodes_send_v1_to_each_other_and_v0_to_old_ones)
 {
-    uint64_t prints[2];
-    uint64_t received[2][6];
-    uint64_t v1_syns = 0;
+    const enum kind kinds[6] = {OLD, WEFT_AUTO, WEFT_AUTO, OLD, WEFT_AUTO, OLD};
+    struct world *w = run_random_faults(kinds, 1261);
 
-    for (size_t k = 0; k < 2; k++) {
-        enum kind weft = k == 0 ? WEFT_V0 : WEFT_AUTO;
-        enum kind kinds[6] = {OLD, weft, weft, OLD, weft, OLD};
-        struct world *w = run_random_faults(kinds, 1261);
-
-        for (uint64_t node = 1; node <= 6; node++) {
-            received[k][node - 1] = world_received(w, node);
+    for (uint64_t from = 1; from <= 6; from++) {
+        for (uint64_t to = 1; to <= 6; to++) {
+            assert_int_equal(world_dropped_v1(w, from, to), 0);
         }
-        v1_syns = syns_sent(w, 2, GOSSIP_V1);
-        prints[k] = world_fingerprint(w);
-        world_free(w);
     }
-    for (size_t i = 0; i < 6; i++) {
-        bool is_old = i == 0 || i == 3 || i == 5;
-
-        assert_int_equal(received[0][i] == received[1][i], is_old);
-    }
-    assert_true(v1_syns > 100);
-    assert_true(prints[0] != prints[1]);
+    assert_true(syns_sent(w, 2, GOSSIP_V0) > 100);
+    assert_true(syns_sent(w, 2, GOSSIP_V1) > 100);
+    world_free(w);
 }
 
 /* Upgrades, and some downgrades. */
@@ -247,7 +233,7 @@ TEST(older_program_at_an_address_is_live_soon)
         assert_true(world_within(w, world_agrees, 0, 10000));
         world_run_intervals(w, 5);
         assert_true(syns_sent(w, 1, GOSSIP_V1) > 0);
-        world_apply(w, 2, WORLD_KILL);
+        world_apply(w, 2, WORLD_LOSE); /* A refused connection would add probes. */
         world_run_intervals(w, 1);
         world_set_seed(w, 2, 2);
         start(w, 2, OLD);

@@ -145,7 +145,7 @@ TEST(first_node_that_lacks_the_new_key_is_unhealthy)
         expect_health(w, 1, false, "active alone: other nodes use cluster key ");
         world_apply(w, 2, WORLD_KILL);
         world_apply(w, 3, WORLD_KILL);
-        world_run(w, 2 * LONG_MS);
+        world_run(w, 2 * LONG_MS + INTERVAL_MS);
         expect_health(w, 1, true, "active alone: no other node is live");
         end(w);
     }

@@ -60,10 +60,12 @@ TEST(without_an_answer_a_node_is_active_after_ten_seconds)
     story_end(w);
 }
 
+/* The seed behaves like chitchat, so it never confirms that it is in sync. */
 TEST(after_an_answer_a_node_is_active_in_three_intervals)
 {
     struct world *w = story_open(2, NULL);
 
+    world_set_plain(w, 1, true);
     story_start(w, 1, 2);
     world_run(w, 3 * INTERVAL_MS - 10);
     assert_int_equal(world_node(w, 2)->state, NODE_JOINING);

@@ -192,6 +192,7 @@ TEST(pipeline_names_a_missing_partition_and_its_last_holder)
 {
     struct world *w = begin_with_disks(3, NULL);
 
+    world_run_intervals(w, 6); /* Without `expect`, a new cluster waits before it commits. */
     start_worker(w, 1, 0);
     world_run(w, 5000);
     expect_answer(w, 2, PIPELINE, 0,

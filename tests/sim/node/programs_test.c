@@ -35,9 +35,10 @@ TEST(members_wait_until_enough_are_active)
     world_run(w, 20 * INTERVAL_MS);
     (void)expect_result(w, now, &result);
     assert_int_equal(result.exit, 0);
+    world_set_cut(w, 3, 2, true);
     story_start(w, 3, 3);
     world_run(w, 2 * INTERVAL_MS);
-    expect_silence(w, later); /* it is joining */
+    expect_silence(w, later); /* Node 3 is still joining, because it cannot reach node 2. */
     world_run(w, 4 * INTERVAL_MS);
     assert_contains(expect_result(w, later, &result), "\"node-3\"");
     expect_silence(w, later);
@@ -81,10 +82,9 @@ TEST(members_wait_for_the_generation_that_is_listed)
             waits++;
         }
         world_kill_program(w, program);
-        world_run(w, INTERVAL_MS / 10);
     }
     assert_true(waits > 0);
-    assert_true(world_agrees(w, 0));
+    assert_true(world_within(w, world_agrees, 0, 20 * INTERVAL_MS));
     story_end(w);
 }
 
@@ -437,13 +437,14 @@ TEST(early_program_is_attached_when_active)
     size_t sink;
     size_t gone;
 
-    story_start(w, 1, 2);
+    story_start(w, 2, 2);
     sink = attach_sink(w, 2, "words");
     gone = attach_sink(w, 2, "lines");
     world_run(w, 10);
     expect_state(w, sink, SHUFFLE_STATE_WAITING, "joining");
     assert_false(world_program(w, sink)->is_read);
     world_kill_program(w, gone);
+    story_start(w, 1, 1);
     world_run(w, 3 * INTERVAL_MS);
     assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
     assert_true(world_program(w, sink)->is_read);

@@ -1,0 +1,31 @@
+/* Decides when a joining node has heard enough from the cluster.
+ *
+ * A node must not act on a partial view of the members. It could miss another node with its id,
+ * distribute keys among only some of the sinks, or start a second commit history. Waiting for a few
+ * gossip intervals makes that unlikely. The wait is unnecessary if the node has *met the cluster*,
+ * which means that it knows of nobody who is missing:
+ *
+ * - Every name of a seed has been resolved.
+ * - Every seed and every member has confirmed that it is in sync with this node (gossip/early.h).
+ *   Exceptions are members that have left, and the former addresses of nodes that have moved.
+ * - At least `checkpoint.expect` nodes are live, and so are all voters that this node has stored.
+ *
+ * A peer confirms only if it considers this node live and has told it about all other members. Of
+ * two nodes that join at the same time and have a peer in common, at least one therefore knows of
+ * the other. In particular, two nodes with the same id cannot both become active in this way. */
+#pragma once
+
+#include "node/core/state/state.h"
+
+enum {
+    /* A node that has not met the cluster listens for this many gossip intervals. */
+    NODE_LISTEN_INTERVALS = 3,
+};
+
+/* Returns true if the node may advertise itself. That is the case if it has no seeds, or if no
+ * member has answered in time. Otherwise no other member may claim its id, and either a member must
+ * have answered, or all seeds must have answered that they know no member yet. */
+bool node_may_announce(const struct node *n);
+
+/* Returns true if the node has met the cluster, as defined above. */
+bool node_has_met_cluster(const struct node *n);
