@@ -264,7 +264,49 @@ TEST(new_node_joins_an_existing_history_at_once)
     story_end(w);
 }
 
+/* The source's node learns of the placement first, so the sink's node refuses the first OPEN. */
+TEST(source_starts_soon_after_its_sink_learns_of_the_placement)
+{
+    struct world *w = open_cluster(3, 3, 1, 0);
+    size_t source;
+
+    story_start(w, 1, 3);
+    world_set_link(w, 1, 3, &(struct world_link){.delay_us = 10000});
+    source = world_source(w,
+            &(struct world_source_options){.node = 2, .stage = "s", .sinks = 1, .pace_us = 1000});
+    world_run(w, 4 * INTERVAL_MS);
+    attach_committing_sink(w, 3);
+    assert_true(world_within(w, world_is_running, source, 180));
+    assert_true(logged(2, "is waiting for a commit to finish") > 0);
+    story_end(w);
+}
+
 /* --- duplicate ids --- */
+
+/* A load balancer among the seeds can lead back to the node, which then answers its own Syn. */
+TEST(own_answer_does_not_make_a_node_announce_itself)
+{
+    struct world *w = open_cluster(2, 0, 1, 0);
+    struct world_node *n = world_node_at(w, 1);
+    struct addr alias = world_gossip_addr(2);
+    struct gossip *g = &n->core.gossip;
+    static uint8_t datagram[GOSSIP_DATAGRAM_BYTES];
+    struct gossip_action action;
+
+    story_start(w, 1, 1);
+    assert_int_equal(gossip_send_syn(g, &(struct gossip_pending_syn){.to = alias}), 0);
+    while (gossip_next(g, &action)) {
+        assert_int_equal(action.kind, GOSSIP_SEND);
+        memcpy(datagram, action.datagram.data, action.datagram.size);
+        gossip_receive(g, world_clock_ms(n), &alias, bytes_of(datagram, action.datagram.size));
+    }
+    assert_true(gossip_early_has_answered(g, &alias));
+    world_run(w, 2 * INTERVAL_MS - 10);
+    assert_true(g->self->is_hidden);
+    world_run(w, 20);
+    assert_false(g->self->is_hidden);
+    story_end(w);
+}
 
 TEST(duplicates_that_start_together_are_never_both_active)
 {
