@@ -148,10 +148,10 @@ class StoredStateWithExpect(StoredState):
 
 
 class Rollback(Releases):
-    """The procedure "Roll back an upgrade" of docs/procedures.md."""
+    """The procedure "Roll back an upgrade" of docs/upgrading.md."""
 
     def move_unfinished_files(self):
-        with open(os.path.join(ROOT, "docs", "procedures.md"), encoding="utf-8") as page:
+        with open(os.path.join(ROOT, "docs", "upgrading.md"), encoding="utf-8") as page:
             (command,) = (line for line in page if line.lstrip().startswith("find DIR "))
         subprocess.run(command.replace("DIR", self.files), shell=True, check=True)
 
