@@ -138,10 +138,14 @@ class Faults(VotersTest):
         self.commit_record(node, b"first")
         files = self.path("files")
         sink, source = self.recv(node, "--commit-to", files), self.source(node)
-        filler = f"/proc/{node.process.pid}/root{data_dir}/filler"
+        mounted = f"/proc/{node.process.pid}/root{data_dir}"
+        filler = f"{mounted}/filler"
 
         def is_failing():
-            """Each write of the node may free a page, so the disk is filled repeatedly."""
+            """The node needs no room while it has its spare file. Each write of the node may also
+            free a page, so the disk is filled repeatedly."""
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(f"{mounted}/commits.new")
             with contextlib.suppress(OSError), open(filler, "ab") as f:
                 f.write(bytes(256 << 10))
             source.write([b"%d" % len(sent)])
