@@ -258,6 +258,9 @@ bool gossip_early_may_confirm(
     const struct gossip_digest_entry *entry;
     const struct gossip_member *sender;
 
+    if (g->members.now_ms < g->started_ms + g->options.confirm_after_ms) {
+        return false;
+    }
     if (g->self->is_hidden || !m->has_trailer || !m->trailer.reaches_start ||
             !m->trailer.reaches_end || m->trailer.wanted.size > 0) {
         return false;

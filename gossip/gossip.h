@@ -132,6 +132,8 @@ struct gossip_options {
     size_t value_max_bytes; /* The largest value that this node may write. At most 65,000. */
     size_t node_state_max_bytes;
     size_t remote_max_bytes;
+    /* For this long after its start, the node confirms no early Syn (gossip/early.h). */
+    uint64_t confirm_after_ms;
     bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
     /* Behave like chitchat: send no trailers or spans, run no early rounds, and declare members
      * live only in rounds. */

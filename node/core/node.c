@@ -100,6 +100,8 @@ static int start_gossip(struct node *n, uint64_t now_ms, struct error *err)
             .addr = n->options.gossip_addr,
     };
     options.is_passive = n->options.has_seeds;
+    options.confirm_after_ms =
+            n->options.checkpoint.expect == 0 ? NODE_LISTEN_INTERVALS * options.interval_ms : 0;
     options.seed = n->options.seed;
     return gossip_init(&n->gossip, &options, now_ms, err);
 }

@@ -12,7 +12,11 @@
  *
  * A peer confirms only if it considers this node live and has told it about all other members. Of
  * two nodes that join at the same time and have a peer in common, at least one therefore knows of
- * the other. In particular, two nodes with the same id cannot both become active in this way. */
+ * the other. In particular, two nodes with the same id cannot both become active in this way.
+ *
+ * Seeds that have just restarted may know nobody but each other, although other members are still
+ * running. Only `checkpoint.expect` can reveal that. Without it, a node therefore confirms nothing
+ * until it has itself listened for NODE_LISTEN_INTERVALS. */
 #pragma once
 
 #include "node/core/state/state.h"

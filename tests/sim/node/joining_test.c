@@ -96,7 +96,7 @@ TEST(nodes_that_start_together_are_active_at_once)
 
     for (uint64_t run = 0; run < RUNS; run++) {
         size_t nodes = sizes[run % COUNT_OF(sizes)];
-        struct world *w = open_cluster(nodes, 0, run, 0);
+        struct world *w = open_cluster(nodes, (uint32_t)nodes, run, 0);
 
         story_start(w, 1, nodes);
         world_run(w, 2 * PROMPT_MS);
@@ -189,6 +189,24 @@ TEST(node_waits_if_a_stored_voter_is_missing)
     }
     expect_usual_wait(w, 1);
     story_end(w);
+}
+
+/* The seeds meet each other before the fourth node has found them again. */
+TEST(without_expect_restarted_seeds_do_not_confirm_each_other)
+{
+    for (uint64_t run = 0; run < RUNS; run++) {
+        struct world *w = begin_cluster(4, 4, run);
+
+        for (uint64_t node = 1; node <= SEEDS; node++) {
+            world_apply(w, node, WORLD_KILL);
+        }
+        world_run(w, run % 2 == 0 ? 0 : 4 * INTERVAL_MS);
+        for (uint64_t node = 1; node <= SEEDS; node++) {
+            world_restart(w, node, true);
+        }
+        expect_usual_wait(w, 1);
+        story_end(w);
+    }
 }
 
 TEST(node_waits_for_a_member_that_cannot_confirm)
