@@ -72,7 +72,7 @@ static int choose_identity(struct process *p, struct error *err)
         return code;
     }
     id = identity_id(&facts);
-    p->previous_generation = id == p->store.id ? p->store.generation : 0;
+    p->previous_generation = id == p->store.id && p->store.is_original ? p->store.generation : 0;
     return store_write_identity(
             &p->store, id, identity_generation(wall_clock_ms(), p->store.generation), err);
 }

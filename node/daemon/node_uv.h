@@ -46,7 +46,8 @@ struct process {
     struct error failure; /* The reason for a nonzero exit code. */
     struct log log;
     struct store store; /* The store also holds the id and the generation of this run. */
-    uint64_t previous_generation; /* The generation that the store held for this id, or 0. */
+    /* The generation that the store held for this id, or 0 if it may be a copy or held none. */
+    uint64_t previous_generation;
     struct keyring keys; /* Holds the cluster keys until the node has its own copy. */
     char name[CONF_NAME_BYTES];
     char socket[SOCKET_PATH_BYTES];

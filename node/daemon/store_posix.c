@@ -24,6 +24,7 @@ enum {
     DECISION_BYTES_MAX = 3 * 21 + 10,
     DECISIONS_BYTES_MAX = STORE_DECISIONS_MAX * DECISION_BYTES_MAX,
     RESERVATION_BYTES_MAX = 32, /* Room for twenty digits, a line feed and a NUL. */
+    STAMP_BYTES = 2 * 20 + 2 + 1, /* Two numbers of twenty digits, their separators and a NUL. */
 };
 
 #define SPARE_COMMITS STORE_COMMITS ".new"
@@ -81,6 +82,35 @@ static int lock_directory(struct store *s, const char *dir, struct error *err)
                 dir);
     }
     return 0;
+}
+
+/* Describes the identity file by its inode and change time, neither of which a copy preserves. */
+static bool make_stamp(const struct store *s, char stamp[static STAMP_BYTES])
+{
+    struct stat file;
+
+    return fstatat(s->dir_fd, "identity", &file, 0) == 0 &&
+           snprintf(stamp, STAMP_BYTES, "%020" PRIu64 " %020" PRIu64 "\n", (uint64_t)file.st_ino,
+                   (uint64_t)file.st_ctim.tv_sec * 1000000000 + (uint64_t)file.st_ctim.tv_nsec) > 0;
+}
+
+static bool has_valid_stamp(const struct store *s)
+{
+    char expected[STAMP_BYTES];
+    char found[STAMP_BYTES] = "";
+
+    return make_stamp(s, expected) && pread(s->lock_fd, found, sizeof(found) - 1, 0) > 0 &&
+           strcmp(found, expected) == 0;
+}
+
+/* A stamp that is lost only delays the next start, so errors are ignored and nothing is synced. */
+static void write_stamp(const struct store *s)
+{
+    char stamp[STAMP_BYTES];
+
+    if (make_stamp(s, stamp)) {
+        (void)!pwrite(s->lock_fd, stamp, strlen(stamp), 0);
+    }
 }
 
 /* Parses the line "ID GENERATION FIRST-GENERATION". Older files lack the last number. */
@@ -244,6 +274,7 @@ int store_open(struct store *s, const char *dir, struct error *err)
         code = lock_directory(s, dir, err);
     }
     if (code == 0) {
+        s->is_original = has_valid_stamp(s);
         code = read_all(s, dir, err);
     }
     if (code != 0) {
@@ -299,6 +330,7 @@ int store_write_identity(struct store *s, uint64_t id, uint64_t generation, stru
 {
     char text[IDENTITY_BYTES_MAX];
     bool is_replaced;
+    int code;
 
     if (s->id != id) {
         s->first_generation = generation;
@@ -310,7 +342,11 @@ int store_write_identity(struct store *s, uint64_t id, uint64_t generation, stru
     }
     (void)snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", id, generation,
             s->first_generation);
-    return replace(s, "identity", text, "the generation in node.data_dir", &is_replaced, err);
+    code = replace(s, "identity", text, "the generation in node.data_dir", &is_replaced, err);
+    if (code == 0) {
+        write_stamp(s);
+    }
+    return code;
 }
 
 static void write_decisions(const struct checkpoint_decision *decisions, size_t count,

@@ -14,6 +14,7 @@
  * root has run a node in the directory.
  *
  *   identity     ID GENERATION FIRST-GENERATION
+ *   lock         INODE CHANGE-TIME of the file `identity`, which reveals a copied directory
  *   decisions    LEADER GENERATION EPOCH committed|aborted     newest last
  *   promise      EPOCH
  *   keys         the cluster keys, once they have been changed
@@ -47,6 +48,9 @@ struct store {
     uint64_t id; /* 0 if no id is stored yet. */
     uint64_t generation; /* 0 if no generation is stored yet. */
     uint64_t first_generation; /* The first generation that used `id` with this directory. */
+    /* The directory is known not to be a copy, so its lock proves that the node with the stored
+     * generation has exited. Only a copy of the whole file system goes unnoticed. */
+    bool is_original;
     /* The stored checkpoint decisions, oldest first. */
     struct checkpoint_decision decisions[STORE_DECISIONS_MAX];
     size_t decisions_count;

@@ -15,8 +15,8 @@ enum {
  * Such a value is ignored, because exceeding it could exhaust the range of generations. */
 static const uint64_t GENERATION_MAX = UINT64_C(1) << 48;
 
-/* Returns true if the member ran from this node's data directory, or from the directory of which
- * that is a copy. That includes all generations before the latest one, provided that the latest one
+/* Returns true if the member ran from this node's data directory, or from the disk of which this
+ * node has a clone. That includes all generations before the latest one, provided that the latest one
  * had finished joining, and had thus found them to be gone. */
 static bool is_earlier_run(const struct node *n, const struct gossip_member *m)
 {
@@ -32,8 +32,8 @@ static bool is_earlier_run(const struct node *n, const struct gossip_member *m)
     return previous != 0 && m->id.generation == previous;
 }
 
-/* The lock on the data directory shows that an earlier run has ended, unless the directory is a
- * copy. A short silence is enough to rule that out, because the member is probed many times, both
+/* The lock on the data directory shows that an earlier run has ended, unless the whole disk was
+ * cloned. A short silence is enough to rule that out, because the member is probed many times, both
  * directly and through the other members (gossip/early.h, gossip/suspects.h). */
 static bool has_ended(const struct node *n, const struct gossip_member *m)
 {

@@ -633,3 +633,19 @@ FIXTURE_TEST(a_spare_file_left_by_a_crash_is_ignored)
     assert_stored(f, STORE_COMMITS, "current");
     write_commits(f, "next");
 }
+
+FIXTURE_TEST(a_copied_identity_is_not_taken_for_the_original)
+{
+    struct fixture *f = *state;
+
+    open_store(f);
+    assert_false(f->s.is_original);
+    assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
+    open_store(f);
+    assert_true(f->s.is_original);
+    write_file(f, "backup", bytes_text("7 1000 1000\n"));
+    assert_int_equal(renameat(f->s.dir_fd, "backup", f->s.dir_fd, "identity"), 0);
+    open_store(f);
+    assert_int_equal(f->s.generation, 1000);
+    assert_false(f->s.is_original);
+}
