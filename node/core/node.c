@@ -385,8 +385,10 @@ bool node_advance(struct node *n)
     case NODE_ACTIVE:
         break;
     case NODE_DRAINING:
+        /* Leaving closes the connections. The remaining streams fail in a tick, which must come
+         * first, or their peers would never be told. */
         if ((shuffle_streams_is_idle(&n->streams) && !commit_delays_shutdown(&n->commit)) ||
-                stopping_ms >= DRAIN_MS) {
+                n->life.ticked_ms >= n->stop_ms + DRAIN_MS) {
             publish_left(n);
         }
         break;
@@ -416,8 +418,7 @@ static uint64_t life_deadline_ms(const struct node *n)
     case NODE_ACTIVE:
         break;
     case NODE_DRAINING:
-        deadline = n->stop_ms + DRAIN_MS;
-        break;
+        return n->stop_ms + DRAIN_MS;
     case NODE_LEFT:
         deadline = n->stop_ms + STOP_MS;
         break;
@@ -430,6 +431,7 @@ static uint64_t life_deadline_ms(const struct node *n)
 void node_tick(struct node *n, uint64_t now_ms)
 {
     node_set_time(n, now_ms);
+    n->life.ticked_ms = n->now_ms;
     node_end_reply(n);
     gossip_tick(&n->gossip, now_ms);
     shuffle_pool_tick(&n->pool, now_ms);

@@ -294,6 +294,7 @@ enum node_exit {
 struct node_life {
     uint64_t started_ms; /* When the node last began to join. */
     uint64_t active_ms; /* When the node last became active. */
+    uint64_t ticked_ms; /* When node_tick last ran. */
     bool has_rejoined; /* The node has returned from `active` to `joining` at least once. */
     /* The node became active without the usual wait (cluster/joining.h). */
     bool has_met_cluster;
