@@ -325,7 +325,8 @@ class Refusals(PartitionTest):
         a, = self.start_nodes(1)
         for stage in ("a", "b", "c", "d"):
             worker = self.worker(a, "255/256", stage, stage)
-            wait_until("the stage is known", lambda stage=stage: self.owner(a, "x", stage))
+            wait_until("the table lists the stage",
+                       lambda stage=stage: self.owner(a, "x", stage).get("partition") is not None)
             self.kill(worker)
         self.assertIn("weft forget stage STAGE", self.refused_worker(a, "0/1", "p0"))
         wait_until("a stage is forgotten", lambda: a.run("forget", "stage", "a").returncode == 0)
