@@ -149,7 +149,8 @@ static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out,
 }
 
 /* Moves the records of the next kept block to the end of `to`, and frees that block. Returns false
- * if they do not fit, or if either block is still in use elsewhere. */
+ * if they do not fit, or if either block is still in use elsewhere. A large record is never merged,
+ * because it is resent by moving its whole block to another stream. */
 static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out, struct block *to)
 {
     struct block *from = to->next_kept;
@@ -157,7 +158,8 @@ static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out
     size_t bytes = from->frame_size - head_bytes;
     size_t end = to->frame_start + to->frame_size;
 
-    if (to->owners > 1 || from->owners > 1 || end + bytes > BLOCK_HEAD_BYTES + to->capacity) {
+    if (to->owners > 1 || from->owners > 1 || end + bytes > BLOCK_HEAD_BYTES + to->capacity ||
+            to->frame_size + bytes > SHUFFLE_RECORD_COMMON_MAX) {
         return false;
     }
     memcpy(to->memory + end, from->memory + from->frame_start + head_bytes, bytes);

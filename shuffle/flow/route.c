@@ -385,6 +385,7 @@ static void route_replay(struct shuffle_streams *st, struct shuffle_source *sour
         route(st, source, &records);
         out = find_large(st, source, records, &record);
         if (out != NULL) {
+            assert(record.whole.data + record.whole.size == records.end);
             move_large(st, source, out, block_list_pop(&source->spill.replay), &record);
             continue;
         }

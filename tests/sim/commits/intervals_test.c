@@ -25,12 +25,12 @@ struct cluster {
     struct recvs all;
 };
 
-static int set_up(void **context)
+static int open_cluster(void **context, size_t memory_bytes)
 {
     struct cluster *c = xcalloc(1, sizeof(*c));
 
     c->settings = commits_settings(NODES, ALIGN_MS);
-    commits_limit_memory(&c->settings, MEMORY_BYTES);
+    commits_limit_memory(&c->settings, memory_bytes);
     c->w = world_open(&(struct world_options){.nodes = NODES,
             .seed = 1,
             .link = {.delay_us = 200, .jitter_us = 300},
@@ -40,6 +40,16 @@ static int set_up(void **context)
     recvs_open(&c->all, c->w);
     *context = c;
     return world_within(c->w, world_agrees, 0, 10000) ? 0 : 1;
+}
+
+static int set_up(void **context)
+{
+    return open_cluster(context, MEMORY_BYTES);
+}
+
+static int set_up_with_room(void **context)
+{
+    return open_cluster(context, 256 << 20);
 }
 
 static int tear_down(void **context)
@@ -208,6 +218,29 @@ FIXTURE_TEST(frequent_commits_carry_one_frame_each_and_do_not_wait_for_it)
     files = count_files(r) - files;
     assert_true(files > 1000 / SHUFFLE_AWAIT_CUT_MS + 10);
     assert_in_range(frames, files - 1, files + 1);
+}
+
+TEST_WITH(large_records_of_a_long_interval_are_all_resent, set_up_with_room, tear_down)
+{
+    struct cluster *c = *state;
+    struct world_recv *lost = start_sink(c, SINKS, "slow", MINUTE_MS);
+    const struct shuffle_source *source;
+
+    (void)world_source(c->w, &(struct world_source_options){.node = SOURCES,
+                                     .stage = "slow",
+                                     .sinks = 1,
+                                     .record_bytes = 300 << 10,
+                                     .pace_us = 2000000,
+                                     .keys = 20});
+    world_run(c->w, 2 * (uint64_t)SETTLE_MS);
+    source = world_node(c->w, SOURCES)->streams.sources;
+    assert_true(source->streams[0]->acked_records >= source->streams[0]->committed_records + 2);
+    world_recv_kill(c->w, lost);
+    (void)start_sink(c, 1, "slow", 0);
+    world_run(c->w, SETTLE_MS);
+    assert_int_equal(source->streams[0]->sink.node, 1);
+    assert_int_equal(source->streams[0]->routed_records + source->streams[1]->routed_records,
+            source->input.records);
 }
 
 int main(void)
