@@ -547,7 +547,7 @@ struct world_recv *world_recv_beside(
 
 void recvs_vary_pace(struct recvs *all, const char *stage)
 {
-    static const uint32_t intervals_ms[] = {1, 150, 150, 1200};
+    static const uint32_t intervals_ms[] = {1, 7, 150, 1200};
     uint64_t seed = all->w->options.seed;
 
     if (seed % 3 == 0) {
