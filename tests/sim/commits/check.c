@@ -226,14 +226,23 @@ void world_check_files(struct world *w, const char *stage)
     }
 }
 
-/* A program that remembers the last file that it has read misses none. All files of the
- * directory are of one stage, and of one node or partition, so their names are in the order of the epochs. */
+static uint64_t sink_number_of(const struct world_recv *r, const char *name)
+{
+    struct commit_file file;
+
+    return commit_files_parse_final(&file, bytes_text(r->stage), name) ? file.worker : 0;
+}
+
+/* A program that remembers the last file of each sink misses none. All files of the directory are
+ * of one stage, and of one node or partition, so their names sort by epoch. A command may attach
+ * again under another number, and files with different numbers are not ordered. */
 void world_check_name(struct world *w, const struct world_recv *r, const char *name)
 {
     for (size_t i = 0; i < r->directory.now.count; i++) {
         const char *other = r->directory.now.items[i].name;
 
-        if (other[0] != '.' && strcmp(other, name) > 0) {
+        if (other[0] != '.' && strcmp(other, name) > 0 &&
+                (r->partitions > 0 || sink_number_of(r, other) == sink_number_of(r, name))) {
             world_fail(w, r->node, "the file %s appears after %s", name, other);
         }
     }
