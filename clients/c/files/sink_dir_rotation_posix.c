@@ -148,7 +148,9 @@ static int move_unfinished(struct sink_dir *dir, const struct sink_dir *old, str
             return ERR_IO;
         }
     }
-    return sink_dir_list(old, move_unlocked, &rotation, err);
+    /* The subdirectory is closed if the directory was removed while it was being reopened. */
+    return old->hidden_fd < 0 ? sink_dir_list_entries(old, old->fd, move_unlocked, &rotation, err)
+                              : sink_dir_list(old, move_unlocked, &rotation, err);
 }
 
 /* Finds the current path of an open directory. Returns false if it has been removed. */
