@@ -32,7 +32,6 @@
 enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
     ALONE_AFTER_MS = 10000, /* The node runs alone if no seed has answered in this time. */
-    DRAIN_MS = 6000, /* The time that running streams have to finish at shutdown. */
     STOP_MS = 7800, /* The time limit for the whole shutdown. */
     /* The node announces that it has left for this many gossip rounds. */
     LEFT_ROUNDS = 3,
@@ -388,7 +387,7 @@ bool node_advance(struct node *n)
         /* Leaving closes the connections. The remaining streams fail in a tick, which must come
          * first, or their peers would never be told. */
         if ((shuffle_streams_is_idle(&n->streams) && !commit_delays_shutdown(&n->commit)) ||
-                n->life.ticked_ms >= n->stop_ms + DRAIN_MS) {
+                n->life.ticked_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
             publish_left(n);
         }
         break;
@@ -418,7 +417,7 @@ static uint64_t life_deadline_ms(const struct node *n)
     case NODE_ACTIVE:
         break;
     case NODE_DRAINING:
-        return n->stop_ms + DRAIN_MS;
+        return n->stop_ms + SHUFFLE_DRAIN_MS;
     case NODE_LEFT:
         deadline = n->stop_ms + STOP_MS;
         break;
