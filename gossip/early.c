@@ -250,8 +250,9 @@ static const struct gossip_digest_entry *find_sender(
     return found;
 }
 
-/* The Syn must cover all members. It must not ask about a name either, because a passive node does
- * that, and the entry at its address would then be that of an earlier generation. */
+/* The Syn must cover all members, and its field `wanted` must be empty. A passive node fills in
+ * `wanted` and omits itself from its digest, so any entry with its address would belong to an
+ * earlier generation. */
 bool gossip_early_may_confirm(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {

@@ -117,8 +117,8 @@ void batch_sink_note_taken(struct batch_sink *s, uint64_t number)
     notify_eventfd(s->resume_fd);
 }
 
-/* Returns the interval to ask for, which is longer while the program is behind or a file is
- * unsettled. */
+/* Returns the commit interval that the sink requests from its node. It is at least one second while
+ * batches are waiting for the program, or while the outcome of an earlier run's file is unknown. */
 static uint32_t wanted_interval_ms(const struct batch_sink *s)
 {
     uint64_t taken = atomic_load(&s->taken);

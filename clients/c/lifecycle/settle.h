@@ -91,9 +91,10 @@ void settle_request_pass(struct settle *s);
 /* True if a file stays unfinished for good, because the node has forgotten its outcome. */
 bool settle_has_lost(const struct settle *s);
 
-/* Returns the commit interval to ask for, given the one that the user wants (0 for the default). It
- * is at least the default while the sink's files wait for an unsettled file, because each commit
- * then brings the sink closer to COMMIT_WAITING_MAX. */
+/* Returns the commit interval that the sink requests from its node. `wanted_ms` is the user's
+ * interval, or 0 for the default of one second. While an earlier run's file is unsettled, every
+ * commit adds a waiting file, and only COMMIT_WAITING_MAX may wait. The result is then at least one
+ * second. */
 uint32_t settle_interval_ms(const struct settle *s, uint32_t wanted_ms);
 
 /* --- a pass --- */

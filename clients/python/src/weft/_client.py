@@ -133,8 +133,8 @@ class Node:
         time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for
         each batch.
 
-        `commit_interval` is the time between two commits in seconds, up to an hour. With 0, commits
-        follow each other without a pause. A stage uses the longest interval of its sinks."""
+        `commit_interval` is the time between two commits in seconds, up to an hour. 0 selects the
+        shortest interval, which is 1 ms. A stage uses the longest interval of its sinks."""
         sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
                          partition, commit_interval)
         return Batches(sink, timeout)
