@@ -12,6 +12,7 @@ from support import ROOT
 FIRST = "46fdcfd"  # 0.1
 SECOND = "1c6a257"  # 0.2, with committed files
 THIRD = "2b00565"  # 0.3, with batches, pipes and named sources
+FOURTH = "88889e7b"  # 0.4, with voters and partitions
 FOLDER = os.path.join(ROOT, "build", "released")
 SETTINGS = ["-DWEFT_TESTS=OFF", "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_C_FLAGS_DEBUG=-O0"]
 
@@ -37,6 +38,15 @@ def build(program: str, commit: str) -> None:
             subprocess.run(command, check=True, capture_output=True)
         os.replace(os.path.join(made, "weft"), f"{program}.new")
     os.replace(f"{program}.new", program)
+
+
+def released_python(commit: str, folder: str) -> str:
+    """Extracts the release's Python library into `folder`, and returns the value for PYTHONPATH."""
+    archive = subprocess.run(["git", "-C", ROOT, "archive", f"{commit}:clients/python/src"],
+                             check=True, capture_output=True)
+    os.makedirs(folder, exist_ok=True)
+    subprocess.run(["tar", "x", "-C", folder], check=True, input=archive.stdout)
+    return folder
 
 
 def released_weft(commit: str = FIRST) -> str:
