@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/text/base64.h"
 #include "base/text/json_walk.h"
@@ -238,59 +239,52 @@ static_assert(COUNT_OF(STEPS) <= FIELDS_MAX, "room for all values");
 /* --- memory --- */
 
 enum {
-    /* The most memory that one byte of text can need. The densest texts are "a", which becomes a
-     * struct bytes, and ["1","1","1"], which becomes a packed sink. */
-    ARRAYS_PER_BYTE = 4,
+    /* The most memory that the texts can need for each byte of a message. The densest text is
+     * ["1","1","1"], which becomes a packed sink. */
     TEXTS_PER_BYTE = 2,
-    ALIGN_BYTES = 16,
-    LISTS_MAX = 8,
 };
 
 void control_memory_init(struct control_memory *m)
 {
-    *m = (struct control_memory){.bytes = NULL};
+    *m = (struct control_memory){.lists_count = 0};
 }
 
 void control_memory_close(struct control_memory *m)
 {
-    free(m->bytes);
+    free(m->texts.bytes);
+    for (size_t i = 0; i < CONTROL_LISTS_MAX; i++) {
+        free(m->lists[i].bytes);
+    }
     control_memory_init(m);
 }
 
-/* Makes room for any message of this size. */
+static uint8_t *reserve(struct control_buffer *buffer, size_t size)
+{
+    buffer->bytes = array_reserve(buffer->bytes, &buffer->capacity, size, 1);
+    return buffer->bytes;
+}
+
+/* Empties the memory, and makes room for the texts of any message of this size. Unlike lists, the
+ * texts cannot grow later, because list elements point to them. */
 static bool memory_begin(struct control_memory *m, size_t size)
 {
-    size_t arrays_max = (size + LISTS_MAX * ALIGN_BYTES) * ARRAYS_PER_BYTE;
-    size_t capacity = arrays_max + size * TEXTS_PER_BYTE;
-
     if (size > SHUFFLE_FRAME_MAX) {
         return false;
     }
-    if (capacity > m->capacity) {
-        uint8_t *bytes = realloc(m->bytes, capacity);
-
-        if (bytes == NULL) {
-            return false;
-        }
-        m->bytes = bytes;
-        m->capacity = capacity;
-    }
-    m->arrays_used = 0;
-    m->arrays_max = arrays_max;
-    m->texts_used = 0;
+    (void)reserve(&m->texts, (size + 1) * TEXTS_PER_BYTE);
+    m->texts_bytes = 0;
+    m->lists_count = 0;
     return true;
 }
 
 static struct writer begin_text(struct control_memory *m)
 {
-    size_t used = m->arrays_max + m->texts_used;
-
-    return writer_of(m->bytes + used, m->capacity - used);
+    return writer_of(m->texts.bytes + m->texts_bytes, m->texts.capacity - m->texts_bytes);
 }
 
 static struct bytes end_text(struct control_memory *m, const struct writer *w)
 {
-    m->texts_used += w->size;
+    m->texts_bytes += w->size;
     return writer_bytes(w);
 }
 
@@ -430,6 +424,7 @@ static void put_packed(struct writer *w, struct bytes packed)
 {
     const struct shuffle_wire_sinks sinks = {.packed = packed};
 
+    w->failed |= shuffle_wire_sinks_count(&sinks) > SHUFFLE_SINKS_MAX;
     json_write(w, "[");
     for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
         struct shuffle_sink_id sink = shuffle_wire_sink_at(&sinks, i);
@@ -709,32 +704,35 @@ static bool is_in_order(const struct list_type *t, const uint8_t *list, size_t i
 static bool read_list(struct control_memory *m, const struct list_type *t, struct bytes value,
         void *at, size_t *count)
 {
-    size_t begin = (m->arrays_used + ALIGN_BYTES - 1) / ALIGN_BYTES * ALIGN_BYTES;
-    uint8_t *list = m->bytes + begin;
     bool is_object = t->key != NONE;
     struct bytes name = {.size = 0};
+    struct control_buffer *buffer;
     struct json_walk walk;
     struct bytes item;
+    uint8_t *list;
     /* Lists are not nested, so this length is never used. */
     size_t no_list = 0;
 
     *count = 0;
-    memcpy(at, &list, sizeof(list));
-    if (!json_walk_enter(value, is_object ? '{' : '[', &walk)) {
+    if (m->lists_count == CONTROL_LISTS_MAX ||
+            !json_walk_enter(value, is_object ? '{' : '[', &walk)) {
         return false;
     }
+    buffer = &m->lists[m->lists_count++];
+    list = reserve(buffer, t->size);
     while (json_walk_next(&walk, is_object ? &name : NULL, &item)) {
-        uint8_t *element = list + *count * t->size;
+        uint8_t *element;
 
-        m->arrays_used = begin + (*count + 1) * t->size;
-        if (m->arrays_used > m->arrays_max || *count == t->max ||
-                !read_value(m, t->key, name, element, &no_list) ||
+        list = reserve(buffer, (*count + 1) * t->size);
+        element = list + *count * t->size;
+        if (*count == t->max || !read_value(m, t->key, name, element, &no_list) ||
                 !read_value(m, t->value, item, element + t->value_at, &no_list) ||
                 !is_in_order(t, list, *count)) {
             return false;
         }
         ++*count;
     }
+    memcpy(at, &list, sizeof(list));
     return true;
 }
 
@@ -743,6 +741,7 @@ static void put_list(struct writer *w, const struct list_type *t, const void *at
     const uint8_t *element;
 
     memcpy(&element, at, sizeof(element));
+    w->failed |= count > t->max;
     json_write(w, t->key != NONE ? "{" : "[");
     for (size_t i = 0; i < count; i++, element += t->size) {
         json_write(w, i > 0 ? "," : "");

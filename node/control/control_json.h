@@ -66,6 +66,9 @@ enum {
     CONTROL_PARTITIONS_MAX = 1024,
     CONTROL_VOTERS_MAX = 5,
     CONTROL_LEAVING_MAX = 256,
+
+    /* The most lists that one message contains. */
+    CONTROL_LISTS_MAX = 8,
 };
 
 enum control_phase {
@@ -392,25 +395,24 @@ struct control_placing {
     size_t placements_count;
 };
 
-/* Holds the lists and texts of the message that was read last. It grows to six times the size of the
- * longest message, and a message has at most 1 MiB. */
+/* Holds the lists and texts of the message that was read last. Each list grows as its elements are
+ * read, so no valid message is rejected for lack of room. A message has at most 1 MiB, and needs at
+ * most twice its size for texts and a few times its size for lists. */
 struct control_memory {
-    /* The arrays are at the start of this buffer, and the texts follow them. */
-    uint8_t *bytes;
-    size_t capacity;
-    size_t arrays_used;
-    /* The space for arrays, which is also the offset of the first text. */
-    size_t arrays_max;
-    size_t texts_used;
+    struct control_buffer {
+        uint8_t *bytes;
+        size_t capacity;
+    } texts, lists[CONTROL_LISTS_MAX];
+    size_t texts_bytes;
+    size_t lists_count;
 };
 
 void control_memory_init(struct control_memory *m);
 void control_memory_close(struct control_memory *m);
 
-/* The readers return false, and leave the message empty, if the text is invalid or memory runs out.
- * A message's pointers are valid until the next read with `m`. If a Weft field is missing, repeated
- * or invalid, the message is treated as LaminarDB's: `is_weft` is false, and no Weft field is
- * set. */
+/* The readers return false, and leave the message empty, if the text is invalid. A message's
+ * pointers are valid until the next read with `m`. If a Weft field is missing, repeated or invalid,
+ * the message is treated as LaminarDB's: `is_weft` is false, and no Weft field is set. */
 bool control_read_announcement(
         struct control_memory *m, struct bytes json, struct control_announcement *a);
 bool control_read_ack(struct control_memory *m, struct bytes json, struct control_ack *ack);
@@ -427,8 +429,9 @@ bool control_read_placement(
 bool control_read_epochs(
         struct control_memory *m, struct bytes json, struct shuffle_member_epochs *epochs);
 
-/* The writers produce a text with a terminating NUL, or return ERR_FULL if it does not fit. Unless
- * `is_weft` is set, only LaminarDB's fields are written. Bytes that are not UTF-8 become U+FFFD. */
+/* The writers produce a text with a terminating NUL, or return ERR_FULL if it does not fit or if a
+ * list is longer than the readers allow. Unless `is_weft` is set, only LaminarDB's fields are
+ * written. Bytes that are not UTF-8 become U+FFFD. */
 int control_write_announcement(const struct control_announcement *a, char *text, size_t capacity);
 int control_write_ack(const struct control_ack *ack, char *text, size_t capacity);
 int control_write_request(const struct control_request *request, char *text, size_t capacity);

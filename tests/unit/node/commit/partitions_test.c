@@ -555,7 +555,7 @@ TEST(long_list_of_missing_partitions_is_abbreviated)
 
 static bool reads_want(const char *fields)
 {
-    struct control_memory memory = {.bytes = NULL};
+    struct control_memory memory = {.lists_count = 0};
     struct control_commit msg;
     char text[256];
     bool ok;
@@ -587,7 +587,7 @@ TEST(entries_and_owners_out_of_range_are_rejected)
 TEST(published_placement_with_owners_is_rejected)
 {
     const char *text = "{\"epoch\":\"1\",\"sinks\":[[\"1\",\"1\",\"1\"]],\"owners\":\"AAA=\"}";
-    struct control_memory memory = {.bytes = NULL};
+    struct control_memory memory = {.lists_count = 0};
     struct shuffle_wire_sinks sinks;
 
     assert_false(control_read_placement(&memory, bytes_text(text), &sinks));
