@@ -100,7 +100,7 @@ void commit_message_send_state(struct commit *c, uint64_t peer, enum control_ste
 void commit_message_request_state(struct commit *c, uint64_t peer);
 
 /* Replaces `value` with a copy of `msg`. Returns false, and keeps the old value, if `msg` is too
- * long. */
+ * long or is not a message that other nodes would accept. */
 bool commit_message_copy_value(
         struct commit *c, struct commit_value *value, const struct control_commit *msg);
 

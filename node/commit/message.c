@@ -174,13 +174,25 @@ void commit_message_request_state(struct commit *c, uint64_t peer)
     commit_message_send_state(c, peer, CONTROL_REFUSE, 0, "");
 }
 
+static bool can_decode(const char *text)
+{
+    struct control_memory memory;
+    struct control_commit msg;
+    bool ok;
+
+    control_memory_init(&memory);
+    ok = control_read_commit(&memory, bytes_text(text), &msg);
+    control_memory_close(&memory);
+    return ok;
+}
+
 bool commit_message_copy_value(
         struct commit *c, struct commit_value *value, const struct control_commit *msg)
 {
     struct control_commit accept = *msg;
 
     accept.step = CONTROL_ACCEPT;
-    if (!encode_message(c, &accept)) {
+    if (!encode_message(c, &accept) || !can_decode(c->text)) {
         return false;
     }
     commit_message_free_value(value);
@@ -196,7 +208,7 @@ struct control_commit commit_message_read_value(struct commit *c, const struct c
     struct control_commit msg;
     bool ok = control_read_commit(&c->memory, bytes_text(value->text), &msg);
 
-    assert(ok);
+    assert(ok); /* commit_message_copy_value has decoded the same text. */
     (void)ok;
     return msg;
 }

@@ -129,6 +129,12 @@ static void end_election(struct commit *c, uint64_t now_ms)
     }
 }
 
+static bool read_accepted(struct commit *c, struct bytes text, struct control_commit *msg)
+{
+    return text.size > 0 && control_read_commit(&c->memory, text, msg) &&
+           msg->step == CONTROL_ACCEPT;
+}
+
 /* Considers the accepted value that a promise reports. The leader keeps the value with the latest
  * epoch; if several values have that epoch, it keeps the value with the highest term. Values that
  * were proposed in another history are ignored. */
@@ -137,8 +143,7 @@ static void note_accepted(struct commit *c, struct bytes text)
     struct commit_value *best = &c->lead.value;
     struct control_commit msg;
 
-    if (text.size == 0 || !control_read_commit(&c->memory, text, &msg) ||
-            msg.step != CONTROL_ACCEPT || commit_history_of_proposer(&msg) != c->roster.history) {
+    if (!read_accepted(c, text, &msg) || commit_history_of_proposer(&msg) != c->roster.history) {
         return;
     }
     if (best->text == NULL || msg.epoch > best->epoch ||
@@ -151,6 +156,12 @@ static void note_accepted(struct commit *c, struct bytes text)
 void commit_phases_on_promise(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise)
 {
+    struct control_commit accepted;
+
+    if (promise->accepted.size > 0 && !read_accepted(c, promise->accepted, &accepted)) {
+        /* The value may be decided, so a promise does not count without it. */
+        return;
+    }
     /* The sender may have changed to another history while it was storing its promise. */
     if (c->lead.phase != COMMIT_PHASE_ELECTING || commit_history_is_foreign_state(c, promise) ||
             !commit_participants_count_answer(&c->lead, from, promise->disk)) {

@@ -99,3 +99,26 @@ TEST(leader_completes_the_value_of_the_highest_term)
         control_memory_close(&l.memory);
     }
 }
+
+TEST(promise_with_an_unreadable_value_is_not_counted)
+{
+    char text[TEXT_BYTES];
+    struct leader l;
+
+    begin_election(&l);
+    for (uint64_t id = 1; id <= NODES; id++) {
+        const struct control_commit unreadable = {.step = CONTROL_PROMISE,
+                .round = l.round,
+                .term_leader = 1,
+                .accepted = bytes_text("{}")};
+
+        assert_int_equal(control_write_commit(&unreadable, text, sizeof(text)), 0);
+        assert_true(commit_receive(&l.commit, 0, id, &l.memory, bytes_text(text)));
+        take_actions(&l);
+    }
+    assert_int_equal(l.commit.lead.answers, 0);
+    assert_int_equal(l.attempt, 0);
+    commit_close(&l.commit);
+    shuffle_members_close(&l.members);
+    control_memory_close(&l.memory);
+}
