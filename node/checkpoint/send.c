@@ -72,21 +72,35 @@ void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, .
 
 /* --- records --- */
 
+/* Asserts the success of encoding a text whose lists have small, fixed limits. */
 static void must_fit(int code)
 {
     assert(code == 0);
     (void)code;
 }
 
+/* The leader has checked the size of a Prepare or Commit before it began them. The list of missing
+ * members in an Abort or an ack has no such check. It only explains a failure, so it is omitted if
+ * it does not fit. */
 void checkpoint_encode_announcement(
         struct checkpoint *c, const struct control_announcement *announcement)
 {
-    must_fit(control_write_announcement(announcement, c->text, CHECKPOINT_TEXT_BYTES));
+    struct control_announcement shorter = *announcement;
+
+    if (control_write_announcement(announcement, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
+        shorter.missing_count = 0;
+        must_fit(control_write_announcement(&shorter, c->text, CHECKPOINT_TEXT_BYTES));
+    }
 }
 
 void checkpoint_encode_ack(struct checkpoint *c, const struct control_ack *ack)
 {
-    must_fit(control_write_ack(ack, c->text, CHECKPOINT_TEXT_BYTES));
+    struct control_ack shorter = *ack;
+
+    if (control_write_ack(ack, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
+        shorter.missing_count = 0;
+        must_fit(control_write_ack(&shorter, c->text, CHECKPOINT_TEXT_BYTES));
+    }
 }
 
 void checkpoint_send(
