@@ -257,8 +257,10 @@ void committer_report_full_disk(struct committer *c)
 
 void committer_abandon_claim(struct committer *c)
 {
-    if (!c->lifecycle.has_held_partition && sink_dir_unclaim_unused(c->own_files->dir) &&
-            !c->run.is_resumed) {
-        (void)run_file_end(&c->run, NULL);
+    if (!c->lifecycle.has_held_partition && sink_dir_unclaim_unused(c->own_files->dir)) {
+        if (!c->run.is_resumed) {
+            (void)run_file_end(&c->run, NULL);
+        }
+        sink_dir_remove_lock(c->own_files->dir);
     }
 }

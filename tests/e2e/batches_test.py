@@ -97,9 +97,9 @@ class Batches(ClusterTest):
         return found
 
     def files(self):
-        """The names in the directory, except for the markers that always remain."""
+        """The names in the directory, except for the lock and the markers that always remain."""
         return [name for name in os.listdir(self.directory)
-                if not name.endswith((".latest", ".removed"))]
+                if not name.endswith((".latest", ".removed", ".lock"))]
 
     def restart(self, node):
         node.kill()

@@ -187,7 +187,7 @@ class KeysStay(PartitionTest):
             for path in glob.glob(self.path("p?/*")):
                 os.unlink(path)
             markers = sorted(name.rsplit(".")[-1] for name in os.listdir(self.path("p0/.weft")))
-            self.assertEqual(markers, ["latest", "partition"])
+            self.assertEqual(markers, ["latest", "lock", "partition"])
 
     def test_a_rotated_directory_keeps_its_partition(self):
         a, = self.start_nodes(1)

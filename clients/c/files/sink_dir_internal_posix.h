@@ -85,7 +85,7 @@ const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static
 /* Reads that attribute. Returns false if there is none. */
 bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *marker);
 
-/* Recreates the markers of a claimed partition in a subdirectory that has been replaced. */
+/* Recreates the lock and the markers of a claimed partition in a subdirectory that has been replaced. */
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);
 
 /* Checks the directory that has replaced a rotated one, and claims it like its predecessor. */

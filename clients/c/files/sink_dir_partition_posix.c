@@ -2,9 +2,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/file.h>
 
 #include "base/files/owner_posix.h"
+#include "clients/c/files/directory_lock_posix.h"
 #include "clients/c/files/epoch_marker_posix.h"
 #include "clients/c/files/sink_dir_internal_posix.h"
 
@@ -124,10 +124,16 @@ int sink_dir_check_partition(const struct sink_dir *dir, struct error *err)
 
 /* --- the lock --- */
 
-/* Some network file systems cannot lock a directory, so only a conflict counts as a failure. */
-static bool try_lock(const struct sink_dir *dir)
+/* Returns SINK_LOCKED, SINK_HELD, or ERR_IO with errno. */
+static int try_lock(struct sink_dir *dir, struct error *err)
 {
-    return flock(dir->fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+    const char *name =
+            is_output(dir) ? SINK_DIR_HIDDEN "/" DIRECTORY_LOCK_FILE : DIRECTORY_LOCK_FILE;
+
+    if (directory_lock(dir->fd, marker_directory(dir), &dir->lock_fd) == 0) {
+        return SINK_LOCKED;
+    }
+    return errno == EWOULDBLOCK ? SINK_HELD : sink_dir_fail(dir, "lock", name, err);
 }
 
 /* The previous holder may have rotated or moved the directory, or removed its subdirectory. */
@@ -147,12 +153,13 @@ int sink_dir_claim(struct sink_dir *dir, struct error *err)
     if (rc != 0 || (is_output(dir) && dir->partition.count == 0)) {
         return rc != 0 ? rc : SINK_LOCKED;
     }
-    if (dir->is_awaited && try_lock(dir) && reopen(dir, err) != 0) {
+    if (dir->is_awaited && try_lock(dir, NULL) != SINK_HELD && reopen(dir, err) != 0) {
         return ERR_IO;
     }
-    dir->is_awaited = !try_lock(dir);
-    if (dir->is_awaited) {
-        return SINK_HELD;
+    rc = try_lock(dir, err);
+    dir->is_awaited = rc == SINK_HELD || (rc < 0 && is_missing(errno));
+    if (rc != SINK_LOCKED) {
+        return dir->is_awaited ? SINK_HELD : rc;
     }
     rc = sink_dir_check_partition(dir, err);
     if (rc == 0 && dir->partition.count != 0) {
@@ -164,10 +171,16 @@ int sink_dir_claim(struct sink_dir *dir, struct error *err)
 
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
 {
+    int rc;
+
     if (!dir->is_claimed) {
         return 0;
     }
-    if (create_marker(dir, err) != 0) {
+    rc = try_lock(dir, err);
+    if (rc == SINK_HELD) {
+        return error_set(err, ERR_DENIED, "another worker is using %.300s", dir->path);
+    }
+    if (rc != SINK_LOCKED || create_marker(dir, err) != 0) {
         return ERR_IO;
     }
     if (dir->latest.epoch != 0) {
@@ -180,9 +193,6 @@ int sink_dir_move_claim(struct sink_dir *dir, struct error *err)
 {
     int rc = sink_dir_check_partition(dir, err);
 
-    if (rc == 0 && dir->is_claimed && !try_lock(dir)) {
-        rc = error_set(err, ERR_DENIED, "another worker is using %.300s", dir->path);
-    }
     return rc == 0 ? sink_dir_restore_partition(dir, err) : rc;
 }
 
@@ -196,4 +206,9 @@ bool sink_dir_unclaim_unused(struct sink_dir *dir)
     }
     dir->is_claimed = false;
     return unlinkat(marker_directory(dir), name_marker(dir, dir->partition, name), 0) == 0;
+}
+
+void sink_dir_remove_lock(const struct sink_dir *dir)
+{
+    (void)unlinkat(marker_directory(dir), DIRECTORY_LOCK_FILE, 0);
 }

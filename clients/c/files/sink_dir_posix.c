@@ -108,8 +108,12 @@ bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *mar
 void sink_dir_init(struct sink_dir *dir, const char *path, struct bytes stage, const char *suffix)
 {
     assert(suffix == NULL || strlen(suffix) <= SINK_DIR_SUFFIX_MAX);
-    *dir = (struct sink_dir){
-            .path = path, .stage = stage, .suffix = suffix, .fd = -1, .hidden_fd = -1};
+    *dir = (struct sink_dir){.path = path,
+            .stage = stage,
+            .suffix = suffix,
+            .fd = -1,
+            .hidden_fd = -1,
+            .lock_fd = -1};
 }
 
 void sink_dir_track(struct sink_dir *dir, struct sink_file *file)
@@ -217,6 +221,7 @@ void sink_dir_close(struct sink_dir *dir)
     for (size_t i = 0; i < dir->tracked_count; i++) {
         sink_dir_release(dir->tracked[i]);
     }
+    descriptor_close(&dir->lock_fd);
     sink_dir_close_directories(dir);
 }
 

@@ -24,7 +24,7 @@
  * locked file that was deleted, or is on another file system, is copied from its descriptor.
  *
  * Partitions. The directory of a partition has the marker .STAGE.I-of-N.partition beside the marker
- * of the latest commit, and its worker holds an flock on the directory itself. The latest commit is
+ * of the latest commit, and its worker locks it (directory_lock_posix.h). The latest commit is
  * the worker's proof that it has all records of the partition, so both markers and the lock move
  * along in a rotation.
  *
@@ -61,6 +61,7 @@ struct sink_dir {
     const char *suffix;
     int fd;
     int hidden_fd; /* the subdirectory; -1 in a private directory */
+    int lock_fd; /* the lock file, which is beside the markers; -1 unless it is locked */
     /* The highest epoch of the committed files that were there when it was opened. */
     uint64_t highest_epoch;
     bool needs_sync; /* `fd` has a committed file whose name is not durable yet. */
@@ -149,6 +150,9 @@ int sink_dir_claim(struct sink_dir *dir, struct error *err);
 
 /* Removes the partition's marker and returns true, unless the directory has received commits. */
 bool sink_dir_unclaim_unused(struct sink_dir *dir);
+
+/* Removes the lock file after sink_dir_unclaim_unused. The directory must not be changed again. */
+void sink_dir_remove_lock(const struct sink_dir *dir);
 
 /* --- committed files --- */
 

@@ -396,6 +396,7 @@ class BatchSink:
             directory.end_run()
         if self._partition is not None:
             _partition.unmark(directory, self._partition)
+        directory.remove_lock()
 
     def _refused(self, reason: str) -> None:
         """Pauses after a refusal, and raises WeftError once refusals have lasted for REFUSED_S. The

@@ -11,6 +11,7 @@ it the number of the epoch; when that has committed, the file gets its final nam
     .STAGE-EPOCH-NODE.CUT.latest    the latest commit that added a batch
     .STAGE-EPOCH-NODE.0.removed     the latest batch that was processed and removed
     .STAGE.I-of-N.partition         the directory belongs to this partition (_partition.py)
+    .lock                           the file that the program locks
 
 A run ends when its sources have ended. If its program is killed earlier, the next program
 resumes the run.
@@ -36,6 +37,7 @@ from ._encoded import decode
 from ._protocol import Mark, Outcome, WeftError
 
 MAGIC = b"\x89WB\x01"
+LOCK = ".lock"
 SINCE = ".since"  # The suffix of a run marker.
 LATEST, REMOVED = ".latest", ".removed"  # suffixes of the markers that record an epoch
 ENDED, ENDED_WITH_LOSS = 1, 2  # The size of a run marker once the sources have ended.
@@ -89,7 +91,7 @@ class Directory:
     def __init__(self, path: str, stage: str) -> None:
         self.path = path
         self.stage = stage
-        self.fd = -1
+        self.fd = self._lock_fd = -1
         self._advanced: dict[str, File] = {}  # The markers that `advance` has set, by suffix.
         try:
             os.mkdir(path)
@@ -99,14 +101,52 @@ class Directory:
         self.fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
 
     def lock(self) -> bool:
-        """Locks the directory. Returns False if another program holds the lock."""
+        """Locks the directory. Returns False if another program holds the lock.
+
+        NFS shares only locks on files between machines. Releases up to 0.4 lock the directory
+        itself, so this method takes both locks."""
         try:
-            fcntl.flock(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            try:
+                fcntl.flock(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise
+            except OSError:
+                pass  # Some network file systems cannot lock a directory.
+            self._lock_fd = self._open_lock_file()
+            fcntl.flock(self._lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            # The previous holder may have removed the file after we opened it.
+            if os.path.samestat(os.fstat(self._lock_fd), os.stat(LOCK, dir_fd=self.fd)):
+                return True
         except BlockingIOError:
-            return False
-        except OSError:
-            pass  # some network file systems cannot lock a directory
-        return True
+            pass
+        except FileNotFoundError:
+            if os.fstat(self.fd).st_nlink == 0:
+                raise
+        self.unlock()
+        return False
+
+    def _open_lock_file(self) -> int:
+        """NFS grants an exclusive lock only on a file that is open for writing. A local file system
+        also accepts a read-only descriptor, which is all that we may get for another user's
+        file."""
+        with contextlib.suppress(FileExistsError):
+            self.create_marker(LOCK)
+        try:
+            return os.open(LOCK, os.O_RDWR | os.O_NOFOLLOW, dir_fd=self.fd)
+        except PermissionError:
+            return os.open(LOCK, os.O_RDONLY | os.O_NOFOLLOW, dir_fd=self.fd)
+
+    def remove_lock(self) -> None:
+        """Removes the lock file of a directory that was never used. This must be the last
+        change."""
+        os.unlink(LOCK, dir_fd=self.fd)
+
+    def unlock(self) -> None:
+        lock_fd, self._lock_fd = self._lock_fd, -1
+        if lock_fd >= 0:
+            os.close(lock_fd)
+        with contextlib.suppress(OSError):
+            fcntl.flock(self.fd, fcntl.LOCK_UN)
 
     def sync(self) -> None:
         _sync(self.fd)
@@ -144,7 +184,7 @@ class Directory:
                 yield file, os.path.join(self.path, name)
 
     def create_marker(self, path: str) -> None:
-        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666)
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=self.fd)
         try:
             self.set_owner(fd)
         finally:
@@ -226,9 +266,10 @@ class Directory:
         return f"{self.path}/{file.final_name(self.stage)}"
 
     def close(self) -> None:
-        if self.fd >= 0:
-            os.close(self.fd)
-            self.fd = -1
+        fds, self._lock_fd, self.fd = (self._lock_fd, self.fd), -1, -1
+        for fd in fds:
+            if fd >= 0:
+                os.close(fd)
 
     def __del__(self) -> None:
         self.close()
