@@ -25,6 +25,7 @@ enum {
 int cmd_request(const struct cli *cli); /* handles the commands that get a single answer */
 int cmd_members(const struct cli *cli);
 int cmd_stages(const struct cli *cli);
+int cmd_forget_partitions(const struct cli *cli); /* forget partition, forget stage */
 int cmd_kv_set(const struct cli *cli);
 int cmd_kv_watch(const struct cli *cli);
 int cmd_keys_gen(const struct cli *cli);

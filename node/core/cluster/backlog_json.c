@@ -368,6 +368,12 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     assert(shuffle_wire_is_stage(stage));
     *order = (struct node_forgotten){.partition = partition, .at_ms = n->now_ms};
     memcpy(order->stage, stage.data, stage.size);
+    if (partition == REQUEST_UNKNOWN) {
+        node_log(n, NODE_NOTICE, "stage %s was forgotten on request", order->stage);
+    } else {
+        node_log(n, NODE_NOTICE, "partition %" PRIu64 " of stage %s was forgotten on request",
+                partition, order->stage);
+    }
     node_drop_stale_reports(n, stage, partition);
 }
 

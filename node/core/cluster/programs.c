@@ -1,5 +1,6 @@
 #include "node/core/cluster/programs.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -300,6 +301,19 @@ void node_release_reports(struct node *n, uint32_t client)
     }
 }
 
+static void log_forgotten_backlog(struct node *n, const struct node_report *report)
+{
+    uint64_t batches = known_or_zero(report->progress.batches);
+    char directory[LOGGED_DIRECTORY_BYTES];
+
+    if (batches > 0) {
+        node_log(n, NODE_WARNING,
+                "no longer reporting %" PRIu64 " unprocessed batch%s of stage %s in %s", batches,
+                batches == 1 ? "" : "es", report->stage,
+                format_printable(bytes_text(report->directory), directory, sizeof(directory)));
+    }
+}
+
 void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partition)
 {
     for (size_t i = n->programs.count; i-- > 0;) {
@@ -307,6 +321,7 @@ void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partit
 
         if (bytes_equal_text(stage, report->stage) && node_report_is_stale(n, report) &&
                 (partition == REQUEST_UNKNOWN || partition == report->progress.partition)) {
+            log_forgotten_backlog(n, report);
             drop(&n->programs, i);
         }
     }

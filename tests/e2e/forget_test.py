@@ -1,0 +1,59 @@
+"""`weft forget stage` and `weft forget partition` report the batches that they leave behind."""
+
+import os
+import subprocess
+import sys
+import unittest
+
+from partitions_test import PartitionTest
+from support import ROOT
+from support.cluster import wait_until
+
+WORKER = """if True:
+    import sys, threading, weft
+    socket, directory, index = sys.argv[1:]
+    for batch in weft.connect(socket).batches(
+            "s", directory, lambda: 0, partition=(int(index), 2), sources=0):
+        threading.Event().wait()"""
+
+
+class Backlog(PartitionTest):
+    def stuck_worker(self, node, index):
+        process = subprocess.Popen(
+            [sys.executable, "-B", "-c", WORKER, node.socket, self.path(f"p{index}"), str(index)],
+            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")})
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def backlogs(self, node):
+        (stage,) = node.call("pipeline", stage="s")[1]["stages"]
+        return [row["batches"] for row in stage["sink_rows"]]
+
+    def test_each_forgotten_directory_with_batches_is_reported_and_logged(self):
+        a, b = self.start_nodes(2)
+        workers = [self.stuck_worker(node, index) for index, node in enumerate((a, b))]
+        self.send(a)
+        wait_until("both workers report a batch", lambda: self.backlogs(a) == [1, 1])
+        for worker in workers:
+            worker.kill()
+        self.wait_for_holders(a, None, None)
+
+        result = a.run("forget", "partition", "s", "1", text=True)
+        self.assertEqual((result.returncode, result.stdout), (0, ""), result.stderr)
+        (warning,) = result.stderr.splitlines()
+        self.assertIn(f"{self.path('p1')} on node 2 was left with 1 unprocessed batch (", warning)
+
+        result = b.run("forget", "stage", "s", text=True)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        self.assertIn(f"{self.path('p0')} on node 1 was left with 1 unprocessed", result.stderr)
+
+        for index, node in enumerate((a, b)):
+            wait_until("the node logs the command",
+                       lambda node=node: "stage s was forgotten on request" in node.log())
+            self.assertIn("partition 1 of stage s was forgotten on request", node.log())
+            self.assertIn(f"1 unprocessed batch of stage s in {self.path(f'p{index}')}", node.log())
+
+
+if __name__ == "__main__":
+    unittest.main()
