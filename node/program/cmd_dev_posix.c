@@ -70,12 +70,13 @@ static void block_stop_signals(struct dev *d)
     (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action. */
 }
 
-/* Waits for up to POLL_MS. Returns true if the user has asked to stop. */
-static bool wait_for_stop_signal(const struct dev *d)
+/* Waits for up to POLL_MS. Returns the signal with which the user has asked to stop, or 0. */
+static int wait_for_stop_signal(const struct dev *d)
 {
     const struct timespec timeout = {.tv_nsec = POLL_MS * 1000000L};
+    int number = sigtimedwait(&d->stop_signals, NULL, &timeout);
 
-    return sigtimedwait(&d->stop_signals, NULL, &timeout) > 0;
+    return number > 0 ? number : 0;
 }
 
 /* --- processes --- */
@@ -242,7 +243,7 @@ static int start_cluster(struct dev *d, struct error *err)
             return ERR_IO;
         }
     }
-    while (!wait_for_stop_signal(d)) {
+    while (wait_for_stop_signal(d) == 0) {
         for (unsigned node = 1; node <= count; node++) {
             if (reap(d, node) != NULL) {
                 return explain_failed_start(d, node, err);
@@ -335,7 +336,7 @@ static void report_exit(const struct dev *d, unsigned node, const char *how)
 
 static void supervise(struct dev *d)
 {
-    while (!wait_for_stop_signal(d)) {
+    while (wait_for_stop_signal(d) == 0) {
         for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
             const char *how = reap(d, node);
 
@@ -361,13 +362,16 @@ static void signal_nodes(struct dev *d, int number)
     }
 }
 
-/* Returns false if the time ran out or another stop signal arrived first. */
+/* Returns false if the time ran out or another stop signal arrived first. SIGHUP does not count,
+ * because a terminal that is closed sends it twice. */
 static bool wait_for_nodes(struct dev *d)
 {
     uint64_t deadline_ms = client_now_ms() + STOP_MS;
 
     while (count_running(d) > 0) {
-        if (wait_for_stop_signal(d) || client_now_ms() >= deadline_ms) {
+        int number = wait_for_stop_signal(d);
+
+        if ((number != 0 && number != SIGHUP) || client_now_ms() >= deadline_ms) {
             return false;
         }
         for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {

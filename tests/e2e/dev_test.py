@@ -84,6 +84,12 @@ class DevTest(unittest.TestCase):
 
 
 class DevCluster(DevTest):
+    def test_repeated_hangups_stop_the_nodes_normally(self):
+        dev = self.dev(launcher=["env", "--default-signal=HUP"])
+        wait_until("the command exits",
+                   lambda: dev.send_signal(signal.SIGHUP) or dev.poll() is not None, every=0.005)
+        self.assertNotIn("killed", self.finish(dev))
+
     def test_a_killed_node_can_be_restarted_and_stops_with_the_others(self):
         dev = self.dev()
         self.assertIn("http://127.0.0.1:7743/", dev.said())
