@@ -129,7 +129,8 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
             add_silent(c, now_ms, participant->id);
         }
     }
-    if (2 * c->blocked.silent_count > c->lead.participants_count) {
+    /* A cut's list of participants omits the silent members, so all nodes are counted here. */
+    if (2 * c->blocked.silent_count > commit_participants_count(c, false)) {
         c->blocked.is_isolated = true;
     }
     return c->blocked.silent_count > before;

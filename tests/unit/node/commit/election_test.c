@@ -1,5 +1,5 @@
 /* A leader's election, with promises that the test writes. Whole clusters are in paxos_test.c. */
-#include "node/commit/commit.h"
+#include "node/commit/internal.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -118,6 +118,32 @@ TEST(promise_with_an_unreadable_value_is_not_counted)
     }
     assert_int_equal(l.commit.lead.answers, 0);
     assert_int_equal(l.attempt, 0);
+    commit_close(&l.commit);
+    shuffle_members_close(&l.members);
+    control_memory_close(&l.memory);
+}
+
+/* Begins a phase without the silent members, in which only the nodes up to `last` answer. */
+static void hear_only_up_to(struct leader *l, uint64_t last)
+{
+    commit_participants_rebuild(&l->commit, 0, COMMIT_WITHOUT_SILENT);
+    for (uint64_t id = 1; id <= last; id++) {
+        assert_true(commit_participants_count_answer(&l->commit.lead, id, 0));
+    }
+    (void)commit_blocked_mark_silent(&l->commit, 1000, true);
+}
+
+TEST(leader_is_isolated_only_if_most_nodes_are_silent)
+{
+    struct leader l;
+
+    begin_election(&l);
+    hear_only_up_to(&l, 3);
+    hear_only_up_to(&l, 3);
+    assert_int_equal(l.commit.blocked.silent_count, 2);
+    assert_false(l.commit.blocked.is_isolated);
+    hear_only_up_to(&l, 2);
+    assert_true(l.commit.blocked.is_isolated);
     commit_close(&l.commit);
     shuffle_members_close(&l.members);
     control_memory_close(&l.memory);
