@@ -122,6 +122,41 @@ uint64_t settings_align_timeout_ms(const struct cli *cli)
     return align_timeout_ms;
 }
 
+/* A pipe, as in -c <(...), can be read only once. */
+static bool can_read_twice(const char *file)
+{
+    struct stat st;
+
+    return stat(file, &st) != 0 || S_ISREG(st.st_mode);
+}
+
+void settings_warn_of_overridden_socket(const struct cli *cli)
+{
+    const char *variable = getenv("WEFT_NODE_SOCKET");
+    const char *file = cli->flag[CLI_CONFIG].text;
+    char own[SOCKET_PATH_BYTES];
+    char used[SOCKET_PATH_BYTES];
+    struct settings *s;
+
+    if (variable == NULL || !cli->flag[CLI_CONFIG].given || cli->flag[CLI_SOCKET].given ||
+            cli->sets_count > 0 || !can_read_twice(file)) {
+        return;
+    }
+    s = xcalloc(1, sizeof(*s));
+    conf_init(&s->conf);
+    conf_read_file(&s->conf, file, &s->report);
+    if (s->conf.node.socket[0] != '\0' && socket_path(s->conf.node.socket, own, NULL) == 0) {
+        conf_read_env(&s->conf, environ, &s->report);
+        if (socket_path(s->conf.node.socket, used, NULL) == 0 && strcmp(own, used) != 0) {
+            (void)cmd_fail(CLI_EXIT_DONE,
+                    "warning: using the socket %s from WEFT_NODE_SOCKET instead of %s from %s; "
+                    "unset the variable to use the node of that file",
+                    used, own, file);
+        }
+    }
+    settings_close(s);
+}
+
 /* The sockets of `weft dev` begin with the default path. Its settings files do not exist
  * yet when it starts for the first time. */
 void settings_await_node(const struct cli *cli)
@@ -131,10 +166,8 @@ void settings_await_node(const struct cli *cli)
     char usual[SOCKET_PATH_BYTES];
     char path[SOCKET_PATH_BYTES];
     struct settings *s;
-    struct stat st;
 
-    /* A pipe, as in -c <(...), can be read only once. */
-    if (chosen != NULL && stat(chosen, &st) == 0 && !S_ISREG(st.st_mode)) {
+    if (chosen != NULL && !can_read_twice(chosen)) {
         return;
     }
     s = settings_open(cli, NULL);

@@ -26,6 +26,9 @@ int settings_check(const struct settings *settings);
 /* Returns checkpoint.align_timeout, or its default if the setting is invalid. */
 uint64_t settings_align_timeout_ms(const struct cli *cli);
 
+/* Prints a warning if $WEFT_NODE_SOCKET overrides a different socket in the file of --config. */
+void settings_warn_of_overridden_socket(const struct cli *cli);
+
 /* If the command would connect to a node of `weft dev`, waits until that cluster has
  * started (see socket_path_await). */
 void settings_await_node(const struct cli *cli);

@@ -81,6 +81,7 @@ int main(int argc, char **argv)
     }
     cmd_exit_on_signals();
     if (is_client(cli.verb)) {
+        settings_warn_of_overridden_socket(&cli);
         settings_await_node(&cli);
     }
     return cmd_end(commands[cli.verb](&cli));

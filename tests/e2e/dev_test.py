@@ -90,6 +90,15 @@ class DevCluster(DevTest):
                    lambda: dev.send_signal(signal.SIGHUP) or dev.poll() is not None, every=0.005)
         self.assertNotIn("killed", self.finish(dev))
 
+    def test_socket_variable_that_overrides_an_explicit_file_causes_a_warning(self):
+        self.dev()
+        second = self.shell("sed -n 's/^socket *= *//p' weft-dev/2.ini").strip()
+        ask = f"WEFT_NODE_SOCKET={second} weft info -o json -c weft-dev/"
+        warning, answer = self.shell(ask + "3.ini").splitlines()
+        self.assertIn(f"using the socket {second} from WEFT_NODE_SOCKET instead of", warning)
+        self.assertIn('"id":"2"', answer)
+        self.assertNotIn("warning", self.shell(ask + "2.ini"))
+
     def test_a_killed_node_can_be_restarted_and_stops_with_the_others(self):
         dev = self.dev()
         self.assertIn("http://127.0.0.1:7743/", dev.said())
