@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/macros.h"
+#include "base/text/format.h"
 #include "conf/text.h"
 #include "conf/value.h"
 
@@ -23,6 +24,7 @@ void conf_report_close(struct conf_report *report)
 
 void conf_report_add(struct conf_report *report, const char *format, ...)
 {
+    char raw[LINE_BYTES];
     char line[LINE_BYTES];
     size_t size;
     char *grown;
@@ -30,8 +32,9 @@ void conf_report_add(struct conf_report *report, const char *format, ...)
 
     report->mistakes++;
     va_start(args, format);
-    (void)vsnprintf(line, sizeof(line) - 1, format, args);
+    (void)vsnprintf(raw, sizeof(raw), format, args);
     va_end(args);
+    (void)format_printable(bytes_text(raw), line, sizeof(line) - 1);
     (void)strcat(line, "\n");
     size = strlen(line);
     grown = realloc(report->text, report->size + size + 1);

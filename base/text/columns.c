@@ -172,3 +172,21 @@ void columns_put_text(struct bytes text, FILE *out)
     (void)fputs(copy, out);
     free(copy);
 }
+
+void columns_put_json(struct bytes json, FILE *out)
+{
+    size_t printed = 0;
+
+    for (size_t i = 0; i < json.size; i++) {
+        unsigned code;
+        size_t size = json.data[i] < 0x7F ? 0 : format_control_size(bytes_skip(json, i), &code);
+
+        if (size > 0) {
+            (void)fwrite(json.data + printed, 1, i - printed, out);
+            (void)fprintf(out, "\\u%04x", code);
+            printed = i + size;
+            i = printed - 1;
+        }
+    }
+    (void)fwrite(json.data + printed, 1, json.size - printed, out);
+}

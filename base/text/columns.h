@@ -63,3 +63,7 @@ void columns_print(const struct columns *c, FILE *out);
 
 /* Prints text with its control characters as escapes. */
 void columns_put_text(struct bytes text, FILE *out);
+
+/* Prints JSON. Strings may contain control characters above U+001F, which are replaced with
+ * equivalent escapes. */
+void columns_put_json(struct bytes json, FILE *out);

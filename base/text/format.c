@@ -89,16 +89,30 @@ const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES])
     return format_ms(us / 1000, text);
 }
 
-/* Returns the size of the control character at the start of the text, or 0 if there is none.
- * Control characters are C0, DEL and C1 (C2 80 to C2 9F in UTF-8). */
-static size_t control_size(struct bytes text)
+size_t format_control_size(struct bytes text, unsigned *code)
 {
-    uint8_t first = text.data[0];
+    const uint8_t *b = text.data;
 
-    if (first < 0x20 || first == 0x7F) {
+    if (b[0] < 0x20 || b[0] == 0x7F) {
+        *code = b[0];
         return 1;
     }
-    return first == 0xC2 && text.size > 1 && text.data[1] < 0xA0 ? 2 : 0;
+    if (b[0] == 0xC2 && text.size > 1 && b[1] < 0xA0) {
+        *code = b[1];
+        return 2;
+    }
+    if (b[0] != 0xE2 || text.size < 3 || !bytes_is_utf8(bytes_of(b, 3))) {
+        return 0;
+    }
+    *code = 0x2000U | (b[1] & 0x3FU) << 6 | (b[2] & 0x3FU);
+    return (*code >= 0x2028 && *code <= 0x202E) || (*code >= 0x2066 && *code <= 0x2069) ? 3 : 0;
+}
+
+static size_t control_size(struct bytes text)
+{
+    unsigned code;
+
+    return format_control_size(text, &code);
 }
 
 const char *format_printable(struct bytes text, char *out, size_t capacity)
@@ -107,15 +121,19 @@ const char *format_printable(struct bytes text, char *out, size_t capacity)
 
     assert(capacity > FORMAT_ESCAPE_BYTES);
     while (text.size > 0 && used + FORMAT_ESCAPE_BYTES < capacity) {
-        size_t control = control_size(text);
+        unsigned code;
+        size_t control = format_control_size(text, &code);
 
         if (control == 0) {
             out[used++] = (char)text.data[0];
-            text = bytes_skip(text, 1);
-            continue;
+        } else if (code <= 0xFF) {
+            used += (size_t)snprintf(out + used, capacity - used, "\\x%02x", code);
+        } else if (used + sizeof("\\u202e") <= capacity) {
+            used += (size_t)snprintf(out + used, capacity - used, "\\u%04x", code);
+        } else {
+            break;
         }
-        used += (size_t)snprintf(out + used, capacity - used, "\\x%02x", text.data[control - 1]);
-        text = bytes_skip(text, control);
+        text = bytes_skip(text, control == 0 ? 1 : control);
     }
     out[used] = '\0';
     return out;
@@ -127,7 +145,7 @@ static const char *escaped_word(const char *word, char *out, size_t capacity)
     struct bytes text = bytes_text(word);
     size_t used = (size_t)snprintf(out, capacity, "$'");
 
-    while (text.size > 0 && used + 2 * FORMAT_ESCAPE_BYTES + 2 <= capacity) {
+    while (text.size > 0 && used + 3 * FORMAT_ESCAPE_BYTES + 2 <= capacity) {
         uint8_t c = text.data[0];
 
         for (size_t left = control_size(text); left > 0; left--) {

@@ -14,6 +14,11 @@ const char *format_bytes(uint64_t size_bytes, char text[static FORMAT_TEXT_BYTES
 const char *format_ms(uint64_t ms, char text[static FORMAT_TEXT_BYTES]); /* 250 ms, 4.2 s, 3m 05s */
 const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES]); /* 85 us, 1.2 ms */
 
+/* If the text begins with a control character, stores its code point and returns its size, and
+ * otherwise returns 0. Control characters are C0, DEL and C1, and the Unicode characters that break
+ * a line or reorder the text around them. The text must not be empty. */
+size_t format_control_size(struct bytes text, unsigned *code);
+
 /* Each function below writes a NUL-terminated string to `out`, truncates it if necessary, and
  * returns `out`. */
 

@@ -101,7 +101,7 @@ static struct request request_of(const struct cli *cli)
 
 static void print_json(struct bytes json)
 {
-    (void)fwrite(json.data, 1, json.size, stdout);
+    columns_put_json(json, stdout);
     (void)fputc('\n', stdout);
 }
 

@@ -19,7 +19,8 @@ static void print(const struct cli *cli, struct bytes earlier, struct bytes late
     char *json = stages_add_rates(earlier, later);
 
     if (cli_is_json(cli)) {
-        (void)puts(json);
+        columns_put_json(bytes_text(json), stdout);
+        (void)putchar('\n');
     } else {
         show_answer(cli->arguments_count > 0 ? stages_show_one : stages_show_all, bytes_text(json),
                 &style, stdout);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/columns.h"
 #include "base/text/write_json.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/commands/start_hint_posix.h"
@@ -36,20 +37,29 @@ int cmd_run(const struct cli *cli)
     return code;
 }
 
+static void print_string(struct bytes text)
+{
+    char quoted[QUOTED_BYTES];
+
+    columns_put_json(bytes_text(json_quote(text, quoted, sizeof(quoted))), stdout);
+}
+
 static void print_check_json(const struct settings *s)
 {
     const char *lines = conf_report_text(&s->report);
-    const char *comma = "";
-    char text[QUOTED_BYTES];
 
-    (void)printf("{\"file\":%s,\"mistakes\":[",
-            s->conf.file[0] == '\0' ? "null"
-                                    : json_quote(bytes_text(s->conf.file), text, sizeof(text)));
-    while (*lines != '\0') {
+    (void)fputs("{\"file\":", stdout);
+    if (s->conf.file[0] == '\0') {
+        (void)fputs("null", stdout);
+    } else {
+        print_string(bytes_text(s->conf.file));
+    }
+    (void)fputs(",\"mistakes\":[", stdout);
+    for (const char *comma = ""; *lines != '\0'; comma = ",") {
         size_t size = strcspn(lines, "\n");
 
-        (void)printf("%s%s", comma, json_quote(bytes_of(lines, size), text, sizeof(text)));
-        comma = ",";
+        (void)fputs(comma, stdout);
+        print_string(bytes_of(lines, size));
         lines += size + (lines[size] == '\n');
     }
     (void)puts("]}");
@@ -80,7 +90,8 @@ int cmd_check_config(const struct cli *cli)
     } else if (s->conf.file[0] == '\0') {
         (void)puts("the configuration is valid (no configuration file is in use)");
     } else {
-        (void)printf("%s: the configuration is valid\n", s->conf.file);
+        columns_put_text(bytes_text(s->conf.file), stdout);
+        (void)puts(": the configuration is valid");
     }
     settings_close(s);
     return cmd_finish(is_valid ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);

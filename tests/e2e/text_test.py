@@ -50,6 +50,20 @@ class Text(ClusterTest):
             change = json.loads(self.ask(other, "kv", "watch", key, "--count", "1"))
             self.assertEqual((change["key"], change["value"]), (key, value))
 
+    def test_characters_that_control_a_terminal_are_escaped(self):
+        text = "a\u202eb\u009bc\x7fd\u2066e"
+        node = self.cluster.node(1).start()
+        node.set("odd", text)
+        self.assertIn(r"a\u202eb\x9bc\x7fd\u2066e", self.ask(node, "kv", "ls", "odd"))
+        printed = self.ask(node, "kv", "get", "odd", "-o", "json")
+        self.assertIn(r"a\u202eb\u009bc\u007fd\u2066e", printed)
+        self.assertEqual(json.loads(printed)["value"], text)
+        for args in (["send", "s"], ["send", "s", "-o", "json"], ["check-config"],
+                     ["check-config", "-o", "json"]):
+            result = node.run(*args, self.path(text), text=True)
+            self.assertIn(r"a\u202eb", result.stdout + result.stderr, args)
+            self.assertTrue((result.stdout + result.stderr).isascii(), args)
+
     def test_the_longest_line_is_read(self):
         path = os.path.join(self.cluster.dir, "weft.ini")
         for size, code in ((198, 0), (199, 0), (200, 78)):
