@@ -18,30 +18,40 @@ enum {
 static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
 static const char NEW_SOURCE_FILE[] = SPOOL_SOURCE_FILE ".new";
 
-/* statfs(2) lists these magic numbers. Older kernel headers do not define all of them. */
-enum spool_leases spool_directory_leases(int fd)
+/* statfs(2) lists most of these magic numbers. Older kernel headers do not define all of them. */
+enum spool_leases spool_directory_leases_of(uint32_t type)
 {
-    struct statfs system;
-
-    if (fstatfs(fd, &system) != 0) {
-        return SPOOL_LEASES_PARTIAL;
-    }
-    switch ((uint32_t)system.f_type) {
+    switch (type) {
+    case 0x0000EF53: /* ext2, ext3 and ext4 */
+    case 0x58465342: /* XFS */
+    case 0x9123683E: /* Btrfs */
+    case 0x2FC12FC1: /* ZFS */
+    case 0xCA451A4E: /* bcachefs */
+    case 0xF2F52010: /* F2FS */
+    case 0x3153464A: /* JFS */
+    case 0x24051905: /* UBIFS */
+    case 0x00004D44: /* FAT */
+    case 0x2011BAB0: /* exFAT */
+    case 0x01021994: /* tmpfs */
+    case 0x858458F6: /* ramfs */
+    case 0x794C7630: /* overlayfs */
+        return SPOOL_LEASES_COMPLETE;
     case 0x00006969: /* NFS */
     case 0x0000517B: /* SMB */
     case 0xFE534D42: /* SMB2 */
     case 0xFF534D42: /* CIFS */
         return SPOOL_LEASES_USELESS;
-    case 0x65735546: /* FUSE, including sshfs and virtiofs */
-    case 0x01021997: /* 9P */
-    case 0x00C36400: /* Ceph */
-    case 0x0BD00BD0: /* Lustre */
-    case 0x01161970: /* GFS2 */
-    case 0x7461636F: /* OCFS2 */
-        return SPOOL_LEASES_PARTIAL;
     default:
-        return SPOOL_LEASES_COMPLETE;
+        return SPOOL_LEASES_PARTIAL;
     }
+}
+
+enum spool_leases spool_directory_leases(int fd)
+{
+    struct statfs system;
+
+    return fstatfs(fd, &system) == 0 ? spool_directory_leases_of((uint32_t)system.f_type)
+                                     : SPOOL_LEASES_PARTIAL;
 }
 
 int spool_directory_fail(const char *path, const char *action, const char *name, struct error *err)

@@ -13,11 +13,13 @@
 
 /* What a file lease reveals about the writers of a file. */
 enum spool_leases {
-    SPOOL_LEASES_COMPLETE, /* On a local file system, a lease reveals all writers. */
-    SPOOL_LEASES_PARTIAL, /* On a shared file system, it misses writers on other hosts. */
+    SPOOL_LEASES_COMPLETE, /* The file system is known to be local, so it reveals all writers. */
+    SPOOL_LEASES_PARTIAL, /* Any other may be shared, and a lease misses remote writers. */
     SPOOL_LEASES_USELESS, /* NFS and SMB refuse a lease even if there is no writer. */
 };
 
+/* These two classify a file system by its magic number, and by a file or directory in it. */
+enum spool_leases spool_directory_leases_of(uint32_t type);
 enum spool_leases spool_directory_leases(int fd);
 
 /* Writes "cannot ACTION PATH/NAME: REASON" with the reason in errno, and returns ERR_IO. `name`

@@ -223,9 +223,6 @@ bool spool_listing_refresh(struct spool_listing *l, int directory)
     l->entries = NULL;
     l->count = 0;
     l->listed_ms = client_now_ms();
-    if (old.listed_ms == 0) {
-        l->leases = spool_directory_leases(directory);
-    }
     reason = read_entries(l, list);
     (void)closedir(list);
     if (reason != 0) {
@@ -257,12 +254,13 @@ static int try_lease(int fd)
 bool spool_listing_has_writer(int directory, const char *name)
 {
     int fd = openat(directory, name, OPEN_FLAGS);
-    bool is_refused = fd >= 0 && try_lease(fd) == EAGAIN;
+    bool has_writer = fd >= 0 && try_lease(fd) == EAGAIN &&
+                      spool_directory_leases(fd) != SPOOL_LEASES_USELESS;
 
     if (fd >= 0) {
         (void)close(fd);
     }
-    return is_refused && spool_directory_leases(directory) != SPOOL_LEASES_USELESS;
+    return has_writer;
 }
 
 static bool is_stable_for(
@@ -274,12 +272,13 @@ static bool is_stable_for(
 static enum spool_state check_complete(
         const struct spool_listing *l, const struct spool_entry *entry, int fd)
 {
-    int lease = l->leases == SPOOL_LEASES_USELESS ? ENOTSUP : try_lease(fd);
+    enum spool_leases leases = spool_directory_leases(fd);
+    int lease = leases == SPOOL_LEASES_USELESS ? ENOTSUP : try_lease(fd);
 
     if (lease == EAGAIN) {
         return SPOOL_BEING_WRITTEN;
     }
-    if (lease == 0 && l->leases == SPOOL_LEASES_COMPLETE) {
+    if (lease == 0 && leases == SPOOL_LEASES_COMPLETE) {
         return l->is_followed && entry->version.size == 0 && !is_stable_for(l, entry, CREATION_MS)
                        ? SPOOL_JUST_CREATED
                        : SPOOL_READY;

@@ -4,8 +4,9 @@
  * how long the file has been unchanged, and what has been reported about it.
  *
  * A file is complete when no program has it open for writing, which a read lease reveals. Leases
- * are available only to the file's owner and to root, and say nothing about other hosts. Without
- * them, a file is complete once its size and modification time have stayed the same for
+ * are available only to the file's owner and to root, and say nothing about other hosts, so they
+ * are trusted only if the file itself, not a link to it, is on a local file system. Otherwise,
+ * a file is complete once its size and modification time have stayed the same for
  * SPOOL_SETTLE_MS. That time is measured on our monotonic clock, so the clock of a file server
  * does not matter, and it runs for all files of a listing at once. An empty file is the exception:
  * `job > file` may write nothing for a long time, so the file must be a day old. */
@@ -66,7 +67,6 @@ struct spool_listing {
     bool is_trusted; /* every file is known to be complete */
     bool is_followed; /* the command keeps running, so waiting is cheap */
 
-    enum spool_leases leases;
     struct spool_entry *entries; /* sorted by name */
     size_t count;
     uint64_t listed_ms; /* When the latest refresh began, or 0 before the first. */

@@ -1,0 +1,62 @@
+"""`weft send --from` deletes only what it has verified."""
+
+import os
+import unittest
+
+from commit_files_test import lines_in
+from support.cluster import ClusterTest, wait_until
+from support.programs import DONE, FAST, Program, Stories
+
+
+class Spooling(ClusterTest, Stories):
+    """One node, and a spool directory."""
+
+    def setUp(self):
+        super().setUp()
+        self.spool = os.path.join(self.cluster.dir, "spool")
+        self.out = os.path.join(self.cluster.dir, "out")
+        os.mkdir(self.spool)
+        os.mkdir(self.out)
+        data_dir = os.path.join(self.cluster.dir, "data")
+        settings = {**FAST, "node.data_dir": data_dir, "checkpoint.expect": "1"}
+        self.node = self.cluster.node(1, **settings).start()
+
+    def sink(self, *args):
+        return self.recv(self.node, "--commit-to", self.out, *args)
+
+    def put(self, name, content):
+        path = os.path.join(self.spool, name)
+        with open(path, "wb") as f:
+            f.write(content)
+        return path
+
+    def left(self, prefix=""):
+        return sorted(name for name in os.listdir(self.spool)
+                      if name.startswith(prefix) and not name.startswith(".source"))
+
+    def start(self, *args):
+        return Program(self, self.node, "send", self.stage(), "--from", self.spool, *args)
+
+    def run_spool(self, code, *args):
+        source = self.start(*args)
+        self.assertEqual(source.wait(), code, source.said())
+        return source.said()
+
+    def arrives(self, lines):
+        wait_until("the lines are committed", lambda: len(lines_in(self.out)) >= len(lines))
+        self.assertEqual(lines_in(self.out), lines)
+
+
+class Writers(Spooling):
+    def test_link_is_judged_by_the_file_system_of_its_target(self):
+        """A lease is granted for this file, but /proc is not among the known file systems."""
+        self.sink("--follow")
+        os.symlink("/proc/sys/kernel/ostype", os.path.join(self.spool, "link"))
+        self.put("local", b"1\n")
+        self.assertIn("its writers cannot be detected", self.run_spool(DONE))
+        self.assertEqual(self.left(), ["link"])
+        self.arrives([b"1"])
+
+
+if __name__ == "__main__":
+    unittest.main()
