@@ -1,11 +1,12 @@
 """`weft send --from` deletes only what it has verified."""
 
 import os
+import pathlib
 import unittest
 
 from commit_files_test import lines_in
 from support.cluster import ClusterTest, wait_until
-from support.programs import DONE, FAST, Program, Stories
+from support.programs import DONE, FAST, NO, Program, Stories
 
 
 class Spooling(ClusterTest, Stories):
@@ -56,6 +57,21 @@ class Writers(Spooling):
         self.assertIn("its writers cannot be detected", self.run_spool(DONE))
         self.assertEqual(self.left(), ["link"])
         self.arrives([b"1"])
+
+    def test_file_of_the_same_name_is_kept_in_every_job(self):
+        for night in (b"1", b"2"):
+            self.put("export", night + b"\n")
+            source = self.start()
+            wait_until("the file is open", lambda source=source: "sink" in source.said()
+                       and self.left(".sent-"))
+            with open(os.path.join(self.spool, self.left(".sent-")[0]), "ab") as late:
+                sink = self.sink()
+                self.assertEqual(source.wait(), NO, source.said())
+                late.write(b"late\n")
+            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.assertEqual([pathlib.Path(self.spool, name).read_bytes() for name in self.left()],
+                         [b"1\nlate\n", b"2\nlate\n"])
+        self.assertEqual(self.left(), self.left(".kept-"))
 
 
 if __name__ == "__main__":

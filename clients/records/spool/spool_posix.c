@@ -12,7 +12,6 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/files/entries_posix.h"
-#include "base/files/rename_posix.h"
 #include "base/text/format.h"
 #include "clients/protocol/client_posix.h"
 #include "clients/records/spool/spool_plan_posix.h"
@@ -21,8 +20,6 @@ enum {
     DIRECTORY_MODE = 0777,
     PLAN_MIN = 4, /* for fewer files, a plan costs more syncs than it saves */
 };
-
-static const char KEPT_PREFIX[] = ".kept-";
 
 static int fail_file(const struct spool *s, const char *action, const char *name, struct error *err)
 {
@@ -512,9 +509,7 @@ static int keep_file(struct spool *s, const struct spool_file *file, struct erro
 {
     char name[SPOOL_NAME_BYTES];
 
-    memcpy(name, file->name, sizeof(name));
-    memcpy(name, KEPT_PREFIX, sizeof(KEPT_PREFIX) - 1);
-    if (!rename_exclusive(s->fd, file->name, s->fd, name)) {
+    if (!spool_taken_keep(file, s->fd, name)) {
         return fail_file(s, "set aside the modified file", file->name, err);
     }
     s->kept++;

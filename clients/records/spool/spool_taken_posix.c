@@ -139,6 +139,21 @@ bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin
     return true;
 }
 
+bool spool_taken_keep(
+        const struct spool_file *file, int directory, char name[static SPOOL_NAME_BYTES])
+{
+    uint64_t serial = file->serial;
+
+    do {
+        (void)snprintf(name, SPOOL_NAME_BYTES, ".kept-%020" PRIu64 "-%020" PRIu64 "%s", file->begin,
+                serial++, file->name + NUMBERS_END);
+        if (rename_exclusive(directory, file->name, directory, name)) {
+            return true;
+        }
+    } while (errno == EEXIST);
+    return false;
+}
+
 void spool_taken_pop(struct spool_taken *t)
 {
     assert(t->count > 0);

@@ -45,6 +45,11 @@ bool spool_taken_push(
  * errno on failure. */
 bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin);
 
+/* Renames a file to .kept-RECORDS-SERIAL-NAME, and stores that name. Every job counts from the same
+ * numbers, so SERIAL is raised until the name is unused. Returns false and sets errno on failure. */
+bool spool_taken_keep(
+        const struct spool_file *file, int directory, char name[static SPOOL_NAME_BYTES]);
+
 /* Forgets the oldest file. */
 void spool_taken_pop(struct spool_taken *t);
 
