@@ -19,6 +19,15 @@ enum {
     GZIP_WRAPPER = 16,
 };
 
+/* The extra field of a BGZF block begins with the subfield "BC", whose length is 2. */
+static const uint8_t BGZF_FIELD[] = {'B', 'C', 2, 0};
+
+struct decompress_gzip {
+    z_stream stream;
+    gz_header header; /* zlib stores the header of the current member here. */
+    uint8_t extra[sizeof(BGZF_FIELD)];
+};
+
 static const struct signature {
     enum compression compression;
     uint8_t bytes[DECOMPRESS_MAGIC_BYTES];
@@ -83,6 +92,13 @@ static void fail_truncated(struct decompress *d, size_t unconsumed)
             decompress_name(d->compression), format_count(d->offset + unconsumed, size));
 }
 
+static void fail_unmarked_end(struct decompress *d)
+{
+    d->failure = error_set(&d->error, ERR_INVALID,
+            "is truncated: it lacks the end-of-file block that bgzip writes; check that it was "
+            "written or copied completely, and if so, decompress it first with gzip -dc");
+}
+
 static void fail_trailing(struct decompress *d)
 {
     char size[FORMAT_TEXT_BYTES];
@@ -123,7 +139,7 @@ void decompress_init(struct decompress *d, enum compression compression)
     *d = (struct decompress){.compression = compression};
     if (compression == COMPRESSION_GZIP) {
         d->gzip = xcalloc(1, sizeof(*d->gzip));
-        is_ready = inflateInit2(d->gzip, GZIP_WRAPPER + MAX_WBITS) == Z_OK;
+        is_ready = inflateInit2(&d->gzip->stream, GZIP_WRAPPER + MAX_WBITS) == Z_OK;
     } else {
         assert(compression == COMPRESSION_ZSTD);
         d->zstd = ZSTD_createDCtx();
@@ -138,7 +154,7 @@ void decompress_init(struct decompress *d, enum compression compression)
 void decompress_close(struct decompress *d)
 {
     if (d->gzip != NULL) {
-        (void)inflateEnd(d->gzip);
+        (void)inflateEnd(&d->gzip->stream);
         free(d->gzip);
     }
     (void)ZSTD_freeDCtx(d->zstd);
@@ -158,9 +174,17 @@ static uInt clamp(size_t size)
     return size < UINT_MAX ? (uInt)size : UINT_MAX;
 }
 
+static void begin_member(struct decompress_gzip *g)
+{
+    memset(g->extra, 0, sizeof(g->extra));
+    g->header = (gz_header){.extra = g->extra, .extra_max = sizeof(g->extra)};
+    (void)inflateReset(&g->stream);
+    (void)inflateGetHeader(&g->stream, &g->header);
+}
+
 static void step_gzip(struct decompress *d, struct bytes *input, struct writer *output)
 {
-    z_stream *z = d->gzip;
+    z_stream *z = &d->gzip->stream;
     uInt offered = clamp(input->size);
     uInt room = clamp(output->capacity - output->size);
     int rc;
@@ -175,7 +199,8 @@ static void step_gzip(struct decompress *d, struct bytes *input, struct writer *
     d->has_output = rc != Z_STREAM_END && z->avail_out == 0;
     if (rc == Z_STREAM_END) {
         d->is_in_frame = false;
-        (void)inflateReset(z);
+        d->needs_end_mark =
+                z->total_out > 0 && memcmp(d->gzip->extra, BGZF_FIELD, sizeof(BGZF_FIELD)) == 0;
     } else if (rc == Z_MEM_ERROR) {
         fail_memory(d);
     } else if (rc != Z_OK && rc != Z_BUF_ERROR) {
@@ -215,6 +240,9 @@ static bool step_between_frames(struct decompress *d, struct bytes *input)
     next = decompress_detect(*input, false);
     if (next == d->compression) {
         d->is_in_frame = true;
+        if (d->gzip != NULL) {
+            begin_member(d->gzip);
+        }
     } else if (next != COMPRESSION_UNDECIDED) {
         fail_trailing(d);
     }
@@ -253,6 +281,8 @@ int decompress_run(struct decompress *d, struct bytes *input, bool is_last, stru
     }
     if (needs_input && (d->is_in_frame || input->size > 0)) {
         fail_truncated(d, input->size);
+    } else if (needs_input && d->needs_end_mark) {
+        fail_unmarked_end(d);
     }
     if (output->size > size_before) {
         return DECOMPRESS_AGAIN;

@@ -4,6 +4,9 @@
  * bytes after a frame are padding, and zstd's skippable frames are ignored. Any other data
  * after a frame is an error, because it may contain records that would be lost.
  *
+ * bgzip writes a member for every 64 KiB, wherever the lines end, and an empty member to mark the
+ * end of the file (BGZF, in the SAM specification). A file without that mark is truncated.
+ *
  *     decompress_init(&d, decompress_detect(first_bytes, is_last));
  *     status = decompress_run(&d, &input, is_last, &output, &err);   until END or an error
  *     decompress_close(&d);
@@ -43,9 +46,10 @@ enum decompress_status {
 
 struct decompress {
     enum compression compression;
-    struct z_stream_s *gzip;
+    struct decompress_gzip *gzip;
     struct ZSTD_DCtx_s *zstd;
     bool is_in_frame;
+    bool needs_end_mark; /* The latest member is a BGZF block that is not empty. */
     /* The library may hold output that did not fit into the caller's buffer. */
     bool has_output;
     uint64_t offset; /* compressed bytes consumed so far */

@@ -282,3 +282,29 @@ TEST(preview_is_complete_only_for_a_whole_intact_file)
         assert_true(p.size == 0 && !p.is_complete);
     }
 }
+
+/* Appends a member with the extra field of bgzip. The size in that field is not used. */
+static void put_bgzf_block(struct writer *w, struct bytes text)
+{
+    uint8_t member[256];
+    struct writer plain = writer_of(member, sizeof(member));
+
+    put_frame(&plain, COMPRESSION_GZIP, text);
+    writer_put(w, BYTES("\x1F\x8B\x08\x04\0\0\0\0\0\xFF\x06\0BC\x02\0\0\0"));
+    writer_put(w, bytes_skip(writer_bytes(&plain), 10));
+}
+
+TEST(bgzip_file_without_its_last_block_is_truncated)
+{
+    uint8_t file[1024];
+    struct writer w = writer_of(file, sizeof(file));
+
+    put_bgzf_block(&w, BYTES("a\nb"));
+    expect(writer_bytes(&w), BYTES("a\nb"), "is truncated: it lacks the end-of-file block");
+    put_bgzf_block(&w, BYTES(""));
+    expect(writer_bytes(&w), BYTES("a\nb"), NULL);
+    put_frame(&w, COMPRESSION_GZIP, BYTES("c"));
+    expect(writer_bytes(&w), BYTES("a\nbc"), NULL);
+    put_bgzf_block(&w, BYTES("d"));
+    expect(writer_bytes(&w), BYTES("a\nbcd"), "is truncated");
+}
