@@ -130,10 +130,51 @@ static bool is_array(struct bytes text)
 static const struct magic returns =
         ROW("", "has carriage returns as line ends", "tr '\\r' '\\n' <", "tr '\\r' '\\n'");
 
-static bool has_only_returns(struct bytes text)
+enum {
+    FINAL_LINE_ENDS_MAX =
+            8, /* The most bytes of line ends that are ignored at the end of a file. */
+};
+
+static bool is_line_end(uint8_t c)
 {
-    return text.size > 1 && memchr(text.data, '\n', text.size) == NULL &&
-           memchr(text.data, '\r', text.size - 1) != NULL;
+    return c == '\r' || c == '\n';
+}
+
+/* An editor adds a final line feed to such a file. A single line with one carriage return in it is
+ * more likely to be a progress display, so the file must then have at least three lines. */
+bool magic_has_only_returns(struct bytes text)
+{
+    size_t returns_min = memchr(text.data, '\n', text.size) == NULL ? 1 : 2;
+    size_t count = 0;
+
+    for (size_t i = 0;
+            i < FINAL_LINE_ENDS_MAX && text.size > 0 && is_line_end(text.data[text.size - 1]);
+            i++) {
+        text.size--;
+    }
+    if (memchr(text.data, '\n', text.size) != NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < text.size && count < returns_min; i++) {
+        count += text.data[i] == '\r' ? 1 : 0;
+    }
+    return count == returns_min;
+}
+
+/* A carriage return before a delimiter is what `paste` makes of files with CRLF line ends. */
+const struct magic *magic_find_in_csv(struct bytes begin, uint8_t delimiter)
+{
+    bool is_quoted = false;
+
+    for (size_t i = 0; i + 1 < begin.size && begin.data[i] != '\n'; i++) {
+        uint8_t next = begin.data[i + 1];
+
+        is_quoted ^= begin.data[i] == '"';
+        if (begin.data[i] == '\r' && !is_quoted && !is_line_end(next) && next != delimiter) {
+            return &returns;
+        }
+    }
+    return NULL;
 }
 
 enum magic_status magic_find(
@@ -158,7 +199,7 @@ enum magic_status magic_find(
         status = MAGIC_FOUND;
     } else if (status != MAGIC_FOUND && is_all) {
         *found = &returns;
-        status = has_only_returns(begin) ? MAGIC_FOUND : MAGIC_NONE;
+        status = magic_has_only_returns(begin) ? MAGIC_FOUND : MAGIC_NONE;
     }
     return status;
 }

@@ -27,3 +27,10 @@ enum magic_status {
  * whole file, and `is_json` that the file should contain JSON objects. */
 enum magic_status magic_find(
         struct bytes begin, bool is_all, bool is_json, const struct magic **found);
+
+/* True if magic_find would report carriage returns as line ends if the file ended after `text`. */
+bool magic_has_only_returns(struct bytes text);
+
+/* Recognizes a CSV file whose first row ends with a carriage return alone, whatever follows that
+ * row. Returns NULL for any other file. */
+const struct magic *magic_find_in_csv(struct bytes begin, uint8_t delimiter);

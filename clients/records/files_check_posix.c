@@ -59,7 +59,8 @@ static int check_rows(const struct files_options *options, size_t index, struct 
         input_end(&rows->input);
     }
     if (preview.size > 0 && files_are_checked(rows->options) &&
-            files_find_magic(&rows->input, options, &magic) == MAGIC_FOUND) {
+            files_find_magic(bytes_of(text, preview.size), preview.is_complete, options, &magic) ==
+                    MAGIC_FOUND) {
         return refuse_magic(options, index, preview.compression, magic);
     }
     while ((rc = rows_next(rows, &row, &err)) > ROWS_MORE) {

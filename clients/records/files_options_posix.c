@@ -40,10 +40,17 @@ bool files_are_checked(const struct rows_options *options)
     return !options->is_raw && !options->ends_with_nul && !options->is_unchecked;
 }
 
-enum magic_status files_find_magic(
-        const struct input *in, const struct files_options *options, const struct magic **magic)
+enum magic_status files_find_magic(struct bytes begin, bool is_all,
+        const struct files_options *options, const struct magic **magic)
 {
-    return magic_find(input_unread(in), in->ended, options->rows.keys.kind == KEYS_JSON, magic);
+    const struct keys_options *keys = &options->rows.keys;
+    enum magic_status status = magic_find(begin, is_all, keys->kind == KEYS_JSON, magic);
+
+    if (status != MAGIC_NONE || keys->kind != KEYS_CSV) {
+        return status;
+    }
+    *magic = magic_find_in_csv(begin, keys->format.delimiter);
+    return *magic == NULL ? MAGIC_NONE : MAGIC_FOUND;
 }
 
 static bool is_terminal(const char *path)

@@ -35,9 +35,10 @@ enum weft_format files_format(const struct files_options *options);
 /* True if the first bytes of each file are examined for compression and foreign formats. */
 bool files_are_checked(const struct rows_options *options);
 
-/* Examines the unread bytes at the beginning of a file for a format that cannot be sent. */
-enum magic_status files_find_magic(
-        const struct input *in, const struct files_options *options, const struct magic **magic);
+/* Examines the beginning of a file for a format that cannot be sent. `is_all` means that `begin` is
+ * the whole file. */
+enum magic_status files_find_magic(struct bytes begin, bool is_all,
+        const struct files_options *options, const struct magic **magic);
 
 /* True if one of the files, or standard input, is a terminal. */
 bool files_include_terminal(const struct files_options *options);

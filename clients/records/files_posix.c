@@ -336,11 +336,20 @@ static int send_header_to_next_sink(struct files *f, struct error *err)
     return send_row(f, &row, vnode, err);
 }
 
+/* True if the first line may turn out to be a whole file with carriage returns as line ends. Only a
+ * regular file is read further to find out, because the next line of a pipe may never come. */
+static bool awaits_end_of_file(const struct files *f, struct bytes begin)
+{
+    return f->file.opened_bytes > 0 && !f->rows.input.ended && !f->is_inside_line &&
+           magic_has_only_returns(begin);
+}
+
 /* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
  * set if more bytes are needed. */
 static int check_first_bytes(struct files *f, struct error *err)
 {
     const struct input *in = &f->rows.input;
+    struct bytes begin = input_unread(in);
     const struct magic *magic;
     enum magic_status status;
     char *text;
@@ -350,8 +359,12 @@ static int check_first_bytes(struct files *f, struct error *err)
             !files_are_checked(f->rows.options)) {
         return 0;
     }
-    status = files_find_magic(in, f->options, &magic);
-    f->needs_input = status == MAGIC_MORE;
+    if (begin.size > 0 && in->ended && f->resume.added_end == f->resume.read_bytes &&
+            f->has_positions) {
+        begin.size--; /* This line feed is not part of the file. */
+    }
+    status = files_find_magic(begin, in->ended, f->options, &magic);
+    f->needs_input = status == MAGIC_MORE || (status == MAGIC_NONE && awaits_end_of_file(f, begin));
     if (status != MAGIC_FOUND) {
         return 0;
     }

@@ -78,9 +78,8 @@ static struct rejection examine(const struct files_options *options, const char 
     struct input_file_preview preview = input_file_peek(path, true, begin, sizeof(begin));
     struct rejection r = {.compression = preview.compression};
 
-    if (preview.size == 0 ||
-            magic_find(bytes_of(begin, preview.size), preview.is_complete,
-                    options->rows.keys.kind == KEYS_JSON, &r.magic) != MAGIC_FOUND) {
+    if (preview.size == 0 || files_find_magic(bytes_of(begin, preview.size), preview.is_complete,
+                                     options, &r.magic) != MAGIC_FOUND) {
         r.magic = NULL;
     }
     return r;

@@ -74,5 +74,18 @@ class Writers(Spooling):
         self.assertEqual(self.left(), self.left(".kept-"))
 
 
+class Contents(Spooling):
+    def test_rows_that_end_with_carriage_returns_are_refused_despite_a_line_feed(self):
+        self.sink("--follow")
+        for content, flags in ((b"k,v\r1,2\n", ("--csv", "--key-field", "k")),
+                               (b"a\rb", ()), (b"a\rb\rc\n", ()), (b"row\r" * 200_000 + b"\n", ())):
+            self.put("old", content)
+            self.assertIn("has carriage returns as line ends", self.run_spool(NO, *flags))
+            self.assertEqual(self.left(), ["old"])
+        self.put("old", b"1%\r2%\r3%\ndone\n")
+        self.run_spool(DONE)
+        self.arrives([b"1%\r2%\r3%", b"done"])
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -55,11 +55,27 @@ TEST(lines_with_carriage_returns_alone_are_rejected)
         const char *text;
         enum magic_status status;
     } rows[] = {{"a\rb\rc", MAGIC_FOUND}, {"a\rb\r", MAGIC_FOUND}, {"a\r", MAGIC_NONE},
+            {"a\rb\rc\n", MAGIC_FOUND}, {"a\rb\rc\r\n\n", MAGIC_FOUND},
+            {"1%\r2%\r3%\ndone\n", MAGIC_NONE}, {"a\r\r\r\n", MAGIC_NONE},
             {"10%\r20%\n", MAGIC_NONE}, {"", MAGIC_NONE}, {"PK", MAGIC_NONE}};
     const struct magic *magic;
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
         assert_int_equal(magic_find(bytes_text(rows[i].text), true, false, &magic), rows[i].status);
+    }
+}
+
+TEST(csv_is_rejected_if_its_first_row_ends_with_a_carriage_return_alone)
+{
+    static const char *const rejected[] = {"a,b\r1,2\n", "a,b\r1,\"x\ny\"\r", "\"a\"\r\r\"1\""};
+    static const char *const accepted[] = {
+            "", "a,b\r", "a,b\r\r\n1,2\r3", "\"a\rb\",c\n", "a\r,b\r\n"};
+
+    for (size_t i = 0; i < COUNT_OF(rejected); i++) {
+        assert_non_null(magic_find_in_csv(bytes_text(rejected[i]), ','));
+    }
+    for (size_t i = 0; i < COUNT_OF(accepted); i++) {
+        assert_null(magic_find_in_csv(bytes_text(accepted[i]), ','));
     }
 }
 
