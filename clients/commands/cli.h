@@ -89,6 +89,7 @@ enum cli_flag_id {
     CLI_WORKERS,
     CLI_NULL,
     CLI_SKIP_LONG,
+    CLI_BINARY,
     CLI_RAW,
     CLI_TO,
     CLI_MARKS,

@@ -66,6 +66,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_NULL] = {'0', "null", NULL, CLI_NOTHING, 0, 0, "separate records with NUL instead of a line feed"},
     [CLI_SKIP_LONG] = {0, "skip-long", NULL, CLI_NOTHING, 0, 0,
         "skip and count lines that are too long, instead of failing"},
+    [CLI_BINARY] = {0, "binary", NULL, CLI_NOTHING, 0, 0,
+        "split the input into lines even if it is not text"},
     [CLI_RAW] = {0, "raw", NULL, CLI_NOTHING, 0, 0,
         "exchange binary records with LaminarDB; only for the stage laminar"},
     [CLI_TO] = {0, "to", "ID", CLI_NUMBER, 1, UINT64_MAX, "with --raw, the id of the LaminarDB node to send to"},
@@ -178,7 +180,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) |
             BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_SKIP_LINES) | BIT(CLI_JSON) | BIT(CLI_NULL) |
             BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW) |
-            BIT(CLI_INCLUDE),
+            BIT(CLI_INCLUDE) | BIT(CLI_BINARY),
         "send records to a stage, distributed by key",
         "A stage is a named stream of records. This command is a source of STAGE: it sends each "
         "line as one record, and records with the same key go to the same sink (see weft "
@@ -195,9 +197,9 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "part of the input that is already committed, and sends the rest. It refuses an input "
         "that has changed other than by growing.\n\n"
         "With --from, it sends each file in DIR exactly once and then deletes the file. "
-        "Temporary files such as *.part and *.tmp are left alone. Add --follow to wait for new "
-        "files. Both --name and --from require exactly-once sinks, such as weft recv "
-        "--commit-to.",
+        "Temporary files such as *.part and *.tmp are left alone, and a file that is not text is "
+        "refused. Add --follow to wait for new files. Both --name and --from require "
+        "exactly-once sinks, such as weft recv --commit-to.",
         "printf 'red\\ngreen\\nred\\n' | weft send words"},
     [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |

@@ -77,8 +77,8 @@ static void fail_memory(struct decompress *d)
 static void fail_corrupt(struct decompress *d, const char *reason)
 {
     d->failure = error_set(&d->error, ERR_INVALID,
-            "is corrupt (%s: %s), so records that were already read from it may be wrong; replace "
-            "it with an intact copy",
+            "is corrupt (%s: %s), so any records that were sent from it may be wrong; replace it "
+            "with an intact copy",
             decompress_name(d->compression), reason);
 }
 

@@ -3,7 +3,10 @@
  * alone.
  *
  * A gzip or zstd file is decompressed before it gets here (clients/formats/decompress.h), so
- * these two formats are found only in a file that was compressed twice. */
+ * these two formats are found only in a file that was compressed twice.
+ *
+ * These formats are known by name so that a message can say how to convert them. Whether any other
+ * file is text is decided in clients/formats/text.h. */
 #pragma once
 
 #include "base/bytes.h"

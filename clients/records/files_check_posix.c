@@ -53,12 +53,12 @@ static int check_rows(const struct files_options *options, size_t index, struct 
 
     rows_begin(rows, files_shown_name(path));
     text = input_room(&rows->input, &room);
-    preview = input_file_peek(path, files_are_checked(rows->options), text, room);
+    preview = input_file_peek(path, files_are_decompressed(options), text, room);
     input_filled(&rows->input, preview.size);
     if (preview.is_complete) {
         input_end(&rows->input);
     }
-    if (preview.size > 0 && files_are_checked(rows->options) &&
+    if (preview.size > 0 && files_are_checked(options) &&
             files_find_magic(bytes_of(text, preview.size), preview.is_complete, options, &magic) ==
                     MAGIC_FOUND) {
         return refuse_magic(options, index, preview.compression, magic);

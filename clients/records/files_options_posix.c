@@ -35,9 +35,14 @@ enum weft_format files_format(const struct files_options *options)
                                               : WEFT_HASHED;
 }
 
-bool files_are_checked(const struct rows_options *options)
+bool files_are_decompressed(const struct files_options *options)
 {
-    return !options->is_raw && !options->ends_with_nul && !options->is_unchecked;
+    return !options->rows.is_raw && !options->rows.ends_with_nul && !options->rows.is_unchecked;
+}
+
+bool files_are_checked(const struct files_options *options)
+{
+    return files_are_decompressed(options) && !options->accepts_binary;
 }
 
 enum magic_status files_find_magic(struct bytes begin, bool is_all,

@@ -14,6 +14,7 @@ struct files_options {
     char *const *paths; /* `-` is standard input */
     size_t paths_count; /* 0 if only standard input is read */
     struct rows_options rows;
+    bool accepts_binary; /* Files are decompressed, but their content may be anything. */
     uint64_t to; /* LaminarDB node that gets raw records */
     const char *name; /* the name of the source, or NULL */
     struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
@@ -32,8 +33,10 @@ const char *files_shown_name(const char *path);
 /* Returns the format in which the records are sent to the node. */
 enum weft_format files_format(const struct files_options *options);
 
-/* True if the first bytes of each file are examined for compression and foreign formats. */
-bool files_are_checked(const struct rows_options *options);
+bool files_are_decompressed(const struct files_options *options);
+
+/* True if the content of each file is examined for binary data and foreign formats. */
+bool files_are_checked(const struct files_options *options);
 
 /* Examines the beginning of a file for a format that cannot be sent. `is_all` means that `begin` is
  * the whole file. */

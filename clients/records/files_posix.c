@@ -17,7 +17,12 @@
 
 enum {
     LINES_MAX = 64, /* The most lines that are sent in one call. */
+    INSPECTION_READS_MAX = 8, /* The most reads between two checks for signals and events. */
 };
+
+static const struct magic NOT_TEXT = {
+        .what = "is not text, but binary data or a damaged file; move it out of the directory, or "
+                "add --binary to send it as it is"};
 
 /* --- positions of a named source (clients/formats/resume.h) --- */
 
@@ -150,7 +155,10 @@ static void begin_file(struct files *f, const char *name)
 {
     rows_begin(&f->rows, name);
     input_file_close(&f->file);
-    input_file_init(&f->file, f->fd, name, files_are_checked(f->rows.options));
+    input_file_init(&f->file, f->fd, name, files_are_decompressed(f->options));
+    f->text =
+            (struct text){.verdict = files_are_checked(f->options) ? TEXT_UNDECIDED : TEXT_IS_TEXT};
+    f->is_inspecting = f->options->spool != NULL && files_are_decompressed(f->options);
 }
 
 /* Opens the spool's next file, or sets `is_idle` if no file is ready. */
@@ -254,7 +262,48 @@ static void end_file(struct files *f, uint8_t *room)
     close_file(f);
 }
 
-int files_read(struct files *f, struct error *err)
+/* A spool deletes its files, so it checks each one before it sends any of it: it reads enough to
+ * know whether the file is text, and all of a compressed file, whose checksum comes last. */
+static int inspect(struct files *f, struct error *err)
+{
+    size_t size;
+    uint8_t *room = input_room(&f->rows.input, &size);
+
+    for (int i = 0; i < INSPECTION_READS_MAX; i++) {
+        int rc = input_file_read(&f->file, room, INPUT_READ_BYTES, &size, err);
+        enum text_verdict verdict;
+
+        if (rc < 0) {
+            return reject_file(f, rc);
+        }
+        verdict = text_examine(&f->text, bytes_of(room, size), rc == INPUT_FILE_END);
+        if (rc == INPUT_FILE_END || verdict == TEXT_IS_BINARY ||
+                (verdict == TEXT_IS_TEXT && f->file.compression == COMPRESSION_NONE)) {
+            f->is_inspecting = false;
+            return input_file_rewind(&f->file, err);
+        }
+    }
+    return 0;
+}
+
+/* Other input than a spool's is not deleted, so it is sent even if it is not text. */
+static void warn_if_binary(struct files *f, struct bytes next, bool is_last)
+{
+    struct error warning;
+
+    if (f->text.verdict == TEXT_UNDECIDED &&
+            text_examine(&f->text, next, is_last) == TEXT_IS_BINARY) {
+        (void)error_set(&warning, 0,
+                "%.300s is not text, but binary data or a damaged file, so its records are "
+                "probably "
+                "meaningless; if they are intended, add --binary",
+                f->rows.name);
+        f->warn(f->context, warning.text);
+        f->has_sent_binary = true;
+    }
+}
+
+static int read_rows(struct files *f, struct error *err)
 {
     struct input *in = &f->rows.input;
     size_t size;
@@ -265,6 +314,7 @@ int files_read(struct files *f, struct error *err)
     if (rc < 0) {
         return reject_file(f, rc);
     }
+    warn_if_binary(f, bytes_of(room, size), rc == INPUT_FILE_END);
     if (rc == INPUT_FILE_END) {
         end_file(f, room);
     } else if (size > 0) {
@@ -272,6 +322,11 @@ int files_read(struct files *f, struct error *err)
         add_bytes(f, size, false);
     }
     return 0;
+}
+
+int files_read(struct files *f, struct error *err)
+{
+    return f->is_inspecting ? inspect(f, err) : read_rows(f, err);
 }
 
 /* --- sending --- */
@@ -354,9 +409,9 @@ static int check_first_bytes(struct files *f, struct error *err)
     enum magic_status status;
     char *text;
 
-    f->needs_input = false;
-    if (in->count > 0 || in->is_skipping || f->resume.is_verifying ||
-            !files_are_checked(f->rows.options)) {
+    f->needs_input = f->is_inspecting;
+    if (f->is_inspecting || in->count > 0 || in->is_skipping || f->resume.is_verifying ||
+            !files_are_checked(f->options)) {
         return 0;
     }
     if (begin.size > 0 && in->ended && f->resume.added_end == f->resume.read_bytes &&
@@ -364,6 +419,10 @@ static int check_first_bytes(struct files *f, struct error *err)
         begin.size--; /* This line feed is not part of the file. */
     }
     status = files_find_magic(begin, in->ended, f->options, &magic);
+    if (status == MAGIC_NONE && f->options->spool != NULL && f->text.verdict == TEXT_IS_BINARY) {
+        status = MAGIC_FOUND;
+        magic = &NOT_TEXT;
+    }
     f->needs_input = status == MAGIC_MORE || (status == MAGIC_NONE && awaits_end_of_file(f, begin));
     if (status != MAGIC_FOUND) {
         return 0;

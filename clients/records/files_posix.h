@@ -4,12 +4,17 @@
 
 #include "base/error.h"
 #include "clients/formats/resume.h"
+#include "clients/formats/text.h"
 #include "clients/records/files_options_posix.h"
 #include "clients/records/input_file_posix.h"
 
 struct files {
     const struct files_options *options;
     struct weft_source *source; /* set before files_begin */
+    /* Prints a warning at once, because a service never reaches the end of its input. The owner sets
+     * this after files_init. */
+    void (*warn)(void *context, const char *text);
+    void *context;
     enum weft_format format;
     struct rows rows;
     uint64_t records; /* the number of records sent */
@@ -38,6 +43,10 @@ struct files {
     size_t next; /* the index of the next file to open */
     int fd; /* The current file, or -1 if none is open. */
     struct input_file file; /* reads and decompresses `fd` */
+    struct text text; /* Finds out whether the current file is text. */
+    /* The spool's current file is being read only to check it. It is then read again and sent. */
+    bool is_inspecting;
+    bool has_sent_binary; /* A file that is not text has been reported. */
     bool has_long_header; /* The header is too long to be sent to committing sinks. */
     bool needs_input; /* Everything that was read has been sent. */
     bool is_idle; /* The spool has no file ready. */

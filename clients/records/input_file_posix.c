@@ -40,6 +40,18 @@ void input_file_close(struct input_file *f)
     *f = (struct input_file){.fd = -1};
 }
 
+int input_file_rewind(struct input_file *f, struct error *err)
+{
+    const struct input_file old = *f;
+
+    input_file_close(f);
+    input_file_init(f, old.fd, old.name, old.compression != COMPRESSION_NONE);
+    f->opened_bytes = old.opened_bytes;
+    return lseek(f->fd, 0, SEEK_SET) == 0
+                   ? 0
+                   : error_set(err, ERR_IO, "cannot read %s: %s", f->name, strerror(errno));
+}
+
 bool input_file_is_pending(const struct input_file *f)
 {
     return f->is_pending || f->is_at_end;

@@ -51,6 +51,9 @@ void input_file_close(struct input_file *f);
 int input_file_read(
         struct input_file *f, uint8_t *to, size_t capacity, size_t *size, struct error *err);
 
+/* Starts to read a regular file again from its first byte. */
+int input_file_rewind(struct input_file *f, struct error *err);
+
 /* True if input_file_read must be called again without waiting for the descriptor. */
 bool input_file_is_pending(const struct input_file *f);
 

@@ -545,14 +545,21 @@ static void print_end(const struct send *s)
     }
 }
 
+static void print_warning(void *context, const char *text)
+{
+    struct send *s = context;
+
+    progress_show(&s->progress, bytes_text(""));
+    cmd_notice("%s", text);
+}
+
 /* Prints a message of the spool. --quiet suppresses notices, but not problems. */
 static void print_spool_message(void *context, bool is_problem, const char *text)
 {
     struct send *s = context;
 
     if (is_problem || s->options->shows_progress) {
-        progress_show(&s->progress, bytes_text(""));
-        cmd_notice("%s", text);
+        print_warning(s, text);
     }
 }
 
@@ -564,6 +571,8 @@ int send_run(int fd, const struct send_options *options)
     };
 
     files_init(&s.files, &options->files);
+    s.files.warn = print_warning;
+    s.files.context = &s;
     progress_init(&s.progress, options->shows_progress, files_include_terminal(&options->files));
     if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {
         options->files.spool->report =
@@ -646,6 +655,7 @@ struct send_options send_options_of(const struct cli *cli)
                                                  .ends_with_nul = flag[CLI_NULL].given,
                                                  .skips_long = flag[CLI_SKIP_LONG].given,
                                                  .lines_to_skip = flag[CLI_SKIP_LINES].number},
+                                         .accepts_binary = flag[CLI_BINARY].given,
                                          .to = flag[CLI_TO].number,
                                          .name = flag[CLI_NAME].text},
             .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number : 1,

@@ -149,10 +149,8 @@ class Spool(Files):
         packed = gzip.compress(joined(lines))
         with open(os.path.join(self.spool, "day.gz"), "wb") as f:
             f.write(packed[:len(packed) // 2])
-        said = self.fails()
-        self.assertIn("truncated", said)
-        with open(re.search("correct (.*) without changing the lines before the "
-                            "error", said)[1], "wb") as f:
+        self.assertIn("truncated", self.fails())
+        with open(os.path.join(self.spool, "day.gz"), "wb") as f:
             f.write(packed)
         resumed = self.send_from(1)
         self.end_well(resumed)

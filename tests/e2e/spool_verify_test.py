@@ -1,12 +1,17 @@
 """`weft send --from` deletes only what it has verified."""
 
+import gzip
+import lzma
 import os
 import pathlib
 import unittest
+import zlib
 
 from commit_files_test import lines_in
 from support.cluster import ClusterTest, wait_until
-from support.programs import DONE, FAST, NO, Program, Stories
+from support.programs import DONE, FAST, NO, Program, Stories, joined
+
+ROWS = [b"order %d of customer %d" % (n, n * 7919 % 9973) for n in range(60_000)]
 
 
 class Spooling(ClusterTest, Stories):
@@ -85,6 +90,45 @@ class Contents(Spooling):
         self.put("old", b"1%\r2%\r3%\ndone\n")
         self.run_spool(DONE)
         self.arrives([b"1%\r2%\r3%", b"done"])
+
+    def test_binary_file_is_refused_until_the_flag_allows_it(self):
+        self.sink("--follow")
+        text = joined(ROWS[:5000])
+        small = zlib.compress(text)
+        for content in (lzma.compress(text, lzma.FORMAT_ALONE), bytes(4096), gzip.compress(small),
+                        bytes(4096) + gzip.compress(text)[4096:], small):
+            self.put("data", content)
+            self.assertIn("move it out of the directory, or add --binary", self.run_spool(NO))
+            self.assertEqual((self.left(), lines_in(self.out)), (["data"], []))
+        self.assertEqual(self.run_spool(DONE, "--binary"), "")
+        self.arrives(small.removesuffix(b"\n").split(b"\n"))
+
+    def test_binary_input_without_a_spool_is_sent_with_one_warning(self):
+        self.sink("--follow")
+        data = zlib.compress(joined(ROWS[:5000])) + b"\n"
+        sent = self.send(self.node, data)
+        self.assertEqual(sent.returncode, DONE)
+        self.assertRegex(sent.stderr, b"^weft: standard input is not text.*add --binary\n$")
+        self.assertEqual(self.send(self.node, data, "--binary").stderr, b"")
+        self.arrives(data.split(b"\n")[:-1] * 2)
+
+    def test_log_in_latin_1_with_nul_bytes_is_sent(self):
+        self.sink("--follow")
+        lines = [bytes(8192) + b"caf\xe9", b"na\xefve" + bytes(100) + b"restart", b"end"]
+        self.put("log", joined(lines))
+        self.run_spool(DONE)
+        self.arrives(lines)
+
+    def test_nothing_of_a_damaged_compressed_file_is_sent(self):
+        self.sink("--follow")
+        packed = gzip.compress(joined(ROWS))
+        for damaged in (packed[:-5], packed[:-8] + bytes(4) + packed[-4:], packed + b"more"):
+            self.put("day.gz", damaged)
+            self.run_spool(NO)
+            self.assertEqual((self.left(), lines_in(self.out)), (["day.gz"], []))
+        self.put("day.gz", packed)
+        self.run_spool(DONE)
+        self.arrives(ROWS)
 
 
 if __name__ == "__main__":
