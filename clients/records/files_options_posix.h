@@ -8,6 +8,19 @@
 
 struct cli;
 
+/* The calls through which a pipe supervises the sending of its output. The first two return 0, or
+ * an error that ends the command. */
+struct files_hooks {
+    /* The source has its name, under which `committed` records are committed. The spool has not
+     * been changed yet. */
+    int (*on_named)(void *context, uint64_t committed, struct error *err);
+    /* The spool is about to take its next file. */
+    int (*on_take)(void *context, struct error *err);
+    /* The source is running, and is about to send records of the file at `path`. */
+    void (*on_send)(void *context, struct weft_source *source, const char *path);
+    void *context;
+};
+
 struct files_options {
     const struct cli *cli; /* The flags to repeat in a suggested command, or NULL. */
     const char *stage;
@@ -18,6 +31,7 @@ struct files_options {
     uint64_t to; /* LaminarDB node that gets raw records */
     const char *name; /* the name of the source, or NULL */
     struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
+    const struct files_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
 };
 
 /* These two return the number of files and the path of each. Without paths, standard input is the

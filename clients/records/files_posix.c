@@ -165,8 +165,11 @@ static void begin_file(struct files *f, const char *name)
 static int open_spooled(struct files *f, struct error *err)
 {
     struct spool *spool = f->options->spool;
-    int rc = spool_next(spool, &f->fd, err);
+    const struct files_hooks *hooks = f->options->hooks;
+    int rc = hooks != NULL ? hooks->on_take(hooks->context, err) : 0;
 
+    rc = rc == 0 ? spool_next(spool, &f->fd, err) : rc;
+    f->is_announcement_due = rc == 1 && hooks != NULL;
     f->next = 1;
     f->is_idle = rc != 1;
     f->records_before_file = f->committed_skipped + f->records;
@@ -198,10 +201,14 @@ static int open_next(struct files *f, struct error *err)
 /* Opens the first file, if none is open yet. */
 static int open_first(struct files *f, uint64_t committed, struct error *err)
 {
+    const struct files_hooks *hooks = f->options->hooks;
     int rc;
 
     if (f->next > 0) {
         return 0;
+    }
+    if (hooks != NULL && hooks->on_named(hooks->context, committed, err) != 0) {
+        return ERR_DENIED;
     }
     f->committed = committed;
     rc = f->options->spool != NULL ? spool_begin(f->options->spool, committed, &f->committed, err)
@@ -583,6 +590,10 @@ int files_send(struct files *f, struct error *err)
 
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;
+    }
+    if (f->is_announcement_due && f->sinks != NULL) {
+        f->is_announcement_due = false;
+        f->options->hooks->on_send(f->options->hooks->context, f->source, f->options->spool->file);
     }
     while (status > ROWS_MORE && can_process_row(f) && !(sends_one && f->records > 0)) {
         if (f->header != NULL) {

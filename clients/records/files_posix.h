@@ -49,6 +49,7 @@ struct files {
     bool has_sent_binary; /* A file that is not text has been reported. */
     bool has_long_header; /* The header is too long to be sent to committing sinks. */
     bool needs_input; /* Everything that was read has been sent. */
+    bool is_announcement_due; /* The hook `on_send` has yet to be called for this file. */
     bool is_idle; /* The spool has no file ready. */
 };
 

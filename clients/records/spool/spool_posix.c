@@ -111,7 +111,7 @@ static bool push_file(struct spool *s, const char *name)
 {
     uint64_t begin = records_before(s, s->taken.count);
 
-    if (!spool_taken_push(&s->taken, s->fd, name, begin, !s->is_pipe_output)) {
+    if (!spool_taken_push(&s->taken, s->fd, name, begin)) {
         return false;
     }
     s->needs_sync = true;
@@ -153,7 +153,8 @@ static int make_rename_durable(struct spool *s, struct error *err)
         return 0;
     }
     rc = sync_directory(s, err);
-    if (rc == 0) {
+    /* A pipe concludes from a file that is not renamed that none of its records was sent. */
+    if (rc == 0 && !s->is_pipe_output) {
         plan_files(s);
     }
     return rc;
@@ -407,7 +408,8 @@ static int open_taken(struct spool *s, int *fd, struct error *err)
     }
     s->opened++;
     (void)snprintf(s->file, sizeof(s->file), "%s/%s", s->path, file->name);
-    (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path, spool_taken_former_name(file));
+    (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path,
+            s->is_pipe_output ? file->name : spool_taken_former_name(file));
     *fd = openat(s->fd, file->name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (*fd < 0 || fstat(*fd, &status) != 0) {
         return fail_file(s, "read", file->name, err);
@@ -467,7 +469,7 @@ static void drop_plan_if_unanchored(struct spool *s)
 bool spool_restore_name(struct spool *s)
 {
     assert(s->opened > 0);
-    if (s->opened < s->taken.count ||
+    if (s->is_pipe_output || s->opened < s->taken.count ||
             spool_taken_at(&s->taken, s->opened - 1)->begin < s->committed ||
             !spool_taken_undo(&s->taken, s->fd)) {
         return false;

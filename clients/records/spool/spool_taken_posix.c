@@ -107,14 +107,13 @@ void spool_taken_close(struct spool_taken *t)
     *t = (struct spool_taken){0};
 }
 
-bool spool_taken_push(
-        struct spool_taken *t, int directory, const char *name, uint64_t begin, bool keeps_name)
+bool spool_taken_push(struct spool_taken *t, int directory, const char *name, uint64_t begin)
 {
     char taken[SPOOL_NAME_BYTES];
 
     (void)snprintf(taken, sizeof(taken), SPOOL_TAKEN_PREFIX "%020" PRIu64 "-%020" PRIu64, begin,
             t->serial + 1);
-    if (keeps_name && NUMBERS_END + 1 + strlen(name) < sizeof(taken)) {
+    if (NUMBERS_END + 1 + strlen(name) < sizeof(taken)) {
         taken[NUMBERS_END] = '-';
         memcpy(taken + NUMBERS_END + 1, name, strlen(name) + 1);
     }

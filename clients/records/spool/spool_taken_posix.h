@@ -38,8 +38,7 @@ struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index);
 
 /* Renames the file `name` and appends it, without syncing the directory. Returns false and sets
  * errno on failure. */
-bool spool_taken_push(
-        struct spool_taken *t, int directory, const char *name, uint64_t begin, bool keeps_name);
+bool spool_taken_push(struct spool_taken *t, int directory, const char *name, uint64_t begin);
 
 /* Changes RECORDS in the name of a file, without syncing the directory. Returns false and sets
  * errno on failure. */
