@@ -19,6 +19,7 @@
 #include "clients/protocol/client_posix.h"
 #include "clients/records/fail_posix.h"
 #include "clients/records/files_check_posix.h"
+#include "clients/records/replay_posix.h"
 #include "clients/records/warnings_posix.h"
 
 enum {
@@ -711,11 +712,15 @@ int cmd_send(const struct cli *cli)
     struct send_options options = send_options_of(cli);
     int code;
 
+    options.files.paths = cli->arguments + 1;
+    options.files.paths_count = cli->arguments_count - 1;
+    code = replay_check(&options.files, cli->flag[CLI_FROM].text);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     if (cli->flag[CLI_FROM].given) {
         return send_from_spool(cli, options);
     }
-    options.files.paths = cli->arguments + 1;
-    options.files.paths_count = cli->arguments_count - 1;
     code = files_check(&options.files);
     if (code != CLI_EXIT_DONE) {
         fail_at_sinks(cli, options.files.stage, options.sinks, files_format(&options.files));
