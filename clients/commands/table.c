@@ -227,9 +227,9 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             BIT(CLI_MAX_FAILURES) | BIT(CLI_PARTITION) | BIT(CLI_COMMIT_INTERVAL),
         "process records with a program, from one stage to another",
         "Runs PROGRAM whenever records of the first stage are waiting on this node, with those "
-        "records on standard input. Its output is sent to the second stage, which must be read "
-        "by weft recv --commit-to or by another pipe. The flags that select a key apply to this "
-        "output.\n\n"
+        "records on standard input. Its output is sent to the second stage, which needs an "
+        "exactly-once sink: weft recv --commit-to, another pipe, or a Python or C program that "
+        "reads batches. The flags that select a key apply to this output.\n\n"
         "PROGRAM keeps no state between runs. If it fails, it is run again with the same "
         "records. For each record, the output of exactly one run is committed, but the side "
         "effects of PROGRAM can repeat.\n\n"
