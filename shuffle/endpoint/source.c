@@ -503,6 +503,10 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
         fail_sink_left(st, out);
         return;
     }
+    if (opened->code == SHUFFLE_OPENED_OK) {
+        /* The header may have been lost with the link, and must precede the resent records. */
+        shuffle_outstream_send_header(st, out);
+    }
     if (opened->code != SHUFFLE_OPENED_OK || !shuffle_outstream_resume(st, out, opened->next)) {
         shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NODE_LOST, "its records cannot be sent again");
         fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "was disconnected");
@@ -512,7 +516,6 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
     if (opened->limit > out->credit_limit) {
         out->credit_limit = opened->limit;
     }
-    shuffle_outstream_send_header(st, out);
     shuffle_outstream_mark_cut(st, out);
     if (out->source->state == SHUFFLE_SOURCE_DRAINING || out->is_leaving) {
         shuffle_outstream_mark_end(st, out);

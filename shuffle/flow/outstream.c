@@ -667,8 +667,7 @@ void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_ou
 {
     const struct shuffle_source *source = out->source;
 
-    if (source->input.header != NULL && out->state == SHUFFLE_OUT_OPEN &&
-            shuffle_compat_accepts_header(st, out->sink.node)) {
+    if (source->input.header != NULL && shuffle_compat_accepts_header(st, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
                         .flags = SHUFFLE_FLAG_COMMIT,

@@ -117,7 +117,9 @@ bool shuffle_route_header(
     source->input.header_bytes = header.size;
     memcpy(source->input.header, header.data, header.size);
     for (size_t i = 0; i < source->streams_count; i++) {
-        shuffle_outstream_send_header(st, source->streams[i]);
+        if (source->streams[i]->state == SHUFFLE_OUT_OPEN) {
+            shuffle_outstream_send_header(st, source->streams[i]);
+        }
     }
     return true;
 }
