@@ -13,6 +13,7 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/records/stdout_posix.h"
+#include "shuffle/wire/columns.h"
 #include "shuffle/wire/wire.h"
 
 enum recv_state {
@@ -20,6 +21,12 @@ enum recv_state {
     RUNNING,
     FINISHING, /* writes the remaining records */
     ENDED,
+};
+
+/* A CSV header with its line end. The size is 0 if the records have no header. */
+struct header_line {
+    char *data;
+    size_t size;
 };
 
 struct recv {
@@ -30,8 +37,11 @@ struct recv {
     struct progress progress;
     struct commit_directory *files; /* NULL if the records go to `out` */
     struct stdout_file out;
-    bool has_other_columns; /* a source had another header */
-    char *header; /* the latest CSV header, or NULL */
+    struct header_line header; /* the header of the next records */
+    struct header_line previous; /* the header of the records before those */
+    bool is_header_new; /* No record has followed `header` yet. */
+    struct bytes unprinted; /* the part of `header` that must be printed before the next record */
+    bool has_other_columns; /* A change of the columns has been reported. */
     bool is_attached; /* the node has answered */
     int flags; /* The flags in the result of recv_run. */
     uint64_t deadline_ms;
@@ -181,48 +191,97 @@ static void update_interval(struct recv *r)
     }
 }
 
-/* --- the sink's events --- */
+/* --- CSV headers --- */
 
-/* With files this is an error, because a file would contain records under the wrong header. On
- * standard output it is only a warning, because each source's header is printed, and the reader may
- * want to join the two tables. */
+/* Returns the header without its line end. */
+static struct bytes text_of(const struct header_line *line)
+{
+    return bytes_of(line->data, line->size > 0 ? line->size - 1 : 0);
+}
+
+/* Prints one notice, because the output as a whole is then not a single table. */
 static void report_other_columns(struct recv *r)
 {
-    struct error err;
+    char before[SHUFFLE_COLUMNS_TEXT_BYTES];
+    char after[SHUFFLE_COLUMNS_TEXT_BYTES];
 
     r->has_other_columns = true;
-    (void)error_set(&err, ERR_INVALID,
-            "a source of %s has different columns from the previous source; send them to different "
-            "stages",
-            r->options->stage);
-    if (r->files != NULL) {
-        report_loss(r, err.text);
-    } else {
-        progress_clear(&r->progress);
-        cmd_notice("%s", err.text);
-    }
+    progress_clear(&r->progress);
+    cmd_notice("a source of %s has different columns from the previous source: %s follows %s; if "
+               "the output must be a single table, send them to different stages",
+            r->options->stage,
+            shuffle_columns_describe(text_of(&r->header), text_of(&r->previous), after),
+            shuffle_columns_describe(text_of(&r->previous), text_of(&r->header), before));
 }
 
-/* Each file begins with the header of its first records. An empty header means that they have
- * none. */
-static void on_header(struct recv *r, const char *header)
+/* The node keeps records with other columns out of an unfinished file, unless it runs an earlier
+ * release. */
+static void fail_mixed_file(struct recv *r)
 {
-    size_t size = strlen(header);
+    char before[SHUFFLE_COLUMNS_TEXT_BYTES];
+    char after[SHUFFLE_COLUMNS_TEXT_BYTES];
+    struct error err;
 
-    if (size > 0) {
-        if (r->header != NULL && !r->has_other_columns &&
-                !commit_files_same_columns(r->header, header)) {
-            report_other_columns(r);
-        }
-        free(r->header);
-        r->header = xmalloc(size + 2);
-        (void)snprintf(
-                r->header, size + 2, "%s%c", header, r->options->mode == OUTPUT_NULS ? '\0' : '\n');
+    (void)error_set(&err, ERR_INVALID,
+            "sources of %s with different columns are sending at the same time, one with %s and "
+            "one with %s; upgrade the node, which then stops the newer source",
+            r->options->stage,
+            shuffle_columns_describe(text_of(&r->previous), text_of(&r->header), before),
+            shuffle_columns_describe(text_of(&r->header), text_of(&r->previous), after));
+    fail_now(r, bytes_text(err.text));
+}
+
+/* True if the frame's first record is the header itself, with which a source begins. */
+static bool begins_with_header(const struct recv *r, struct bytes frame)
+{
+    struct shuffle_records records =
+            shuffle_records_of(frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    struct shuffle_record first;
+
+    return shuffle_records_next(&records, &first) && bytes_equal(first.body, text_of(&r->header));
+}
+
+/* Called for the first frame after a new header. Each file begins with the header of its records.
+ * On standard output, the header is printed again whenever the columns change. */
+static void apply_header(struct recv *r, struct bytes frame)
+{
+    bool is_other = output_records(&r->output) > 0 &&
+                    !shuffle_columns_equal(text_of(&r->previous), text_of(&r->header));
+
+    r->is_header_new = false;
+    if (is_other && r->files != NULL && !commit_files_is_settled(&r->files->files)) {
+        fail_mixed_file(r);
+        return;
+    }
+    if (is_other && !r->has_other_columns) {
+        report_other_columns(r);
     }
     if (r->files != NULL) {
-        r->files->header = bytes_of(r->header, size > 0 ? size + 1 : 0);
+        r->files->header = bytes_of(r->header.data, r->header.size);
+    } else if (is_other && !begins_with_header(r, frame)) {
+        r->unprinted = bytes_of(r->header.data, r->header.size);
     }
 }
+
+/* A worker may be sent several headers in a row, if the records in between belong to other
+ * workers. Only the last of them matters. */
+static void on_header(struct recv *r, const char *text)
+{
+    size_t size = strlen(text);
+
+    if (r->is_header_new) {
+        free(r->header.data);
+    } else {
+        free(r->previous.data);
+        r->previous = r->header;
+    }
+    r->is_header_new = true;
+    r->header = (struct header_line){xmalloc(size + 1), size > 0 ? size + 1 : 0};
+    memcpy(r->header.data, text, size);
+    r->header.data[size] = r->options->mode == OUTPUT_NULS ? '\0' : '\n';
+}
+
+/* --- the sink's events --- */
 
 static void on_first_source(struct recv *r)
 {
@@ -380,7 +439,7 @@ static void fill_output(struct recv *r)
 {
     if (r->files != NULL) {
         write_files(r);
-    } else {
+    } else if (r->unprinted.size == 0) {
         output_fill(&r->output);
     }
     if (r->output.is_malformed && r->state == RUNNING) {
@@ -399,7 +458,10 @@ static void take_records(struct recv *r)
     fill_output(r);
     while (rc == WEFT_OK && can_take_records(r)) {
         rc = weft_sink_take(r->sink, &records, &size);
-        if (rc == WEFT_OK) {
+        if (rc == WEFT_OK && r->is_header_new) {
+            apply_header(r, bytes_of(records, size));
+        }
+        if (rc == WEFT_OK && r->state != ENDED) {
             output_take(&r->output, bytes_of(records, size));
             fill_output(r);
         }
@@ -419,6 +481,23 @@ static void acknowledge(struct recv *r)
 
 /* --- standard output --- */
 
+/* Returns the bytes to write next. A header follows the records that are already in the buffer. */
+static struct bytes pending(const struct recv *r)
+{
+    struct bytes records = output_pending(&r->output);
+
+    return records.size > 0 ? records : r->unprinted;
+}
+
+static void note_written(struct recv *r, size_t size)
+{
+    if (output_pending(&r->output).size > 0) {
+        output_written(&r->output, size);
+    } else {
+        r->unprinted = bytes_skip(r->unprinted, size);
+    }
+}
+
 /* EPIPE counts as success, because it means that the reader needs no more output. */
 static void on_write_failed(struct recv *r, int reason)
 {
@@ -437,10 +516,10 @@ static void on_write_failed(struct recv *r, int reason)
 /* Writes some output. Call this when poll reports that the output is writable. */
 static void write_some(struct recv *r)
 {
-    ssize_t written = stdout_write(&r->out, output_pending(&r->output), client_now_ms());
+    ssize_t written = stdout_write(&r->out, pending(r), client_now_ms());
 
     if (written >= 0) {
-        output_written(&r->output, (size_t)written);
+        note_written(r, (size_t)written);
         if (written > 0 && r->stalled_since_ms != 0) {
             progress_report_resumed(&r->progress, r->options->stage);
             r->stalled_since_ms = 0;
@@ -482,7 +561,7 @@ static void watched_fds(const struct recv *r, struct pollfd fds[static WATCHED])
     fds[NODE].fd = node.fd;
     fds[NODE].events = node.events;
     fds[READER].fd = r->out.fd;
-    fds[READER].events = output_pending(&r->output).size > 0 ? POLLOUT : 0;
+    fds[READER].events = pending(r).size > 0 ? POLLOUT : 0;
 }
 
 static int wait(struct recv *r, struct pollfd fds[static WATCHED])
@@ -536,7 +615,7 @@ static void wait_and_act(struct recv *r)
 /* If there is no progress line to show it, a message reports that the output is not being read. */
 static void check_reader(struct recv *r, uint64_t now_ms)
 {
-    if (r->progress.has_line || output_pending(&r->output).size == 0) {
+    if (r->progress.has_line || pending(r).size == 0) {
         r->stalled_since_ms = 0;
     } else if (r->stalled_since_ms == 0) {
         r->stalled_since_ms = now_ms;
@@ -557,8 +636,8 @@ static void show_progress(struct recv *r)
             progress_is_due(&r->progress, now_ms, o->written_records)) {
         progress_count(&r->progress, o->written_bytes - heads,
                 !progress_is_stalled(&r->progress) ? ""
-                : output_pending(o).size > 0 ? "waiting for the program that reads standard output"
-                                             : "waiting for records");
+                : pending(r).size > 0 ? "waiting for the program that reads standard output"
+                                      : "waiting for records");
     }
 }
 
@@ -575,8 +654,7 @@ static void receive_all(struct recv *r)
             break;
         }
         acknowledge(r);
-        if (r->state == FINISHING && output_pending(&r->output).size == 0 &&
-                !output_has_frame(&r->output)) {
+        if (r->state == FINISHING && pending(r).size == 0 && !output_has_frame(&r->output)) {
             r->state = ENDED;
             break;
         }
@@ -672,7 +750,8 @@ int recv_run(int fd, const struct recv_options *options)
     if (r.files != NULL) {
         r.files->header.size = 0;
     }
-    free(r.header);
+    free(r.header.data);
+    free(r.previous.data);
     weft_sink_close(r.sink);
     output_close(&r.output);
     stdout_close(&r.out);
