@@ -129,6 +129,11 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
                    : SHUFFLE_OPENED_OK;
 }
 
+static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    in->opened_epoch = cut(st)->epoch;
+}
+
 /* A new stream needs no implicit mark, because its source marks it. */
 static void ignore_stream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
@@ -186,7 +191,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .defers_open = defers_open,
         .defers_new_stream = defers_new_stream,
         .admit = admit,
-        .stream_added = ignore_stream,
+        .stream_added = stream_added,
         .first_records = ignore_stream,
         .stream_drained = stream_drained,
         .source_lost = shuffle_commit_on_source_lost,

@@ -1,4 +1,5 @@
 /* Delivers records to a sink's client, and handles the client's acknowledgements. */
+#include "shuffle/endpoint/headers.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
@@ -86,7 +87,8 @@ static bool deliver(
     size_t handed_bytes;
     uint32_t records;
 
-    if (block == NULL || !shuffle_sink_can_deliver(sink, in)) {
+    if (block == NULL || records_max == 0 || !shuffle_sink_can_deliver(sink, in) ||
+            !shuffle_headers_admit(st, in)) {
         return false;
     }
     if (is_large(block) && sink->output.acked_records == sink->output.delivered_records) {

@@ -23,6 +23,7 @@
 enum {
     LINGER_MS = 3000, /* how long sinks may take to publish the last records */
     ORPHANS_MAX = 256, /* the limit on sources that outlive their programs */
+    REASON_MAX = 320, /* the longest reason for a failure that is taken from another node */
 };
 
 /* ---- attaching and detaching ---- */
@@ -140,7 +141,7 @@ static void end_failed(struct shuffle_streams *st, struct shuffle_source *source
 
     source->mode->source_failed(st, source, culprit, text);
     for (size_t i = 0; i < source->streams_count; i++) {
-        if (source->streams[i] != culprit) {
+        if (culprit == NULL || source->streams[i] != culprit) {
             shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
         }
     }
@@ -556,6 +557,25 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     return true;
 }
 
+/* Fails a source that a sink's node has given up, while the sink continues without it. */
+static void fail_given_up(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct bytes text)
+{
+    const struct bytes prefix = bytes_text(SHUFFLE_FAIL_COLUMNS_PREFIX);
+    char reason[REASON_MAX + 1];
+
+    if (!bytes_starts_with(text, prefix)) {
+        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
+        return;
+    }
+    text = bytes_skip(text, prefix.size);
+    if (text.size > REASON_MAX) {
+        text = bytes_trim_partial_utf8(bytes_of(text.data, REASON_MAX));
+    }
+    (void)snprintf(reason, sizeof(reason), "%.*s", (int)text.size, (const char *)text.data);
+    shuffle_source_fail(st, out->source, reason);
+}
+
 bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_fail *fail)
 {
@@ -583,8 +603,8 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
     case SHUFFLE_FAIL_NODE_LOST:
         fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "had already declared this source lost");
         break;
-    case SHUFFLE_FAIL_SOURCE_LOST: /* an exactly-once sink that continues without this source */
-        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
+    case SHUFFLE_FAIL_SOURCE_LOST:
+        fail_given_up(st, out, fail->text);
         break;
     }
     return true;

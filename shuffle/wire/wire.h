@@ -175,6 +175,12 @@ static inline bool shuffle_source_has_name(const struct shuffle_source_id *sourc
     return source->number >> 31 != 0;
 }
 
+/* Returns the number without that bit. It rises with each source that attaches to a node. */
+static inline uint32_t shuffle_source_serial(const struct shuffle_source_id *source)
+{
+    return source->number & (UINT32_MAX >> 1);
+}
+
 /* Identifies a sink in a placement. A program that attaches again is a new sink. */
 struct shuffle_sink_id {
     uint64_t node;
@@ -273,6 +279,10 @@ enum shuffle_fail_code {
     SHUFFLE_FAIL_DRAINING = 4,
     SHUFFLE_FAIL_SOURCE_LOST = 5,
 };
+
+/* Begins the text of a FAIL with which a sink's node stops a source because of its CSV header. The
+ * rest of the text is for the user. A new code would be malformed for earlier releases. */
+#define SHUFFLE_FAIL_COLUMNS_PREFIX "columns:"
 
 struct shuffle_wire_fail {
     uint32_t stream;

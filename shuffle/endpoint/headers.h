@@ -1,0 +1,21 @@
+/* Keeps the records of each commit under one CSV header.
+ *
+ * An exactly-once sink writes one file for each epoch, which begins with one header. All of the
+ * sink's uncommitted records must therefore have the same columns, where "no header" counts as
+ * columns of its own. The columns may change whenever everything is committed.
+ *
+ * Records with other columns wait while the sink expects an outcome, which may commit the earlier
+ * records. They cannot wait longer, because the next cut includes the records of both sources. So
+ * the newer source is stopped, with a message that names both headers. It is then a lost source
+ * like any other (shuffle/cut/commit.h): if the sink has received its records, it rolls back.
+ *
+ * Each sink decides alone. It compares the epochs in which the streams were opened, and then the
+ * ids of the sources, so that all sinks choose the same source. They can disagree only if both
+ * streams were opened at almost the same time, in which case both sources are stopped. */
+#pragma once
+
+#include "shuffle/flow/sink_state.h"
+
+/* Returns true if the stream's next records may be delivered to its sink. Otherwise it may have
+ * stopped this stream or others, which stay in the sink's list. */
+bool shuffle_headers_admit(struct shuffle_streams *st, struct shuffle_instream *in);
