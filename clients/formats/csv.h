@@ -13,6 +13,8 @@
 #include "base/bytes.h"
 #include "base/error.h"
 
+#define CSV_COMMON_DELIMITERS ",;\t|"
+
 struct csv_format {
     uint8_t delimiter;
     uint8_t escape; /* The escape character, or 0 if there is none. */

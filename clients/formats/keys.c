@@ -218,9 +218,42 @@ static bool has_more_text(const struct keys *k, struct bytes record)
     return has_text;
 }
 
+/* True if another common delimiter would divide a record that has a single field. */
+static bool has_other_delimiter(struct bytes record, struct csv_format format)
+{
+    struct bytes field;
+
+    for (const char *other = CSV_COMMON_DELIMITERS; *other != '\0'; other++) {
+        format.delimiter = (uint8_t)*other;
+        if (csv_field(record, 2, format, &field)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Finds the key of a single field while the number of columns is unknown. That number stays
+ * unknown, because the record may be a title above a wider table. */
+__attribute__((noinline)) static enum keys_status find_only_field(
+        struct keys *k, struct bytes record, struct bytes *key)
+{
+    bool is_doubtful = has_other_delimiter(record, k->options.format);
+
+    k->has_lone_field |= !is_doubtful && bytes_line(record).size > 0;
+    if (!k->has_lone_field) {
+        *key = bytes_of(record.data, 0);
+        return KEYS_MISSING;
+    }
+    (void)find_fields(k, record, key);
+    return is_doubtful ? KEYS_UNEVEN : KEYS_FOUND;
+}
+
 static enum keys_status find_csv(
         struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
+    if (k->columns == 0 && fields == 1 && k->last == 1) {
+        return find_only_field(k, record, key);
+    }
     /* The record is too short to contain the key. A record with a single field, such as a blank line,
      * has a key only if the file is known to have a single column. */
     if (fields < k->last || (fields == 1 && k->columns != 1)) {

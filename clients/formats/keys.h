@@ -18,7 +18,8 @@
  * A CSV record should have as many fields as the header, or as the first record that contains
  * the key. More fields mean that some text contains an unquoted delimiter, so the key may have
  * shifted, unless it is the first field. Fewer fields are tolerated, because spreadsheets omit
- * empty fields at the end.
+ * empty fields at the end. A file without a header may have a single column. Its leading records
+ * have no key if they contain another common delimiter, so that a wrong delimiter is noticed.
  *
  * The key of a JSON string is its text without escapes. Numbers, true and false are used as
  * written: 1 and 1.0 are different keys, 1 and "1" are the same key, and numbers of any size
@@ -62,6 +63,8 @@ struct keys {
     uint64_t last; /* the highest number in `fields` */
     struct csv_header header; /* the header of the first file */
     uint64_t columns; /* The number of fields in each CSV record, or 0 if it is not known yet. */
+    /* A CSV record had a single field, with no sign of another delimiter, while `columns` was 0. */
+    bool has_lone_field;
     uint8_t *scratch; /* A buffer for a key whose quotes or escapes have been removed. */
     size_t scratch_capacity; /* the size of `scratch` */
     struct writer joined; /* the latest key of several fields; it grows as needed */

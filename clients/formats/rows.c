@@ -210,7 +210,7 @@ static void write_flags(const struct rows *r, uint64_t lines_to_skip, uint8_t de
  * rejected as the header. */
 static void find_flags(const struct rows *r, struct bytes text, char *flags, size_t capacity)
 {
-    static const char delimiters[] = ",;\t|";
+    static const char delimiters[] = CSV_COMMON_DELIMITERS;
     struct csv_format given = r->keys.options.format;
 
     flags[0] = '\0';

@@ -68,6 +68,32 @@ static struct rows_options csv(const char *name, char delimiter, char escape)
                                          .format = {(uint8_t)delimiter, (uint8_t)escape}}};
 }
 
+TEST(single_column_without_a_header_has_keys)
+{
+    static const struct {
+        const char *text;
+        const char *keys;
+        uint64_t doubts;
+    } rows[] = {
+            {"Ulm\r\n\"Bonn; Rhein\"\r\n\r\n New York ", "Ulm|Bonn; Rhein||New York|", 0},
+            {"\nUlm\n", "|Ulm|", 1},
+            {"Ulm\nBonn; Rhein\n", "Ulm|Bonn; Rhein|", 1},
+            {"Cities\nUlm,1\nBonn,2\nTotal\n", "Cities|Ulm|Bonn||", 1},
+            /* The delimiter is wrong, so no record has a key. */
+            {"Ulm;1\n\nBonn;2\nRom\t3\n", "||||", 4},
+    };
+    struct rows_options options = csv(NULL, ',', 0);
+    struct result *r = malloc(sizeof(*r));
+
+    options.keys.field = 1;
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
+        read_rows(r, &options, rows[i].text, TEXT_BYTES);
+        assert_string_equal(r->keys, rows[i].keys);
+        assert_int_equal(r->doubts, rows[i].doubts);
+    }
+    free(r);
+}
+
 TEST(rows_that_do_not_fit_the_header_are_named)
 {
     static const struct {
