@@ -449,6 +449,16 @@ static bool skip_leading_lines(struct rows *r)
     return r->lines_to_skip > 0;
 }
 
+/* A byte-order mark belongs to the start of a file. Readers of CSV and JSON reject or misread one
+ * in any other place, where it would end up among the records of other files. */
+static void drop_bom(const struct rows *r, struct bytes *record)
+{
+    if (record->size > 0 && record->data[0] == 0xEF && bytes_has_bom(*record) &&
+            (r->keys.options.kind == KEYS_CSV || r->keys.options.kind == KEYS_JSON)) {
+        *record = bytes_skip(*record, BYTES_BOM_SIZE);
+    }
+}
+
 int rows_next(struct rows *r, struct row *row, struct error *err)
 {
     enum input_status status;
@@ -468,6 +478,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
             return rc == REPEATED_HEADER ? rows_next(r, row, err) : rc;
         }
     }
+    drop_bom(r, &row->record.body);
     if (keys_are_whole(&r->keys.options)) {
         rows_check_key(r, row->record.body);
         return ROWS_RECORD;

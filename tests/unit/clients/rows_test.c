@@ -94,6 +94,36 @@ TEST(single_column_without_a_header_has_keys)
     free(r);
 }
 
+TEST(byte_order_mark_is_removed_only_from_csv_and_json_records)
+{
+    static const struct {
+        struct keys_options keys;
+        const char *record;
+    } rows[] = {
+            {{.kind = KEYS_JSON, .name = "k"}, "{\"k\":1}\r"},
+            {{.kind = KEYS_CSV, .format.delimiter = ','}, "{\"k\":1}\r"},
+            {{.kind = KEYS_LINE}, "\xEF\xBB\xBF{\"k\":1}\r"},
+    };
+    struct bytes line = bytes_text("\xEF\xBB\xBF{\"k\":1}\r\n");
+
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
+        struct rows_options options = {.keys = rows[i].keys};
+        struct rows r;
+        struct row row;
+        size_t room;
+
+        rows_init(&r, &options, RECORD_MAX);
+        rows_begin(&r, "joined");
+        for (int copy = 0; copy < 2; copy++) {
+            memcpy(input_room(&r.input, &room), line.data, line.size);
+            rows_filled(&r, line.size);
+            assert_int_equal(rows_next(&r, &row, NULL), ROWS_RECORD);
+            assert_true(bytes_equal_text(row.record.body, rows[i].record));
+        }
+        rows_close(&r);
+    }
+}
+
 TEST(rows_that_do_not_fit_the_header_are_named)
 {
     static const struct {
