@@ -5,15 +5,12 @@ from __future__ import annotations
 import functools
 import io
 import itertools
-import re
 from codecs import BOM_UTF8
 from typing import Callable, Iterator, Optional
 
 from ._files import columns_of, read_parts
 from ._protocol import WeftError
-
-# Possible CSV delimiters, from the most to the least likely.
-_DELIMITER_GROUPS = (b",\t;|", re.sub(rb'[\w\r\n" .-]', b"", bytes(range(128))), b" ", b"_.-")
+from ._rows import find_delimiters, row_pattern
 
 
 class Batch:
@@ -66,7 +63,7 @@ class Batch:
 
     @functools.cached_property
     def _likely_delimiters(self) -> bytes:
-        return _find_delimiters(next(filter(None, itertools.chain(self._headers, self)), b""))
+        return find_delimiters(next(filter(None, itertools.chain(self._headers, self)), b""))
 
     def _blocks(self) -> Iterator[list[bytes]]:
         for path in self._paths:
@@ -96,7 +93,7 @@ class Batch:
         if b'"' not in data and b"\r" not in data and b"\n" not in data:
             return
         for delimiter in self._likely_delimiters if given is None else given.encode("latin-1"):
-            for record in itertools.filterfalse(_row_pattern(delimiter).fullmatch, records):
+            for record in itertools.filterfalse(row_pattern(delimiter).fullmatch, records):
                 raise WeftError(
                     f"a record of batch {self.number} is not exactly one CSV row with the "
                     f"delimiter {chr(delimiter)!r}, because it has an unclosed quote, or a line "
@@ -120,18 +117,3 @@ class Batch:
 
 def _read_header(path: str) -> bytes:
     return next(read_parts(path))[0].removeprefix(BOM_UTF8)
-
-
-def _find_delimiters(line: bytes) -> bytes:
-    """Returns the likely delimiters of a line, because a batch does not store its delimiter."""
-    unquoted = set(re.sub(rb'(?<![A-Za-z0-9])(?:"[^"]*")+', b"", line))
-    found = (bytes(sorted(unquoted.intersection(group))) for group in _DELIMITER_GROUPS)
-    return next(filter(None, found), b",")
-
-
-def _row_pattern(delimiter: int) -> re.Pattern[bytes]:
-    """Matches one CSV row. A quote opens a quoted field only at the start of a field. The
-    alternatives exclude each other, so a match takes linear time."""
-    quoted = rb'(?<![^\x%02x])"[^"]*(?:""[^"]*)*"(?!")' % delimiter
-    stray = rb'(?<=[^\x%02x])"' % delimiter
-    return re.compile(rb'[^"\r\n]*(?:(?:%b|%b)[^"\r\n]*)*\r?' % (quoted, stray))
