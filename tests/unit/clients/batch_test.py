@@ -5,6 +5,7 @@ import io
 import os
 import pathlib
 import random
+import re
 import struct
 import sys
 import tempfile
@@ -28,6 +29,18 @@ def random_records(chance, alphabet):
     """Returns records whose contents look like lengths, and whose lengths look like line feeds."""
     sizes = chance.choices((0, 1, 2, 4, 10, 11, 255, 256, 266, 2570), k=chance.randrange(30))
     return [bytes(chance.choices(alphabet, k=size)) for size in sizes]
+
+
+def spell(chance, value, escape):
+    """Returns one of the ways to write a CSV field that `weft send` accepts."""
+    escaped = re.sub(r'([",\n\\])', r"\\\1", value)
+    quoted = escaped if escape else value.replace('"', '""')
+    ways = [f'"{quoted}"', f' "{quoted}"', f'\t"{quoted}"  ']
+    if escape:
+        ways.append(escaped)
+    elif not re.search(r'[,\n]|^ *"', value):
+        ways.append(value)
+    return chance.choice(ways)
 
 
 class Readers(unittest.TestCase):
@@ -62,6 +75,7 @@ class Readers(unittest.TestCase):
                 if any(b"\r" in record[:-1] for record in records):
                     self.assertRaisesRegex(WeftError, "outside double quotes", batch.csv)
                     continue
+                lines = lines.replace(b"\r\n", b"\n")
                 self.assertEqual(batch.csv(header=False).read(), lines)
                 self.assertEqual(batch.csv().read(), b"h\n" + lines)
 
@@ -92,8 +106,55 @@ class Readers(unittest.TestCase):
             parts = [row.replace(b",", bytes([byte])) for row in rows]
             is_inferred = byte < 128 and not chr(byte).isalnum()
             file = self.batch(parts).csv(delimiter=None if is_inferred else chr(byte))
-            self.assertEqual(file.read(), b"\n".join(parts) + b"\n")
+            self.assertEqual(file.read(), b"".join(part.rstrip(b"\r") + b"\n" for part in parts))
         self.assertRaises(ValueError, self.batch(rows).csv, delimiter='"')
+
+    def test_all_rows_get_the_line_end_of_the_first_line(self):
+        rows = [b'1,"x\r\ny"', b"2,z\r", b"\xef\xbb\xbf3,"]
+        self.assertEqual(self.batch([b"a,b\r", *rows]).csv().read(),
+                         b'a,b\r\n1,"x\r\ny"\r\n2,z\r\n3,\r\n')
+        self.assertEqual(self.batch([b"", *rows]).csv(header=False).read(),
+                         b'1,"x\r\ny"\n2,z\n3,\n')
+
+    def test_lines_have_no_byte_order_marks(self):
+        records = [b"\xef\xbb\xbf1\r", b'\xef\xbb\xbf"\xef\xbb\xbf"']
+        batch = self.batch([b"", *records])
+        self.assertEqual((batch.lines().read(), list(batch)), (b'1\r\n"\xef\xbb\xbf"\n', records))
+
+    def test_quoting_is_converted_only_on_request(self):
+        for header, record, expected in (
+                (b"k,v", b'1,5" disk', b'1,"5"" disk"'),
+                (b"k;v", b' 1; "a;b" ', b' 1;"a;b"'),
+                (b"k\tv", b'\t "a"', b'\t"a"'),
+                (b"k,v", b'1,"a"b', b'1,"ab"'),
+                (b"k,v", b'1, "Hi" she said', b'1," ""Hi"" she said"'),
+                (b"k,v", b'c:\\,"d:\\"', b'c:\\,"d:\\"'),
+                (b"part_name", b'5" disk', b'"5"" disk"'),
+                (b"k v", b'1 "a b"', b'1 "a b"'),
+                (b"k;v,w", b'1;5" disk,2', b'1;5" disk,2')):  # The delimiter is ambiguous.
+            batch = self.batch([header, record])
+            self.assertEqual(batch.csv().read().splitlines(), [header, record])
+            self.assertEqual(batch.csv(requote=True).read().splitlines(), [header, expected])
+
+    def test_backslash_escapes_are_converted_or_reported(self):
+        for record, expected in ((rb'1,"say \"hi\""', b'1,"say ""hi"""'), (rb"1,a\,b", b'1,"a,b"'),
+                                 (b"\\N,a\\\nb\\\\", b'\\N,"a\nb\\"'), (rb'1,"5\""', b'1,"5"""')):
+            batch = self.batch([b"k,v", record])
+            self.assertEqual(batch.csv(escape="\\").read(), b"k,v\n" + expected + b"\n")
+            self.assertRaisesRegex(WeftError, "backslash escapes", batch.csv, requote=True)
+
+    def test_random_rows_keep_their_values_when_they_are_requoted(self):
+        print(f"WEFT_SEED={SEED}")
+        chance = random.Random(SEED)
+        for escape in (None, "\\"):
+            rows = [["".join(chance.choices('ab ,"\n\\' if escape else 'ab ,"\n',
+                                            k=chance.randrange(6))) for _ in range(3)]
+                    for _ in range(1000)]
+            records = [",".join(spell(chance, value, escape) for value in row).encode()
+                       for row in rows]
+            file = self.batch([b"a,b,c", *records]).csv(requote=True, escape=escape)
+            reader = csv.reader(io.TextIOWrapper(file, "ascii", newline=""), strict=True)
+            self.assertEqual(list(reader)[1:], rows)
 
     def test_csv_has_one_header_for_all_files(self):
         batch = self.batch([b"", b"1,2"], [b"\xef\xbb\xbfa,b", b"3,4"], [b'"a","b"', b"5,6"])
