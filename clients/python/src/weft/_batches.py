@@ -23,6 +23,7 @@ from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
                         WeftError)
 from ._reporter import Reporter
+from ._wakeup import Wakeup
 
 PAUSE_S = 0.1  # The pause before an operation is retried.
 SETTLE_S = 0.5  # The pause between two requests for the same outcome.
@@ -158,7 +159,6 @@ class BatchSink:
         self._max_bytes = _check_number("max_bytes", max_bytes, 1)
         # The function that the program must call now, and whose result it must pass to `resume`.
         self.pending_after: Optional[Callable[[], object]] = None
-        self._resumed = threading.Event()
         self._full_s = 0.0  # The latest pause for a full disk. A new batch resets it to 0.
         # True while the thread handles a commit, which may be the last commit of the input.
         self._may_be_over = False
@@ -192,7 +192,8 @@ class BatchSink:
         # outcome arrives counts these records when it settles their file.
         self._marked_checkpoint = self._marked_records = 0
         self._committed_records = 0  # The records of the current attachment that were committed.
-        self._closing = threading.Event()
+        self._is_closing = False
+        self._wakeup = Wakeup()  # Ends a pause of the thread.
         left_to_parent.add(self)
         self._thread = threading.Thread(target=self._run, name="weft-batches", daemon=True)
         self._thread.start()
@@ -203,14 +204,14 @@ class BatchSink:
         if self._is_inherited:
             raise WeftError("this batch reader belongs to the process that opened it; open "
                             "another one after the fork")
-        if self._closing.is_set():
+        if self._is_closing:
             raise WeftError("these batches are closed")
 
     def resume(self, after: object) -> None:
         """Accepts the result of `pending_after`, and lets the thread continue."""
         self._taken = _check_number("the result of after()", after, 0)
         self.pending_after = None
-        self._resumed.set()
+        self._wakeup.notify()
 
     def remove_previous(self) -> None:
         """Removes the previous batch, which the program has finished processing."""
@@ -266,17 +267,21 @@ class BatchSink:
         return Batch(number, list(map(directory.final_path, self._current_files)))
 
     def close(self, waits: bool = True) -> None:
-        """Stops the thread. The latest batch stays in the directory."""
+        """Stops the thread. The latest batch stays in the directory. A signal handler may call this
+        method, even while another call of it is in progress."""
         if not self._is_inherited:
             self._reporter.stop()
-        self._closing.set()
-        self._resumed.set()
+        was_closing, self._is_closing = self._is_closing, True
+        self._wakeup.notify()
         steps = self._steps
         if steps is not None:
             steps.shut()
         if waits and not self._is_inherited:
-            self._thread.join()
-        if not self._thread.is_alive():
+            if not was_closing:
+                self._thread.join()
+            while not self._is_over:  # The interrupted call may hold the lock that join() needs.
+                time.sleep(CATCH_UP_S)
+        if self._is_over:
             self.release()
 
     def leave_to_parent(self) -> None:
@@ -315,15 +320,20 @@ class BatchSink:
         except BaseException as error:
             self._error = error
         finally:
-            self._close_sink()
-            with contextlib.suppress(OSError):
-                self._undo_first_start()
-            if self._closing.is_set():
-                self.release()
-            elif self._writer is not None:
-                self._writer.release()
-            self._is_over = True
-            self.on_change()
+            try:
+                self._leave_directory()
+            finally:
+                self._is_over = True
+                if self._is_closing:
+                    self.release()
+                self.on_change()
+
+    def _leave_directory(self) -> None:
+        self._close_sink()
+        with contextlib.suppress(OSError):
+            self._undo_first_start()
+        if self._writer is not None:
+            self._writer.release()
 
     def _close_sink(self) -> None:
         if self._steps is not None:
@@ -331,7 +341,10 @@ class BatchSink:
             self._steps = None
 
     def _pause(self, seconds: float) -> None:
-        if self._closing.wait(seconds):
+        """Sleeps for this long, or until the program needs the thread."""
+        if not self._is_closing:
+            self._wakeup.wait(seconds)
+        if self._is_closing:
             raise _Closed
 
     def _prepare(self) -> None:
@@ -380,9 +393,8 @@ class BatchSink:
     def _wait_for_after(self) -> None:
         self.pending_after = self._read_after
         self.on_change()
-        self._resumed.wait()
-        if self._closing.is_set():
-            raise _Closed
+        while self.pending_after is not None:
+            self._pause(math.inf)
 
     def _undo_first_start(self) -> None:
         """Removes the markers that a worker has left in an unused directory without ever being
@@ -513,7 +525,7 @@ class BatchSink:
         try:
             self._receive(self._steps, stream, writer)
         except (StreamError, NoNodeError) as error:
-            if self._closing.is_set():
+            if self._is_closing:
                 raise _Closed from error
             self._close_sink()
             writer.release()
@@ -691,13 +703,8 @@ class Batches:
     def __init__(self, sink: BatchSink, timeout: Optional[float]) -> None:
         self.timeout = timeout
         self._sink = sink
-        self._changed = changed = threading.Condition()
-
-        def notify() -> None:
-            with changed:
-                changed.notify_all()
-
-        sink.on_change = notify
+        self._changed = Wakeup()
+        sink.on_change = self._changed.notify
         self._finalizer = weakref.finalize(self, sink.close, False)
 
     @property
@@ -712,19 +719,18 @@ class Batches:
         self._sink.check()
         until = math.inf if self.timeout is None else time.monotonic() + self.timeout
         self._sink.remove_previous()
-        with self._changed:
-            while True:
-                if self._sink.pending_after is not None:
-                    self._sink.resume(self._sink.pending_after())
-                batch = self._sink.next()
-                if batch is not None:
-                    return batch
-                if self._sink.has_ended:
-                    raise StopIteration
-                left = until - time.monotonic()
-                if left <= 0:
-                    raise TimeoutError(self._sink.timeout_message())
-                self._changed.wait(None if left == math.inf else left)
+        while True:
+            if self._sink.pending_after is not None:
+                self._sink.resume(self._sink.pending_after())
+            batch = self._sink.next()
+            if batch is not None:
+                return batch
+            if self._sink.has_ended:
+                raise StopIteration
+            left = until - time.monotonic()
+            if left <= 0:
+                raise TimeoutError(self._sink.timeout_message())
+            self._changed.wait(left)
 
     def close(self) -> None:
         """Closes the sink. The latest batch stays in the directory."""

@@ -149,7 +149,13 @@ class Directory:
             fcntl.flock(self.fd, fcntl.LOCK_UN)
 
     def sync(self) -> None:
-        _sync(self.fd)
+        """Also works if a signal handler closes the directory in the middle of an operation."""
+        try:
+            _sync(self.fd)
+        except (OSError, ValueError):
+            if self.fd >= 0:
+                raise
+            _sync_directory(self.path)
 
     def batches(self) -> list[File]:
         """Returns the committed files, sorted."""
@@ -376,10 +382,10 @@ class Writer:
 
     def release(self) -> None:
         """Closes the unfinished files, which stay in the directory and lose their locks."""
-        for fd in (self._current_fd, self._marked_fd):
+        fds, self._current_fd, self._marked_fd = (self._current_fd, self._marked_fd), -1, -1
+        for fd in fds:
             if fd >= 0:
                 os.close(fd)
-        self._current_fd = self._marked_fd = -1
 
     def _update_ready(self) -> None:
         self.ready = max(self.ready, min(self._highest, self._earliest - 1))

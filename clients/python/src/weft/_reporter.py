@@ -15,6 +15,7 @@ from ._link import Link, connect
 from ._partition import Partition
 from ._protocol import Answers, WeftError, request
 from ._steps import await_answer
+from ._wakeup import Wakeup
 
 TICK_S = 1.0  # The minimum time between two reports.
 REPEAT_S = 5.0  # The maximum time between two reports.
@@ -102,7 +103,8 @@ class Reporter:
         self._report_due = 0.0
         self._sent: object = None  # The values in the latest report.
         self._stop_deadline = math.inf
-        self._stopped = threading.Event()
+        self._is_stopped = False
+        self._wakeup = Wakeup()
         self._thread: Optional[threading.Thread] = None
 
     # --- for the sink's thread ---
@@ -110,7 +112,7 @@ class Reporter:
     def start(self) -> None:
         """Begins to report. Call this once the program owns the directory, because a standby must
         not replace the reports of the active worker. Does nothing after the first call."""
-        if self._thread is None and not self._stopped.is_set():
+        if self._thread is None and not self._is_stopped:
             thread = threading.Thread(target=self._run, name="weft-reports", daemon=True)
             with contextlib.suppress(RuntimeError):  # The system has no thread to spare.
                 thread.start()
@@ -139,11 +141,12 @@ class Reporter:
         """Sends a last report, and waits for it because the process may be about to exit. Call this
         before unlocking the directory. `is_final` means that the job has ended and nothing is
         left."""
-        if self._stopped.is_set():
+        if self._is_stopped:
             return
         self._is_final = is_final
         self._stop_deadline = time.monotonic() + STOP_S
-        self._stopped.set()
+        self._is_stopped = True
+        self._wakeup.notify()
         # The garbage collector may close the batches on any thread.
         if self._thread is not None and self._thread is not threading.current_thread():
             self._thread.join(STOP_S)
@@ -152,8 +155,10 @@ class Reporter:
 
     def _run(self) -> None:
         self._report_if_due(is_last=False)
-        while not self._stopped.wait(TICK_S):
+        self._wakeup.wait(TICK_S)
+        while not self._is_stopped:
             self._report_if_due(is_last=False)
+            self._wakeup.wait(TICK_S)
         self._report_if_due(is_last=True)
         self._disconnect()
 

@@ -5,6 +5,7 @@ describes the format of the scripts."""
 
 import contextlib
 import fcntl
+import math
 import os
 import pathlib
 import struct
@@ -65,6 +66,8 @@ class ScriptedSink(_batches.BatchSink):
     def _pause(self, seconds):
         if seconds == _batches.PAUSE_S:
             self.script.now_ms += int(self.script.expect(f"wait {self._waits_for}"))
+        elif seconds == math.inf:
+            super()._pause(seconds)
         else:
             self.script.now_ms += int(seconds * 1000)
 
@@ -128,11 +131,11 @@ def observe_files(script, stack):
         script.expect(f"publish {file.epoch} {file.node}")
         publish(writer, file)
 
-    def on_unlink(path):
+    def on_unlink(path, **options):
         file = _files.parse("s", os.path.basename(path))
         if file is not None:  # Markers are not steps.
             script.expect(f"remove {file.epoch} {file.node}")
-        unlink(path)
+        unlink(path, **options)
 
     stack.enter_context(mock.patch.object(_files.Writer, "_publish", on_publish))
     stack.enter_context(mock.patch("os.unlink", on_unlink))
