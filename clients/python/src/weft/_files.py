@@ -69,14 +69,15 @@ class File:
         return f".{self.final_name(stage)}.{self.checkpoint}"
 
 
-def parse(stage: str, name: str) -> Optional[File]:
-    """Parses a file's name. Returns None unless this module would have written the name in exactly
-    the same way."""
+def parse(stage: str, name: str, is_final: bool = False) -> Optional[File]:
+    """Parses the name of an unfinished file, or else a final name. Returns None unless this module
+    would have written the name in exactly the same way. A leading dot does not tell the two kinds
+    apart, because a stage's name may begin with one."""
     found = _NUMBERS.search(name)
     if found is None:
         return None
     file = File(int(found[1]), int(found[2]), int(found[3] or 0))
-    return file if name in (file.name(stage), file.final_name(stage)) else None
+    return file if name == (file.final_name(stage) if is_final else file.name(stage)) else None
 
 
 def columns_of(header: str) -> str:
@@ -159,15 +160,15 @@ class Directory:
 
     def batches(self) -> list[File]:
         """Returns the committed files, sorted."""
-        return self._list(is_hidden=False)
+        return self._list(is_final=True)
 
     def unfinished(self) -> list[File]:
         """Returns the files that have no final name yet, sorted."""
-        return self._list(is_hidden=True)
+        return self._list(is_final=False)
 
-    def _list(self, is_hidden: bool) -> list[File]:
-        return sorted(filter(None, (parse(self.stage, name) for name in os.listdir(self.path)
-                                    if name.startswith(".") == is_hidden)))
+    def _list(self, is_final: bool) -> list[File]:
+        names = os.listdir(self.path)
+        return sorted(filter(None, (parse(self.stage, name, is_final) for name in names)))
 
     def remove(self, files: list[File]) -> None:
         """Durably removes batches. The marker is advanced first, so that a crash cannot hide a
@@ -186,7 +187,7 @@ class Directory:
         """Yields the markers that have this suffix, with their paths."""
         for name in os.listdir(self.path):
             file = parse(self.stage, name[:-len(suffix)]) if name.endswith(suffix) else None
-            if file is not None and name.startswith("."):
+            if file is not None:
                 yield file, os.path.join(self.path, name)
 
     def create_marker(self, path: str) -> None:

@@ -64,7 +64,7 @@ class _Meter:
         for name in os.listdir(self._directory):
             if name in self._files:
                 files[name] = self._files[name]
-            elif not name.startswith(".") and parse(self._stage, name) is not None:
+            elif parse(self._stage, name, is_final=True) is not None:
                 with contextlib.suppress(FileNotFoundError):
                     found = os.stat(os.path.join(self._directory, name))
                     files[name] = found.st_size, found.st_ctime
