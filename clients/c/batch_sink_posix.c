@@ -301,30 +301,17 @@ static int write_records(struct batch_sink *s, struct bytes frame)
 /* Files get an empty header until a source sends one. */
 static int clear_header(struct batch_sink *s)
 {
+    free(s->header);
+    s->header = NULL;
     batch_files_head(0, s->empty_head);
     s->files.header = bytes_of(s->empty_head, sizeof(s->empty_head));
     return 0;
-}
-
-static void report_mixed_columns(struct batch_sink *s)
-{
-    struct error err;
-
-    if (!s->has_mixed_columns) {
-        s->has_mixed_columns = true;
-        (void)error_set(&err, 0,
-                "a batch of %s mixes records from sources with different columns; send them to "
-                "different stages",
-                s->stage);
-        add_loss(s, err.text);
-    }
 }
 
 /* Each file begins with the header of its first records. */
 static int set_header(struct batch_sink *s, const char *text)
 {
     size_t size = strlen(text);
-    bool is_other = s->header != NULL && !commit_files_same_columns(s->header, text);
     uint8_t *head = malloc(BATCH_HEAD_BYTES + size);
     char *header = strdup(text);
 
@@ -334,9 +321,6 @@ static int set_header(struct batch_sink *s, const char *text)
         return error_set(
                 &s->error, ERR_FULL, "not enough memory for a CSV header of %zu bytes", size);
     }
-    if (is_other && s->files.files.has_current) {
-        report_mixed_columns(s);
-    }
     batch_files_head(size, head);
     memcpy(head + BATCH_HEAD_BYTES, text, size);
     free(s->head);
@@ -345,6 +329,17 @@ static int set_header(struct batch_sink *s, const char *text)
     s->header = header;
     s->files.header = bytes_of(head, BATCH_HEAD_BYTES + size);
     return 0;
+}
+
+static int on_header(struct batch_sink *s, const char *text)
+{
+    struct bytes previous = bytes_text(s->header != NULL ? s->header : "");
+    int rc = commit_files_check_header(&s->files.files, previous, bytes_text(text), &s->error);
+
+    if (rc != 0) {
+        return rc;
+    }
+    return *text == '\0' ? clear_header(s) : set_header(s, text);
 }
 
 /* --- the sink --- */
@@ -413,7 +408,7 @@ static int on_batch_event(void *context, const struct weft_event *event)
         add_loss(s, event->text);
         return 0;
     case WEFT_HEADER:
-        return *event->text == '\0' ? clear_header(s) : set_header(s, event->text);
+        return on_header(s, event->text);
     case WEFT_NUMBER:
         return s->dir.partition.count != 0 ? on_granted(s, event->epoch) : 0;
     default:
@@ -859,7 +854,6 @@ struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_
     s->resume_fd = eventfd(0, EFD_CLOEXEC);
     sink_dir_init(&s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
     commit_files_bind(&s->files, &s->dir);
-    s->files.blank_bytes = BATCH_HEAD_BYTES;
     options.partition = subject->partition;
     init_reporter(s, *subject);
     committer_init(&s->committer, options, s->socket, &s->files, &s->reporter);

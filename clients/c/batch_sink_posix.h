@@ -79,8 +79,6 @@ struct batch_sink {
     char *header; /* The latest CSV header, or NULL. */
     uint8_t *head; /* The bytes that begin each file while `header` is set. */
     uint8_t empty_head[BATCH_HEAD_BYTES]; /* The bytes that begin a file without a CSV header. */
-    /* A file that mixes records with different columns has been reported. */
-    bool has_mixed_columns;
     /* The latest measurement of the directory, plus the bytes written since. */
     struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */

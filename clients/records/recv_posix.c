@@ -214,23 +214,6 @@ static void report_other_columns(struct recv *r)
             shuffle_columns_describe(text_of(&r->previous), text_of(&r->header), before));
 }
 
-/* The node keeps records with other columns out of an unfinished file, unless it runs an earlier
- * release. */
-static void fail_mixed_file(struct recv *r)
-{
-    char before[SHUFFLE_COLUMNS_TEXT_BYTES];
-    char after[SHUFFLE_COLUMNS_TEXT_BYTES];
-    struct error err;
-
-    (void)error_set(&err, ERR_INVALID,
-            "sources of %s with different columns are sending at the same time, one with %s and "
-            "one with %s; upgrade the node, which then stops the newer source",
-            r->options->stage,
-            shuffle_columns_describe(text_of(&r->previous), text_of(&r->header), before),
-            shuffle_columns_describe(text_of(&r->header), text_of(&r->previous), after));
-    fail_now(r, bytes_text(err.text));
-}
-
 /* True if the frame's first record is the header itself, with which a source begins. */
 static bool begins_with_header(const struct recv *r, struct bytes frame)
 {
@@ -247,10 +230,12 @@ static void apply_header(struct recv *r, struct bytes frame)
 {
     bool is_other = output_records(&r->output) > 0 &&
                     !shuffle_columns_equal(text_of(&r->previous), text_of(&r->header));
+    struct error err;
 
     r->is_header_new = false;
-    if (is_other && r->files != NULL && !commit_files_is_settled(&r->files->files)) {
-        fail_mixed_file(r);
+    if (r->files != NULL && commit_files_check_header(&r->files->files, text_of(&r->previous),
+                                    text_of(&r->header), &err) != 0) {
+        fail_now(r, bytes_text(err.text));
         return;
     }
     if (is_other && !r->has_other_columns) {

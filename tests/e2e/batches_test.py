@@ -242,25 +242,6 @@ class Loops(Batches):
         self.assertEqual([list(batch.table()) for batch in batches],
                          [["v,k", "b,2"], ["k,v", "3,c"]])
 
-    def test_batch_with_different_columns_is_reported(self):
-        batches = self.batches(sources=2)
-        sources = [self.nodes[2].spawn("send", "orders", "--csv", "--key-field", "id", "--name", name,
-                                       stdin=subprocess.PIPE) for name in "ab"]
-        for source, header in zip(sources, (b"id,city\n", b"city,id\n")):
-            source.stdin.write(header)
-
-        def is_mixed():
-            for source in sources:
-                source.stdin.write(b"1,1\n")
-                source.stdin.flush()
-            return batches.lost
-
-        wait_until("they meet in a batch", is_mixed)
-        for source in sources:
-            source.stdin.close()
-        with self.assertRaisesRegex(weft.StreamError, "sources with different columns"):
-            list(batches)
-
     def test_slow_transaction_keeps_its_sink(self):
         """Batches go on while the program has the first one."""
         batches = self.batches()

@@ -3,16 +3,19 @@
 import contextlib
 import glob
 import os
+import subprocess
 import sys
 import unittest
 
 from support import ROOT
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.programs import DONE, NO, Program, Stories
+from support.released import FOURTH, has_commit, released_weft
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
 import weft  # noqa: E402
 
+CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 EAST, WEST = b"item,count", b"count,item"
 CSV = ("--csv", "--key-field", "item")
 
@@ -23,13 +26,17 @@ def rows(header, numbers):
 
 class Columns(ClusterTest, Stories):
     nodes_count = 1
+    release = None
 
     def setUp(self):
         super().setUp()
         numbers = range(1, self.nodes_count + 1)
-        self.nodes = [self.cluster.node(number, **{
+        program = released_weft(self.release) if self.release else WEFT
+        self.nodes = [self.cluster.node(number, weft=program, **{
             "node.data_dir": os.path.join(self.cluster.dir, f"data{number}"),
             "checkpoint.expect": str(self.nodes_count)}).start() for number in numbers]
+        for node in self.nodes:
+            node.weft = WEFT  # The commands are those of this release.
         agree(self.nodes, numbers)
         self.out = os.path.join(self.cluster.dir, "out")
 
@@ -230,6 +237,61 @@ class TwoNodes(Columns):
         found = self.committed()
         self.assertEqual(found[EAST], sorted(rows(EAST, [1, *range(count)])))
         self.assertLessEqual(set(found[WEST]), set(rows(WEST, range(count))))
+
+
+@unittest.skipUnless(has_commit(FOURTH), "this checkout has no history")
+class EarlierNode(Columns):
+    """A node of release 0.4 delivers the rows of both sources, so the sink must refuse them."""
+
+    release = FOURTH
+
+    def write_until(self, has_failed):
+        sources = [(self.source(self.nodes[0], *CSV), header) for header in (EAST, WEST)]
+        for source, header in sources:
+            source.write([header])
+
+        def write():
+            for source, header in sources:
+                source.write(rows(header, [0]))
+            return has_failed()
+
+        wait_until("the sink fails", write)
+
+    def check_message(self, text):
+        self.assertRegex(text, "one with the header .(item,count|count,item). and one with the "
+                               "header .(item,count|count,item).; upgrade the node")
+
+    def test_recv_commits_no_mixed_file(self):
+        sink = self.commit_to(self.nodes[0])
+        self.write_until(lambda: sink.process.poll() is not None)
+        self.assertEqual(sink.wait(), NO)
+        self.check_message(sink.said())
+        for header, found in self.committed().items():
+            self.assertEqual(set(found), set(rows(header, [0])))
+
+    def test_python_reads_no_mixed_batch(self):
+        batches = weft.connect(self.nodes[0].socket).batches(
+            self.stage(), self.out, 0, sources=0, timeout=0)
+        self.addCleanup(batches.close)
+
+        def read():
+            with contextlib.suppress(TimeoutError):
+                for batch in batches:
+                    self.assertEqual(set(batch), set(rows(batch.header, [0])))
+
+        with self.assertRaises(weft.StreamError) as raised:
+            self.write_until(read)
+        self.check_message(str(raised.exception))
+
+    def test_c_reads_no_mixed_batch(self):
+        command = [CLIENT, "batches", self.nodes[0].socket, self.stage(), "0", self.out,
+                   os.path.join(self.cluster.dir, "results")]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as program:
+            try:
+                self.write_until(lambda: program.poll() is not None)
+            finally:
+                program.kill()
+            self.check_message(program.stdout.read().decode())
 
 
 if __name__ == "__main__":

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "shuffle/wire/columns.h"
+
 /* --- names --- */
 
 enum {
@@ -359,21 +361,18 @@ void commit_files_end_pass(struct commit_files *f, uint64_t earliest)
 
 /* --- headers --- */
 
-/* Returns the next significant byte of a header, or 0 at its end. */
-static char next_significant_byte(const char **header)
+int commit_files_check_header(
+        const struct commit_files *f, struct bytes previous, struct bytes next, struct error *err)
 {
-    *header += strspn(*header, " \t\r\n\"\xEF\xBB\xBF");
-    return **header == '\0' ? '\0' : *(*header)++;
-}
+    char before[SHUFFLE_COLUMNS_TEXT_BYTES];
+    char after[SHUFFLE_COLUMNS_TEXT_BYTES];
 
-bool commit_files_same_columns(const char *a, const char *b)
-{
-    char letter;
-
-    while ((letter = next_significant_byte(&a)) == next_significant_byte(&b)) {
-        if (letter == '\0') {
-            return true;
-        }
+    if (commit_files_is_settled(f) || shuffle_columns_equal(previous, next)) {
+        return 0;
     }
-    return false;
+    return error_set(err, ERR_INVALID,
+            "sources of %s with different columns are sending at the same time, one with %s and "
+            "one with %s; upgrade the node, which then stops the newer source",
+            f->current.stage, shuffle_columns_describe(previous, next, before),
+            shuffle_columns_describe(next, previous, after));
 }

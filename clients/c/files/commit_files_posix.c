@@ -1,7 +1,6 @@
 #include "clients/c/files/commit_files_posix.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/sendfile.h>
 #include <unistd.h>
 
@@ -24,56 +23,30 @@ void commit_files_release(struct commit_directory *d)
     sink_dir_release(&d->marked);
 }
 
-/* --- headers --- */
+/* --- steps --- */
 
-/* Moves the file's contents `by` bytes towards its end, beginning with the last bytes. */
-static int shift_contents(int fd, size_t by)
+static int write_current(struct commit_directory *d, struct bytes data, struct error *err)
 {
-    static const size_t PART_BYTES = 1 << 20;
-    off_t left = lseek(fd, 0, SEEK_END);
-    char *part = malloc(PART_BYTES);
-    int rc = left < 0 || part == NULL ? -1 : 0;
+    while (data.size > 0) {
+        ssize_t written = write(d->current.fd, data.data, data.size);
 
-    while (rc == 0 && left > 0) {
-        size_t size = (size_t)left < PART_BYTES ? (size_t)left : PART_BYTES;
-
-        left -= (off_t)size;
-        rc = pread(fd, part, size, left) == (ssize_t)size &&
-                             pwrite(fd, part, size, left + (off_t)by) == (ssize_t)size
-                     ? 0
-                     : -1;
+        if (written >= 0) {
+            data = bytes_skip(data, (size_t)written);
+            writeback_add(d->current.fd, &d->pending_bytes, (size_t)written);
+        } else if (errno != EINTR) {
+            return sink_dir_fail_file(d->dir, "write to", &d->current, err);
+        }
     }
-    free(part);
-    return rc;
-}
-
-/* Inserts the header into the current file, unless the file already has one. */
-static int put_header(struct commit_directory *d)
-{
-    size_t size = d->header.size;
-    size_t old = d->current_header_bytes;
-
-    if (size <= old || old > d->blank_bytes) {
-        return 0;
-    }
-    if (shift_contents(d->current.fd, size - old) != 0 ||
-            pwrite(d->current.fd, d->header.data, size, 0) != (ssize_t)size ||
-            lseek(d->current.fd, 0, SEEK_END) < 0) {
-        return -1;
-    }
-    d->current_header_bytes = size;
     return 0;
 }
-
-/* --- steps --- */
 
 static int create_segment(struct commit_directory *d, const char *name, struct error *err)
 {
     if (sink_dir_create(d->dir, &d->current, name, true, err) != SINK_LOCKED) {
         return ERR_IO;
     }
-    d->current_header_bytes = 0;
-    return put_header(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "create", &d->current, err);
+    d->current_header_bytes = d->header.size;
+    return write_current(d, d->header, err);
 }
 
 static int append_current(const struct commit_directory *d)
@@ -148,9 +121,7 @@ static int perform_step(
         return sink_dir_follow(d->dir, err) == 0 ? sink_dir_check_unused(d->dir, step->name, err)
                                                  : ERR_IO;
     case COMMIT_SYNC:
-        return put_header(d) == 0 && fsync(d->current.fd) == 0
-                       ? 0
-                       : sink_dir_fail_file(d->dir, "sync", &d->current, err);
+        return fsync(d->current.fd) == 0 ? 0 : sink_dir_fail_file(d->dir, "sync", &d->current, err);
     case COMMIT_MARK:
         return mark(d, step->to, err);
     case COMMIT_APPEND:
@@ -197,15 +168,8 @@ int commit_files_write(struct commit_directory *d, struct bytes records, struct 
 
     commit_files_records(&d->files);
     rc = commit_files_perform(d, err);
-    while (rc == 0 && records.size > 0) {
-        ssize_t written = write(d->current.fd, records.data, records.size);
-
-        if (written >= 0) {
-            records = bytes_skip(records, (size_t)written);
-            writeback_add(d->current.fd, &d->pending_bytes, (size_t)written);
-        } else if (errno != EINTR) {
-            rc = note_failure(d, sink_dir_fail_file(d->dir, "write to", &d->current, err));
-        }
+    if (rc == 0 && (rc = write_current(d, records, err)) != 0) {
+        return note_failure(d, rc);
     }
     return rc;
 }

@@ -1,8 +1,7 @@
 /* The files of a committing sink: performs the steps of clients/c/files/commit_files.h in one
  * directory, for `weft recv --commit-to` and for batches (batch_sink_posix.c).
  *
- * Each file of CSV records begins with their header. A sink that joins running sources learns the
- * header only after the first records, just before their mark, and then inserts it into the file.
+ * Each file of CSV records begins with their header.
  *
  * Functions return 0, or ERR_IO with a message that names the file and the cause. */
 #pragma once
@@ -15,8 +14,6 @@ struct commit_directory {
     struct sink_file current;
     struct sink_file marked; /* the marked segment, or the file that is being settled */
     struct bytes header; /* the first bytes of each file; borrowed, or empty */
-    /* The size of an empty header, which is replaced once a real one is known. */
-    size_t blank_bytes;
     size_t current_header_bytes; /* The size of the header in the current file. */
     size_t marked_header_bytes;
     /* Bytes that have not been written back yet (base/files/writeback_posix.h). */

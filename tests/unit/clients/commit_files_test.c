@@ -814,10 +814,16 @@ TEST(each_committed_record_is_in_one_final_file)
     assert_true(left > 0 || s.is_replay);
 }
 
-TEST(headers_are_compared_without_quotes_and_white_space)
+TEST(columns_may_change_only_when_all_records_are_committed)
 {
-    assert_true(commit_files_same_columns("id,city\n", "\xEF\xBB\xBF\"id\", \"city\"\r\n"));
-    assert_false(commit_files_same_columns("id,city\n", "city,id\n"));
-    assert_false(commit_files_same_columns("id,city\n", "id,city,note\n"));
-    assert_false(commit_files_same_columns("id,city\n", ""));
+    const struct bytes header = bytes_text("id,city");
+    struct commit_files f;
+
+    commit_files_init(&f, bytes_text("orders"), 1, 1);
+    assert_int_equal(commit_files_check_header(&f, header, bytes_text("city,id"), NULL), 0);
+    commit_files_records(&f);
+    assert_int_equal(commit_files_check_header(&f, header, bytes_text("\"id\",city"), NULL), 0);
+    assert_int_equal(
+            commit_files_check_header(&f, header, bytes_text("city,id"), NULL), ERR_INVALID);
+    assert_int_equal(commit_files_check_header(&f, header, bytes_text(""), NULL), ERR_INVALID);
 }

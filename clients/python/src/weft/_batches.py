@@ -181,7 +181,7 @@ class BatchSink:
         self._known: list[File] = []  # committed files that the program has not opened
         self._current_files: list[File] = []
         self._history = History()
-        self._columns = ""
+        self._header = ""
         self._steps: Optional[_Steps] = None
         self._refused_since: Optional[float] = None
         self._since: Optional[int] = None  # The epoch after which the run began.
@@ -513,7 +513,7 @@ class BatchSink:
                 "an earlier run of this job lost a source, so the output is incomplete")
         if end != 0:
             return True
-        self._columns = ""
+        self._header = ""
         self._committed_records = 0
         stream = EncodedSinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
                                    self._on_header, is_committing=True, since=self._since,
@@ -680,16 +680,17 @@ class BatchSink:
         self.on_change()
 
     def _on_header(self, header: str) -> None:
-        """Each file begins with the header of its first records."""
+        """Each file begins with the header of its records. Only a node of an earlier release
+        changes the columns while a file is unfinished."""
         writer = self._writer
         assert writer is not None
-        columns = columns_of(header)
-        is_other = bool(header and self._columns) and columns != self._columns
-        mixed = (f"a batch of {self._stage} mixes records from sources with different columns; "
-                 "send them to different stages")
-        if is_other and writer.has_current and mixed not in self.lost:
-            self.lost.append(mixed)
-        self._columns = columns or self._columns
+        if not writer.is_settled and columns_of(header) != columns_of(self._header):
+            before, after = (f"the header {text[:200]!r}" if text else "no header"
+                             for text in (self._header, header))
+            raise WeftError(f"sources of {self._stage} with different columns are sending at the "
+                            f"same time, one with {before} and one with {after}; upgrade the node, "
+                            "which then stops the newer source")
+        self._header = header
         writer.head = head_of(header.encode(errors="surrogateescape"))
 
 

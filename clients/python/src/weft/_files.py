@@ -435,21 +435,6 @@ class Writer:
         _write(self._current_fd, self.head)
         self._current_head = len(self.head)
 
-    def _put_head(self) -> None:
-        """Inserts the CSV header into the current file, unless the file already has one. A sink
-        that joins running sources learns their header only after the first records."""
-        if len(self.head) <= self._current_head or self._current_head > len(head_of(b"")):
-            return
-        fd, by = self._current_fd, len(self.head) - self._current_head
-        left = os.fstat(fd).st_size
-        while left > 0:
-            size = min(left, _PART_BYTES)
-            left -= size
-            _write_at(fd, os.pread(fd, size, left), left + by)
-        _write_at(fd, self.head, 0)
-        os.lseek(fd, 0, os.SEEK_END)
-        self._current_head = len(self.head)
-
     # --- marks and outcomes ---
 
     def mark(self, mark: Mark) -> None:
@@ -465,7 +450,6 @@ class Writer:
         if self._current_fd < 0:
             return
         self._check_free(self._marked)
-        self._put_head()
         os.fsync(self._current_fd)
         os.rename(self._directory.path_of(self._current), self._directory.path_of(self._marked))
         self._directory.sync()
@@ -571,12 +555,6 @@ def _write(fd: int, data: bytes) -> None:
     view = memoryview(data)
     while view:
         view = view[os.write(fd, view):]
-
-
-def _write_at(fd: int, data: bytes, at: int) -> None:
-    while data:
-        written = os.pwrite(fd, data, at)
-        data, at = data[written:], at + written
 
 
 def _lock_file(path: str) -> Optional[int]:
