@@ -51,7 +51,7 @@
 enum {
     LOCAL_LONG_LIVED_MAX = 1024,
     /* Additional slots for `status` connections, of which each exactly-once sink has one. */
-    LOCAL_REPORTERS_MAX = 256,
+    LOCAL_REPORTERS_MAX = LOCAL_LONG_LIVED_MAX,
     LOCAL_CLIENTS_MAX = LOCAL_LONG_LIVED_MAX + LOCAL_REPORTERS_MAX + 8,
     LOCAL_QUEUE_BYTES = 64 * 1024 * 1024, /* The most output that is queued for a client. */
     LOCAL_ANSWERS_BYTES = 128 * 1024 * 1024, /* The memory for all long answers. */

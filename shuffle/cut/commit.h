@@ -42,8 +42,8 @@
 #include "shuffle/state/partitions.h"
 
 enum {
-    /* The most exactly-once sinks on one node. There is a limit because an epoch lists all
-     * stages. */
+    /* The most exactly-once sinks on one node, where the workers of a stage share one sink. There
+     * is a limit because an epoch lists all stages. */
     SHUFFLE_COMMIT_SINKS_MAX = 256,
 };
 

@@ -113,8 +113,8 @@ static const char *refusal_reason(const struct shuffle_streams *st,
     if (adds_exactly_once_sink(st, attach) &&
             count_exactly_once_sinks(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "this node is at its limit of %d exactly-once sinks; stop one first, or use "
-                "another node",
+                "this node is at its limit of %d exactly-once sinks, counting one for each stage; "
+                "stop the sinks of another stage, or use another node",
                 SHUFFLE_COMMIT_SINKS_MAX);
         return text;
     }

@@ -245,6 +245,15 @@ TEST(committing_sinks_beyond_the_limit_of_a_node_are_refused)
                 world_program(w, i)->state != WORLD_FAILED || says(w, i, "256 exactly-once sinks"));
     }
     assert_int_equal(world_node(w, 1)->commit.placements_count, running);
+
+    /* The workers of a stage count as one sink, so a stage that has one may get more. */
+    for (size_t i = 1; i <= EXTRA; i++) {
+        (void)world_recv_beside(w, 2, long_name(0).text, i);
+    }
+    expect_commit(w, long_name(0).text);
+    for (size_t i = STAGES; i < STAGES + EXTRA; i++) {
+        assert_true(all.items[i]->is_running);
+    }
     end(&all);
 }
 

@@ -370,14 +370,14 @@ FIXTURE_TEST(long_lived_clients_leave_slots_for_requests)
     assert_true(local_has_long_lived_slot(&f->local, late, LOCAL_WAIT_NONE));
 }
 
-FIXTURE_TEST(status_connections_have_slots_of_their_own)
+FIXTURE_TEST(every_program_may_have_a_status_connection)
 {
     struct fixture *f = *state;
     uint8_t bytes[64];
     uint32_t client;
 
-    for (uint32_t i = 0; i < LOCAL_REPORTERS_MAX + LOCAL_LONG_LIVED_MAX; i++) {
-        bool is_reporter = i % 5 == 0;
+    for (uint32_t i = 0; i < 2 * LOCAL_LONG_LIVED_MAX; i++) {
+        bool is_reporter = i % 2 == 0;
         enum local_wait wait = is_reporter ? LOCAL_WAIT_STATUS : LOCAL_WAIT_NONE;
 
         client = connect_at(f, 0);
