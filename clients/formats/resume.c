@@ -8,7 +8,9 @@
 #include "base/writer.h"
 
 enum {
-    FOLLOWS_ADDED_END = 1, /* a flag of the encoded position */
+    /* The flags of an encoded position. */
+    FOLLOWS_ADDED_END = 1,
+    IS_IN_SPOOL = 2,
 };
 
 static const char MAGIC[] = "ws\1";
@@ -27,6 +29,27 @@ void resume_close(struct resume *r)
     r->hash = NULL;
 }
 
+void resume_begin_file(struct resume *r, struct resume_file file)
+{
+    resume_close(r);
+    resume_init(r);
+    r->file = file;
+}
+
+struct resume_file resume_file_of(struct bytes position)
+{
+    struct resume_file file = {0};
+
+    if (position.size == RESUME_POSITION_MAX && bytes_starts_with(position, bytes_text(MAGIC)) &&
+            (position.data[sizeof(MAGIC) - 1] & IS_IN_SPOOL) != 0) {
+        struct reader reader = reader_of(bytes_skip(position, RESUME_POSITION_BYTES));
+
+        file.begin = reader_u64le(&reader);
+        file.serial = reader_u64le(&reader);
+    }
+    return file;
+}
+
 bool resume_expect(struct resume *r, struct bytes position, uint64_t records)
 {
     struct reader reader = reader_of(position);
@@ -38,8 +61,9 @@ bool resume_expect(struct resume *r, struct bytes position, uint64_t records)
     r->committed.hash = reader_u64le(&reader);
     r->committed.line_max = reader_u32le(&reader);
     r->committed_records = records;
-    r->is_verifying = position.size == RESUME_POSITION_BYTES && bytes_equal_text(magic, MAGIC) &&
-                      r->committed.line_max > 0;
+    r->is_verifying =
+            position.size == (r->file.serial == 0 ? RESUME_POSITION_BYTES : RESUME_POSITION_MAX) &&
+            bytes_equal_text(magic, MAGIC) && r->committed.line_max > 0;
     return r->is_verifying;
 }
 
@@ -87,17 +111,22 @@ void resume_advance(struct resume *r, const struct input *in, const uint8_t *end
     }
 }
 
-struct bytes resume_encode(const struct resume *r, const struct input *in,
-        uint8_t memory[static RESUME_POSITION_BYTES])
+struct bytes resume_encode(
+        const struct resume *r, const struct input *in, uint8_t memory[static RESUME_POSITION_MAX])
 {
-    struct writer w = writer_of(memory, RESUME_POSITION_BYTES);
+    struct writer w = writer_of(memory, RESUME_POSITION_MAX);
     bool follows_added_end = r->added_end != 0 && r->hashed_bytes == r->added_end;
 
     writer_put(&w, bytes_text(MAGIC));
-    writer_u8(&w, follows_added_end ? FOLLOWS_ADDED_END : 0);
+    writer_u8(&w,
+            (follows_added_end ? FOLLOWS_ADDED_END : 0) | (r->file.serial != 0 ? IS_IN_SPOOL : 0));
     writer_u64le(&w, r->hashed_bytes);
     writer_u64le(&w, hash_stream_value(r->hash));
     writer_u32le(&w, (uint32_t)in->line_max);
+    if (r->file.serial != 0) {
+        writer_u64le(&w, r->file.begin);
+        writer_u64le(&w, r->file.serial);
+    }
     assert(!w.failed);
     return writer_bytes(&w);
 }

@@ -1,4 +1,4 @@
-/* Verified resumption of `weft send --name`.
+/* Verified resumption of `weft send --name` and `weft send --from`.
  *
  * The files of one command form a single input. Its position is the number of bytes before a
  * record boundary, together with their XXH3-64. The node commits that position with the records.
@@ -6,6 +6,11 @@
  * skips records of another input.
  *
  *   "ws", version 1, flags u8, offset u64, hash u64, line limit u32     (little-endian)
+ *
+ * A spool deletes its files, so each of them is an input of its own. Its position has a flag, and
+ * is followed by the two numbers in the file's name (clients/records/spool/spool_taken_posix.h):
+ *
+ *   records before the file u64, serial number u64
  *
  * Flags such as --skip-lines and --csv decide how bytes are divided into records, so the number
  * of records before the position is compared as well. Long records may or may not have been left
@@ -29,6 +34,7 @@
 
 enum {
     RESUME_POSITION_BYTES = 24,
+    RESUME_POSITION_MAX = RESUME_POSITION_BYTES + 16, /* The size for a file of a spool. */
     /* Every sink accepts a record of this size, so --skip-long never leaves one out. */
     RESUME_SHORT_BYTES = 64 << 10,
 };
@@ -47,7 +53,14 @@ struct resume_position {
     bool follows_added_end;
 };
 
+/* Identifies a file of a spool. Both numbers are 0 for any other input. */
+struct resume_file {
+    uint64_t begin; /* The number of records before the file. */
+    uint64_t serial;
+};
+
 struct resume {
+    struct resume_file file;
     struct hash_stream *hash;
     uint64_t read_bytes; /* bytes put into the buffer */
     uint64_t hashed_bytes; /* bytes that have been hashed */
@@ -68,8 +81,14 @@ struct resume {
 void resume_init(struct resume *r);
 void resume_close(struct resume *r);
 
-/* Begins to verify the input against a committed position that follows `records` records.
- * Returns false if the position was not stored by `weft send`. */
+/* Forgets the input so far, and begins a file of a spool. */
+void resume_begin_file(struct resume *r, struct resume_file file);
+
+/* Returns the file of a spool in which a position lies, or zeros for any other position. */
+struct resume_file resume_file_of(struct bytes position);
+
+/* Begins to verify the input against a committed position that follows `records` records of that
+ * input. Returns false if the position was not stored by `weft send`. */
 bool resume_expect(struct resume *r, struct bytes position, uint64_t records);
 
 /* Counts a record of `size` bytes before the committed position. */
@@ -90,8 +109,8 @@ void resume_filled(struct resume *r, size_t size, bool is_added);
 void resume_advance(struct resume *r, const struct input *in, const uint8_t *end);
 
 /* Encodes the position after the hashed bytes, which must end at a record boundary. */
-struct bytes resume_encode(const struct resume *r, const struct input *in,
-        uint8_t memory[static RESUME_POSITION_BYTES]);
+struct bytes resume_encode(
+        const struct resume *r, const struct input *in, uint8_t memory[static RESUME_POSITION_MAX]);
 
 /* Compares the input with the committed position, once all complete records up to that position
  * have been handled, or the input has ended before it. `left_out` is the number of long lines

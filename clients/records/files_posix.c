@@ -17,12 +17,19 @@
 
 enum {
     LINES_MAX = 64, /* The most lines that are sent in one call. */
+    SHORT_FILE_BYTES = 16 << 10, /* The records of such a file usually fit into one frame. */
     INSPECTION_READS_MAX = 8, /* The most reads between two checks for signals and events. */
 };
 
 static const struct magic NOT_TEXT = {
         .what = "is not text, but binary data or a damaged file; move it out of the directory, or "
                 "add --binary to send it as it is"};
+
+/* Returns the number of records of the current file that have been sent or skipped. */
+static uint64_t records_in_file(const struct files *f)
+{
+    return f->committed_skipped + f->records - f->headers - f->records_before_file;
+}
 
 /* --- positions of a named source (clients/formats/resume.h) --- */
 
@@ -36,18 +43,27 @@ static int refuse_input(const struct files *f, const char *reason, struct error 
             name, reason, f->options->stage, name);
 }
 
-/* Prepares to verify the input against the source's committed position. A position without
- * committed records protects nothing, so it is ignored. */
+/* Prepares to verify the input, or the current file of a spool, if the source's committed position
+ * lies in it. A position without committed records protects nothing, so it is ignored. */
 static int expect_position(struct files *f, struct error *err)
 {
-    struct weft_record position;
+    struct weft_record stored;
+    struct bytes position;
+    struct resume_file file;
+    uint64_t committed;
     uint64_t skip;
 
-    if (!f->has_positions || f->committed == 0 ||
-            weft_source_position(f->source, &position, &skip) != WEFT_OK || position.size == 0) {
+    if (!f->has_positions || !files_is_skipping(f) ||
+            weft_source_committed(f->source, &committed) != WEFT_OK ||
+            weft_source_position(f->source, &stored, &skip) != WEFT_OK || stored.size == 0) {
         return 0;
     }
-    if (!resume_expect(&f->resume, bytes_of(position.data, position.size), f->committed - skip)) {
+    position = bytes_of(stored.data, stored.size);
+    file = resume_file_of(position);
+    if (file.begin != f->resume.file.begin || file.serial != f->resume.file.serial) {
+        return 0;
+    }
+    if (!resume_expect(&f->resume, position, committed - skip - file.begin)) {
         return refuse_input(f, "its position was stored by a program, not by weft send", err);
     }
     return 0;
@@ -86,8 +102,12 @@ static void add_bytes(struct files *f, size_t size, bool is_added_end)
 static int verify(struct files *f, struct error *err)
 {
     struct error reason;
+    enum resume_result result = resume_verify(&f->resume, &f->rows.input, f->rows.skipped, &reason);
 
-    switch (resume_verify(&f->resume, &f->rows.input, f->rows.skipped, &reason)) {
+    if (result != RESUME_MATCHES && f->options->spool != NULL) {
+        return spool_refuse_changed(f->options->spool, reason.text, err);
+    }
+    switch (result) {
     case RESUME_OTHER_BYTES:
         return refuse_input(f, reason.text, err);
     case RESUME_OTHER_RECORDS:
@@ -98,7 +118,8 @@ static int verify(struct files *f, struct error *err)
     case RESUME_MATCHES:
         break;
     }
-    f->committed_skipped = f->resume.committed_records;
+    f->committed_verified = f->resume.committed_records;
+    f->committed_skipped += f->committed_verified;
     set_line_limit(f);
     add_bytes(f, f->withheld_bytes, false);
     return 0;
@@ -106,16 +127,18 @@ static int verify(struct files *f, struct error *err)
 
 /* Notes that all records before `end` in the row buffer have been sent or skipped. Unless
  * `is_boundary` is set, `end` lies inside a line that is being skipped, where a source cannot
- * resume. */
+ * resume. A file of a spool has no position before its first record, because that position would
+ * replace the last one of the previous file. */
 static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
 {
-    uint8_t memory[RESUME_POSITION_BYTES];
+    uint8_t memory[RESUME_POSITION_MAX];
 
     if (!f->has_positions) {
         return;
     }
     resume_advance(&f->resume, &f->rows.input, end);
-    if (is_boundary && !files_is_skipping(f) && f->sinks != NULL) {
+    if (is_boundary && !files_is_skipping(f) && f->sinks != NULL &&
+            (f->options->spool == NULL || records_in_file(f) > 0)) {
         source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, memory));
     }
 }
@@ -127,7 +150,8 @@ void files_init(struct files *f, const struct files_options *options)
     *f = (struct files){.options = options,
             .fd = -1,
             .format = files_format(options),
-            .has_positions = options->name != NULL && options->spool == NULL};
+            .has_positions = options->name != NULL &&
+                             (options->spool == NULL || !options->spool->is_pipe_output)};
     resume_init(&f->resume);
     rows_init(&f->rows, &options->rows, SHUFFLE_BODY_MAX);
 }
@@ -153,6 +177,7 @@ void files_close(struct files *f)
 /* Starts reading `fd`, which is already open. `name` is used in messages. */
 static void begin_file(struct files *f, const char *name)
 {
+    f->records_before_file += records_in_file(f);
     rows_begin(&f->rows, name);
     input_file_close(&f->file);
     input_file_init(&f->file, f->fd, name, files_are_decompressed(f->options));
@@ -166,17 +191,22 @@ static int open_spooled(struct files *f, struct error *err)
 {
     struct spool *spool = f->options->spool;
     const struct files_hooks *hooks = f->options->hooks;
+    const struct spool_file *file;
     int rc = hooks != NULL ? hooks->on_take(hooks->context, err) : 0;
 
     rc = rc == 0 ? spool_next(spool, &f->fd, err) : rc;
     f->is_announcement_due = rc == 1 && hooks != NULL;
     f->next = 1;
     f->is_idle = rc != 1;
-    f->records_before_file = f->committed_skipped + f->records;
-    if (rc == 1) {
-        begin_file(f, spool->shown);
+    if (rc != 1) {
+        return rc;
     }
-    return rc == 1 ? 0 : rc;
+    begin_file(f, spool->shown);
+    file = spool_current(spool);
+    resume_begin_file(&f->resume, (struct resume_file){file->begin, file->serial});
+    rc = expect_position(f, err);
+    set_line_limit(f);
+    return rc;
 }
 
 /* Opens the next file. Without O_NONBLOCK, opening a named pipe would block until it has a writer.
@@ -246,8 +276,7 @@ static int reject_file(struct files *f, int rc)
 {
     struct spool *spool = f->options->spool;
 
-    if (spool != NULL && (f->committed_skipped + f->records > f->records_before_file ||
-                                 !spool_restore_name(spool))) {
+    if (spool != NULL && (records_in_file(f) > 0 || !spool_restore_name(spool))) {
         f->kept_path = spool->file;
     }
     return rc;
@@ -258,7 +287,7 @@ static int reject_file(struct files *f, int rc)
 static void end_file(struct files *f, uint8_t *room)
 {
     if (f->has_positions && f->is_inside_line) {
-        if (f->unterminated == NULL && !f->resume.is_verifying) {
+        if (f->unterminated == NULL && !f->resume.is_verifying && f->options->spool == NULL) {
             f->unterminated = f->rows.name;
         }
         *room = f->rows.input.terminator;
@@ -521,10 +550,12 @@ static int end_of_input(struct files *f, struct error *err)
 
 static int next_spooled(struct files *f, struct error *err)
 {
-    int rc = f->is_idle ? 0
-                        : spool_end(f->options->spool,
-                                  f->committed_skipped + f->records - f->records_before_file, err);
+    int rc;
 
+    if (f->resume.is_verifying) {
+        return verify(f, err); /* It fails, because the file is too short. */
+    }
+    rc = f->is_idle ? 0 : spool_end(f->options->spool, records_in_file(f), err);
     if (atomic_load(&f->options->spool->has_failed)) {
         return error_set(err, ERR_IO, "the pipe stopped before the end of its input");
     }
@@ -580,11 +611,22 @@ int files_skip_committed(struct files *f, uint64_t committed, struct error *err)
     return rc;
 }
 
+/* The first record of an input is sent alone, so that its position follows it at once. A commit
+ * within the first read would otherwise leave nothing to verify. A short file of a spool needs no
+ * such step, because the position at its end follows as quickly. */
+static bool sends_one_record(const struct files *f)
+{
+    if (f->options->spool == NULL) {
+        return f->has_positions && f->committed == 0 && f->records == 0;
+    }
+    return f->has_positions && !files_is_skipping(f) && records_in_file(f) == 0 &&
+           input_unread(&f->rows.input).size > SHORT_FILE_BYTES;
+}
+
 int files_send(struct files *f, struct error *err)
 {
-    /* The first record of a name is sent alone, so that its position follows it at once. A
-     * commit within the first read would otherwise leave nothing to verify. */
-    bool sends_one = f->has_positions && f->committed == 0 && f->records == 0;
+    bool sends_one = sends_one_record(f);
+    uint64_t sent_before = f->records;
     int status = ROWS_RECORD;
     int rc = f->is_idle ? next_input(f, err) : check_first_bytes(f, err);
 
@@ -595,7 +637,7 @@ int files_send(struct files *f, struct error *err)
         f->is_announcement_due = false;
         f->options->hooks->on_send(f->options->hooks->context, f->source, f->options->spool->file);
     }
-    while (status > ROWS_MORE && can_process_row(f) && !(sends_one && f->records > 0)) {
+    while (status > ROWS_MORE && can_process_row(f) && !(sends_one && f->records > sent_before)) {
         if (f->header != NULL) {
             rc = send_header_to_next_sink(f, err);
             status = rc == 0 ? status : rc;

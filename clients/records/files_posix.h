@@ -28,7 +28,9 @@ struct files {
     uint64_t committed;
     /* How many of the committed records have been read and skipped. */
     uint64_t committed_skipped;
-    /* Positions are computed for a named source that reads files, not a spool. */
+    /* How many of those have been verified by a position. */
+    uint64_t committed_verified;
+    /* Positions are computed for every named source, except that of a pipe, which has its own. */
     bool has_positions;
     struct resume resume;
     /* Bytes after the end of the row buffer that wait for the verification. */
@@ -37,7 +39,7 @@ struct files {
     bool is_inside_line;
     /* The first file of a named source whose last line has no line feed, or NULL. */
     const char *unterminated;
-    uint64_t records_before_file; /* records that were read before this file of the spool */
+    uint64_t records_before_file; /* records that were read before the current file */
     /* The path of a spool file that is kept because it contains an error, or NULL. */
     const char *kept_path;
     size_t next; /* the index of the next file to open */

@@ -74,8 +74,8 @@ static void report_skipping(struct send *s)
 {
     const struct files *f = &s->files;
     const struct spool *spool = s->options->files.spool;
-    uint64_t verified = f->resume.committed_records;
-    uint64_t unverified = spool == NULL ? f->committed - verified : 0;
+    uint64_t verified = f->committed_verified;
+    uint64_t unverified = f->committed - verified;
     char count[FORMAT_TEXT_BYTES];
     struct error caveat = {""};
 
@@ -525,6 +525,7 @@ static void print_remedy(const struct send *s)
 
 static void print_end(const struct send *s)
 {
+    const struct spool *spool = s->options->files.spool;
     uint64_t took_ms = s->started_ms == 0 ? 0 : client_now_ms() - s->started_ms;
 
     if (s->options->is_json) {
@@ -537,6 +538,8 @@ static void print_end(const struct send *s)
         (void)cmd_fail(s->exit, "%s", s->failure.text);
         if (s->files.kept_path != NULL) {
             print_remedy(s);
+        } else if (spool != NULL && spool->remedy[0] != '\0') {
+            cmd_notice("%s", spool->remedy);
         }
         return;
     }

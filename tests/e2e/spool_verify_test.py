@@ -4,10 +4,13 @@ import gzip
 import lzma
 import os
 import pathlib
+import re
+import subprocess
 import unittest
 import zlib
 
 from commit_files_test import lines_in
+from support import released
 from support.cluster import ClusterTest, wait_until
 from support.programs import DONE, FAST, NO, Program, Stories, joined
 
@@ -129,6 +132,58 @@ class Contents(Spooling):
         self.put("day.gz", packed)
         self.run_spool(DONE)
         self.arrives(ROWS)
+
+
+JSON = ("--json", "n")
+OBJECTS = [b'{"n":%d}' % n for n in range(30_000)]
+
+
+class Resuming(Spooling):
+    def stop_half_way(self, count):
+        """Commits `count` records of a file, and returns the path under which it stays."""
+        self.sink("--follow")
+        self.put("day", joined([*OBJECTS[:count], b"oops"]))
+        said = self.run_spool(NO, *JSON)
+        self.arrives(OBJECTS[:count])
+        return pathlib.Path(re.search("correct (.*) without changing", said)[1])
+
+    def test_file_is_resumed_only_if_its_committed_part_is_unchanged(self):
+        path = self.stop_half_way(20_000)
+        for lines, reason in (([b'{"n":9}', *OBJECTS[1:]], "bytes differ"),
+                              (OBJECTS[1:], "bytes differ"),
+                              (OBJECTS[:19_999], "it is shorter"), ([], "it is shorter")):
+            path.write_bytes(joined(lines))
+            said = self.run_spool(NO, *JSON)
+            self.assertIn(f"cannot resume {self.spool}/day, of which 20,000 records", said)
+            self.assertIn(reason, said)
+            self.assertIn(f"restore the content of {path}", said)
+            self.assertEqual(self.left(), [path.name])
+        path.write_bytes(gzip.compress(joined(OBJECTS)))
+        self.assertNotIn("cannot verify", self.run_spool(DONE, *JSON))
+        self.arrives(OBJECTS)
+        self.assertEqual(os.listdir(self.spool), [])
+
+    def test_changed_file_is_sent_as_a_new_one_as_advised(self):
+        self.put("before", joined(OBJECTS[:1]))
+        self.put("day", joined([*OBJECTS[1:3], b"oops"]))
+        self.sink("--follow")
+        self.run_spool(NO, *JSON)
+        path = self.put(self.left()[0], joined(OBJECTS[3:9]))
+        self.assertIn("rename it so that its name does not begin", self.run_spool(NO, *JSON))
+        os.rename(path, os.path.join(self.spool, "new"))
+        self.run_spool(DONE, *JSON)
+        self.arrives(OBJECTS[:9])
+
+    @unittest.skipUnless(released.has_commit(released.FOURTH), "needs the repository's history")
+    def test_file_of_the_fourth_release_is_resumed_by_count(self):
+        self.sink("--follow")
+        self.put("day", joined([*OBJECTS[:3], b"oops"]))
+        subprocess.run([released.released_weft(released.FOURTH), "send", self.stage(), "--from",
+                        self.spool, *JSON, "-S", self.node.socket], capture_output=True, timeout=60)
+        self.arrives(OBJECTS[:3])
+        self.put(self.left()[0], joined(OBJECTS[:5]))
+        self.assertIn("cannot verify", self.run_spool(DONE, *JSON))
+        self.arrives(OBJECTS[:5])
 
 
 if __name__ == "__main__":

@@ -465,6 +465,25 @@ static void drop_plan_if_unanchored(struct spool *s)
     }
 }
 
+const struct spool_file *spool_current(const struct spool *s)
+{
+    assert(s->opened > 0);
+    return spool_taken_at(&s->taken, s->opened - 1);
+}
+
+int spool_refuse_changed(struct spool *s, const char *reason, struct error *err)
+{
+    char count[FORMAT_TEXT_BYTES];
+
+    (void)snprintf(s->remedy, sizeof(s->remedy),
+            "to resume it, restore the content of %s and use the same flags as before; to send all "
+            "of it as a new file, rename it so that its name does not begin with a dot",
+            s->file);
+    return error_set(err, ERR_INVALID,
+            "cannot resume %.250s, of which %s records are committed: %s", s->shown,
+            format_count(s->committed - spool_current(s)->begin, count), reason);
+}
+
 /* The numbers of later files include this file's records, so only the newest can be returned. */
 bool spool_restore_name(struct spool *s)
 {

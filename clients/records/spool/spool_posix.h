@@ -15,7 +15,8 @@
  *
  * A taken file may be changed or removed while no command runs. The next command therefore trusts
  * RECORDS only for files with committed records, and numbers each later file again when it opens
- * that file.
+ * that file. The caller verifies the committed part of a file by its position
+ * (clients/formats/resume.h).
  *
  * If the path stops leading to the open directory, that directory is listed one last time. A
  * follower then moves to the directory at the path, but only after every taken file is committed,
@@ -72,6 +73,8 @@ struct spool {
     /* For messages: the path of the current file, now and before it was taken. */
     char file[SPOOL_NAME_BYTES * 2];
     char shown[SPOOL_NAME_BYTES * 2];
+    /* What the user can do about the latest error, if its message has no room for that, or "". */
+    char remedy[SPOOL_NAME_BYTES * 6];
 };
 
 /* The value of a spool that is not open. spool_close accepts it. */
@@ -92,6 +95,12 @@ int spool_next(struct spool *s, int *fd, struct error *err);
 
 /* Shortens a poll timeout (-1 = none) to the time until spool_next should be called again. */
 int spool_wait_ms(const struct spool *s, int timeout_ms);
+
+/* Returns the file that spool_next has opened last. */
+const struct spool_file *spool_current(const struct spool *s);
+
+/* Fails because the committed part of the current file has changed, as `reason` describes. */
+int spool_refuse_changed(struct spool *s, const char *reason, struct error *err);
 
 /* Gives the current file its name back. Returns false if some of its records may be committed,
  * or if the name is in use or unknown. */

@@ -11,7 +11,7 @@ enum {
 struct reading {
     struct resume resume;
     struct input input;
-    uint8_t position[RESUME_POSITION_BYTES];
+    uint8_t position[RESUME_POSITION_MAX];
     struct error err;
 };
 
@@ -78,7 +78,7 @@ static enum resume_result verify(
 
 TEST(position_of_an_empty_input_has_the_documented_bytes)
 {
-    uint8_t expected[RESUME_POSITION_BYTES];
+    uint8_t expected[RESUME_POSITION_MAX];
     struct reading r;
 
     assert_true(bytes_equal(position_after(&r, "", false),
