@@ -31,7 +31,8 @@ class Spool(Files):
         os.rename(path, os.path.join(self.spool, name))
 
     def left(self):
-        return [name for name in os.listdir(self.spool) if name != ".source"]
+        return [name for name in os.listdir(self.spool)
+                if name != ".source" and not name.startswith(".source.sending-")]
 
     def send_from(self, number, *args):
         return Program(self, self.nodes[number - 1], "send", self.stage(), "--from", self.spool,

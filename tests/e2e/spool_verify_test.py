@@ -70,8 +70,7 @@ class Writers(Spooling):
         for night in (b"1", b"2"):
             self.put("export", night + b"\n")
             source = self.start()
-            wait_until("the file is open", lambda source=source: "sink" in source.said()
-                       and self.left(".sent-"))
+            wait_until("the file is open", lambda: ".source.sending-0" in os.listdir(self.spool))
             with open(os.path.join(self.spool, self.left(".sent-")[0]), "ab") as late:
                 sink = self.sink()
                 self.assertEqual(source.wait(), NO, source.said())
@@ -184,6 +183,19 @@ class Resuming(Spooling):
         self.put(self.left()[0], joined(OBJECTS[:5]))
         self.assertIn("cannot verify", self.run_spool(DONE, *JSON))
         self.arrives(OBJECTS[:5])
+
+    def test_removal_of_a_partly_committed_file_is_reported_before_anything_is_sent(self):
+        self.stop_half_way(3).unlink()
+        self.put("day", joined(OBJECTS[:5]))
+        self.put(f".sent-{4:020}-{2:020}-next", joined(OBJECTS[3:4]))
+        said = self.run_spool(NO, *JSON)
+        self.assertIn("3 of its records are committed", said)
+        self.assertIn("leave out those records", said)
+        self.assertEqual(lines_in(self.out), OBJECTS[:3])
+        self.put("day", joined(OBJECTS[4:5]))
+        self.run_spool(DONE, *JSON)
+        self.arrives(OBJECTS[:5])
+        self.assertEqual(os.listdir(self.spool), [])
 
 
 if __name__ == "__main__":

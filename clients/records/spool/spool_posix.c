@@ -390,6 +390,27 @@ static bool can_skip_safely(const struct spool *s)
                    spool_taken_at(&s->taken, s->opened)->begin == s->committed - s->to_skip);
 }
 
+/* Stops the command once, so that the user can avoid repeating the `count` committed records. */
+static int fail_removed(struct spool *s, uint64_t count, struct error *err)
+{
+    spool_taken_mark(&s->taken, s->fd, NULL);
+    return error_set(err, ERR_INVALID,
+            "a file in %.200s was removed or renamed while it was being sent, and %" PRIu64
+            " of its records are committed; run the command again to send the remaining files%s",
+            s->path, count,
+            s->is_pipe_output
+                    ? ""
+                    : ". If you deliver that file again, leave out those records, or they "
+                      "are repeated");
+}
+
+/* Moves the marker to the taken file with this index, or removes it if that file is not open. */
+static void mark_oldest(struct spool *s, size_t index)
+{
+    spool_taken_mark(&s->taken, s->fd,
+            index < s->opened && !s->is_pipe_output ? spool_taken_at(&s->taken, index) : NULL);
+}
+
 static int renumber(struct spool *s, struct spool_file *file, uint64_t begin, struct error *err)
 {
     s->needs_sync = true;
@@ -415,6 +436,7 @@ static int open_taken(struct spool *s, int *fd, struct error *err)
         return fail_file(s, "read", file->name, err);
     }
     file->version = spool_listing_version(&status);
+    mark_oldest(s, 0);
     return 1;
 }
 
@@ -436,10 +458,7 @@ int spool_next(struct spool *s, int *fd, struct error *err)
 
     *fd = -1;
     if (!can_skip_safely(s)) {
-        return error_set(err, ERR_INVALID,
-                "a file in %.300s was removed while it was being sent, and %" PRIu64
-                " of its records are committed; run the command again to send the remaining files",
-                s->path, s->to_skip);
+        return fail_removed(s, s->to_skip, err);
     }
     if (s->opened < s->taken.count) {
         return open_taken(s, fd, err);
@@ -475,6 +494,7 @@ int spool_refuse_changed(struct spool *s, const char *reason, struct error *err)
 {
     char count[FORMAT_TEXT_BYTES];
 
+    spool_taken_mark(&s->taken, s->fd, NULL);
     (void)snprintf(s->remedy, sizeof(s->remedy),
             "to resume it, restore the content of %s and use the same flags as before; to send all "
             "of it as a new file, rename it so that its name does not begin with a dot",
@@ -495,6 +515,7 @@ bool spool_restore_name(struct spool *s)
     }
     s->opened--;
     s->planned = 0;
+    mark_oldest(s, 0);
     drop_plan_if_unanchored(s);
     return true;
 }
@@ -561,10 +582,18 @@ static int remove_file(struct spool *s, const struct spool_file *file, struct er
 
 int spool_committed(struct spool *s, uint64_t records, struct error *err)
 {
+    size_t count = 0;
+
     if (records > s->committed) {
         s->committed = records;
     }
-    while (s->opened > 0 && spool_taken_at(&s->taken, 0)->end <= s->committed) {
+    while (count < s->opened && spool_taken_at(&s->taken, count)->end <= s->committed) {
+        count++;
+    }
+    if (count > 0) {
+        mark_oldest(s, count);
+    }
+    for (; count > 0; count--) {
         const struct spool_file *file = spool_taken_at(&s->taken, 0);
         int rc = sync_directory(s, err);
 
@@ -637,13 +666,13 @@ static int remove_committed(struct spool *s, struct error *err)
     return rc;
 }
 
-/* Works backwards, so that the names stay in order if the command is killed in between. */
-static int unnumber_uncommitted(struct spool *s, struct error *err)
+/* Applies to the files from the index `first`. Works backwards, so that the names stay in order if the command is killed in between. */
+static int unnumber_uncommitted(struct spool *s, size_t first, struct error *err)
 {
     int rc = 0;
 
-    for (size_t i = s->taken.count - 1; rc == 0 && i > 0; i--) {
-        struct spool_file *file = spool_taken_at(&s->taken, i);
+    for (size_t i = s->taken.count; rc == 0 && i > first; i--) {
+        struct spool_file *file = spool_taken_at(&s->taken, i - 1);
 
         if (file->begin >= s->committed) {
             rc = renumber(s, file, SPOOL_UNNUMBERED, err);
@@ -674,7 +703,7 @@ static int resume(struct spool *s, struct error *err)
     }
     first = spool_taken_at(&s->taken, 0);
     s->to_skip = first->begin < s->committed ? s->committed - first->begin : 0;
-    return unnumber_uncommitted(s, err);
+    return unnumber_uncommitted(s, 1, err);
 }
 
 int spool_begin(struct spool *s, uint64_t committed, uint64_t *skip, struct error *err)
@@ -688,9 +717,13 @@ int spool_begin(struct spool *s, uint64_t committed, uint64_t *skip, struct erro
     }
     if (!spool_taken_load(&s->taken, s->fd)) {
         rc = fail_file(s, "list", "", err);
+    } else if (spool_taken_count_removed(&s->taken, committed) > 0) {
+        rc = unnumber_uncommitted(s, 0, err);
+        rc = rc == 0 ? fail_removed(s, spool_taken_count_removed(&s->taken, committed), err) : rc;
     } else if (s->taken.count > 0) {
         rc = resume(s, err);
     } else {
+        mark_oldest(s, 0);
         spool_plan_remove(s->fd);
     }
     *skip = s->to_skip;

@@ -2,11 +2,14 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/files/entries_posix.h"
 #include "base/files/rename_posix.h"
 #include "base/xmalloc.h"
@@ -14,7 +17,10 @@
 enum {
     NUMBER_BYTES = 20, /* digits of RECORDS, and of SERIAL */
     NUMBERS_END = sizeof(SPOOL_TAKEN_PREFIX) + (size_t)2 * NUMBER_BYTES,
+    FILE_MODE = 0666,
 };
+
+static const char MARKER_PREFIX[] = SPOOL_SOURCE_FILE ".sending-";
 
 /* Numbers in names have leading zeros, so that the names sort in the order of the files. */
 static bool read_number(struct bytes digits, uint64_t *number)
@@ -90,6 +96,9 @@ bool spool_taken_load(struct spool_taken *t, int directory)
         if (parse_name(entry->d_name, &begin, &serial)) {
             append(t, entry->d_name, begin, serial);
             t->serial = serial > t->serial ? serial : t->serial;
+        } else if (bytes_starts_with(bytes_text(entry->d_name), bytes_text(MARKER_PREFIX))) {
+            t->has_marker =
+                    bytes_to_u64(bytes_text(entry->d_name + strlen(MARKER_PREFIX)), &t->marked);
         }
     }
     reason = errno;
@@ -151,6 +160,37 @@ bool spool_taken_keep(
         }
     } while (errno == EEXIST);
     return false;
+}
+
+static const char *marker_name(uint64_t begin, char name[static SPOOL_NAME_BYTES])
+{
+    (void)snprintf(name, SPOOL_NAME_BYTES, "%s%" PRIu64, MARKER_PREFIX, begin);
+    return name;
+}
+
+void spool_taken_mark(struct spool_taken *t, int directory, const struct spool_file *file)
+{
+    char name[SPOOL_NAME_BYTES];
+
+    if (t->has_marker && (file == NULL || file->begin != t->marked)) {
+        (void)unlinkat(directory, marker_name(t->marked, name), 0);
+        t->has_marker = false;
+    }
+    if (!t->has_marker && file != NULL) {
+        int fd = openat(directory, marker_name(file->begin, name), O_WRONLY | O_CREAT | O_CLOEXEC,
+                FILE_MODE);
+
+        t->marked = file->begin;
+        t->has_marker = fd >= 0;
+        descriptor_close(&fd);
+    }
+}
+
+uint64_t spool_taken_count_removed(const struct spool_taken *t, uint64_t committed)
+{
+    bool has_current_file = t->count > 0 && spool_taken_at(t, 0)->begin <= committed;
+
+    return t->has_marker && t->marked < committed && !has_current_file ? committed - t->marked : 0;
 }
 
 void spool_taken_pop(struct spool_taken *t)

@@ -4,7 +4,11 @@
  * source sent before this file. SERIAL numbers the files, since some may have no records. NAME is
  * the former name, and is left out if it is too long. RECORDS is SPOOL_UNNUMBERED while a file
  * that an earlier command took waits for its turn. Every operation on the queue takes amortised
- * constant time. */
+ * constant time.
+ *
+ * An empty file .source.sending-RECORDS marks the oldest open file, so that the next command notices
+ * if someone has removed that file after a part of it was committed. The marker only causes a
+ * message, so it is not synced, and a failure to write it is ignored. */
 #pragma once
 
 #include "clients/records/spool/spool_listing_posix.h"
@@ -26,6 +30,8 @@ struct spool_taken {
     size_t first; /* slot of the oldest file */
     size_t count;
     uint64_t serial; /* serial number of the newest file */
+    bool has_marker;
+    uint64_t marked; /* RECORDS in the name of the marker. */
 };
 
 /* Fills an empty queue with the taken files of a directory. Returns false and sets errno on
@@ -48,6 +54,13 @@ bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin
  * numbers, so SERIAL is raised until the name is unused. Returns false and sets errno on failure. */
 bool spool_taken_keep(
         const struct spool_file *file, int directory, char name[static SPOOL_NAME_BYTES]);
+
+/* Moves the marker to `file`, or removes it if `file` is NULL. */
+void spool_taken_mark(struct spool_taken *t, int directory, const struct spool_file *file);
+
+/* Returns how many of the `committed` records were in files that someone else has removed before
+ * they were committed completely. */
+uint64_t spool_taken_count_removed(const struct spool_taken *t, uint64_t committed);
 
 /* Forgets the oldest file. */
 void spool_taken_pop(struct spool_taken *t);
