@@ -197,6 +197,20 @@ class Resuming(Spooling):
         self.arrives(OBJECTS[:5])
         self.assertEqual(os.listdir(self.spool), [])
 
+    def test_files_that_are_ahead_of_a_restored_cluster_are_sent_as_advised(self):
+        self.sink("--follow")
+        self.put("first", b"1\n")
+        self.run_spool(DONE, "--name", "n")
+        ahead = self.put(f".sent-{10:020}-{4:020}-a", b"2\n3\n")
+        self.put(f".sent-{12:020}-{5:020}-b", b"4\n")
+        self.put(".source.sending-10", b"")
+        self.put("c", b"5\n")
+        said = self.run_spool(NO, "--name", "n")
+        os.rename(ahead, re.search("rename it to (.*) and run the command again", said)[1])
+        self.run_spool(DONE, "--name", "n")
+        self.arrives([b"1", b"2", b"3", b"4", b"5"])
+        self.assertEqual(os.listdir(self.spool), [])
+
 
 if __name__ == "__main__":
     unittest.main()

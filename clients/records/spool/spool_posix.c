@@ -681,18 +681,35 @@ static int unnumber_uncommitted(struct spool *s, size_t first, struct error *err
     return rc == 0 ? sync_directory(s, err) : rc;
 }
 
+/* The oldest file follows records that the cluster does not know. Once that file has the cluster's
+ * count in its name, the later files are numbered again as after any crash. */
+static int refuse_ahead(struct spool *s, const struct spool_file *first, struct error *err)
+{
+    char name[SPOOL_NAME_BYTES];
+
+    if (!s->is_pipe_output) {
+        spool_taken_name_with(first, s->committed, name);
+        (void)snprintf(s->remedy, sizeof(s->remedy),
+                "to send this file and the later ones in full, rename it to %s/%s and run the "
+                "command again; files that were sent and deleted after a backup must be delivered "
+                "again",
+                s->path, name);
+    }
+    return error_set(err, ERR_INVALID,
+            "%.200s/%s follows record %" PRIu64
+            " of the source %s, but the cluster has committed only %" PRIu64
+            "; either the cluster was restored or has lost its state, an earlier file was removed, "
+            "or the file was being sent to another stage",
+            s->path, first->name, first->begin, s->source, s->committed);
+}
+
 static int resume(struct spool *s, struct error *err)
 {
     const struct spool_file *first = spool_taken_at(&s->taken, 0);
     int rc;
 
     if (first->begin > s->committed && first->begin != SPOOL_UNNUMBERED) {
-        return error_set(err, ERR_INVALID,
-                "%.200s/%s follows record %" PRIu64
-                " of the source %s, but the cluster has committed only %" PRIu64
-                "; either the cluster has lost its state, or the file was being sent to another "
-                "stage",
-                s->path, first->name, first->begin, s->source, s->committed);
+        return refuse_ahead(s, first, err);
     }
     /* The previous command may have been killed between a rename and its sync. */
     s->needs_sync = true;

@@ -133,12 +133,18 @@ bool spool_taken_push(struct spool_taken *t, int directory, const char *name, ui
     return true;
 }
 
+void spool_taken_name_with(
+        const struct spool_file *file, uint64_t begin, char name[static SPOOL_NAME_BYTES])
+{
+    (void)snprintf(name, SPOOL_NAME_BYTES, SPOOL_TAKEN_PREFIX "%020" PRIu64 "%s", begin,
+            file->name + strlen(SPOOL_TAKEN_PREFIX) + NUMBER_BYTES);
+}
+
 bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin)
 {
     char name[SPOOL_NAME_BYTES];
 
-    (void)snprintf(name, sizeof(name), SPOOL_TAKEN_PREFIX "%020" PRIu64 "%s", begin,
-            file->name + strlen(SPOOL_TAKEN_PREFIX) + NUMBER_BYTES);
+    spool_taken_name_with(file, begin, name);
     if (renameat(directory, file->name, directory, name) != 0) {
         return false;
     }

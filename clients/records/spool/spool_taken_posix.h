@@ -46,6 +46,10 @@ struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index);
  * errno on failure. */
 bool spool_taken_push(struct spool_taken *t, int directory, const char *name, uint64_t begin);
 
+/* Stores the name that a file would have with `begin` as RECORDS. */
+void spool_taken_name_with(
+        const struct spool_file *file, uint64_t begin, char name[static SPOOL_NAME_BYTES]);
+
 /* Changes RECORDS in the name of a file, without syncing the directory. Returns false and sets
  * errno on failure. */
 bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin);
