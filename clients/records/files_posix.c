@@ -354,6 +354,7 @@ static int read_rows(struct files *f, struct error *err)
     if (rc == INPUT_FILE_END) {
         end_file(f, room);
     } else if (size > 0) {
+        f->has_content = true;
         f->is_inside_line = room[size - 1] != in->terminator;
         add_bytes(f, size, false);
     }
@@ -565,9 +566,27 @@ static int next_spooled(struct files *f, struct error *err)
     return rc == 0 && f->is_idle && f->options->spool->is_exhausted ? end_of_input(f, err) : rc;
 }
 
+/* A filter often prints only a header, so only regular files are reported, and not those that hold
+ * the output of `weft pipe`. */
+static void warn_if_without_records(struct files *f)
+{
+    const struct spool *spool = f->options->spool;
+    struct error warning;
+
+    if (f->has_content && f->file.opened_bytes > 0 && records_in_file(f) == 0 && !f->resume.is_verifying &&
+            (spool == NULL || !spool->is_pipe_output)) {
+        (void)error_set(&warning, 0,
+                "%.300s contains no records, but only a header or lines that are skipped%s",
+                f->rows.name, spool == NULL ? "" : "; it is deleted");
+        f->warn(f->context, warning.text);
+    }
+    f->has_content = false;
+}
+
 /* Moves on after the current file has been read completely. */
 static int next_input(struct files *f, struct error *err)
 {
+    warn_if_without_records(f);
     if (f->options->spool != NULL) {
         return next_spooled(f, err);
     }

@@ -48,6 +48,7 @@ struct files {
     struct text text; /* Finds out whether the current file is text. */
     /* The spool's current file is being read only to check it. It is then read again and sent. */
     bool is_inspecting;
+    bool has_content; /* The current file is not empty, and its end has not been handled yet. */
     bool has_sent_binary; /* A file that is not text has been reported. */
     bool has_long_header; /* The header is too long to be sent to committing sinks. */
     bool needs_input; /* Everything that was read has been sent. */

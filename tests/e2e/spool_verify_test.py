@@ -114,6 +114,19 @@ class Contents(Spooling):
         self.assertEqual(self.send(self.node, data, "--binary").stderr, b"")
         self.arrives(data.split(b"\n")[:-1] * 2)
 
+    def test_file_with_content_but_no_record_is_reported_even_if_quiet(self):
+        self.sink("--follow")
+        flags = ("--csv", "--key-field", "k", "-q")
+        for name, content in (("a", b"k,v\n"), ("b", b"k,v\n1,2\n"), ("c", b"k,v"), ("d", b"")):
+            self.put(name, content)
+        said = self.run_spool(DONE, *flags)
+        self.assertEqual(re.findall(r"/(\w) contains no records.*deleted", said), ["a", "c"])
+        self.arrives([b"k,v", b"1,2"])
+        for content, more in ((b"k,v\n", ()), (b"title\n", ("--skip-lines", "2"))):
+            sent = self.send(self.node, b"", self.put("t", content), *flags, *more)
+            self.assertEqual(sent.returncode, DONE)
+            self.assertIn(b"/t contains no records", sent.stderr)
+
     def test_log_in_latin_1_with_nul_bytes_is_sent(self):
         self.sink("--follow")
         lines = [bytes(8192) + b"caf\xe9", b"na\xefve" + bytes(100) + b"restart", b"end"]
