@@ -397,11 +397,17 @@ static inline int send_row(struct files *f, const struct row *row, uint64_t hash
 }
 
 /* The first file's header goes to every sink, so that each of them writes a complete CSV file: it
- * is sent as a HEADER frame, and also as a record for at-most-once sinks and earlier releases. */
+ * is sent as a HEADER frame, and also as a record for at-most-once sinks and earlier releases.
+ * Exactly-once sinks recognize that record by the frame, so they get neither if it is too long. */
 static void take_header(struct files *f, struct bytes header)
 {
+    if (header.size > SHUFFLE_HEADER_MAX &&
+            (f->options->name != NULL || f->is_exactly_once(f->context))) {
+        f->warn(f->context,
+                "the header is larger than 64 KiB, so it is not written to the committed files");
+        return;
+    }
     weft_source_set_header(f->source, header.data, header.size);
-    f->has_long_header = header.size > SHUFFLE_HEADER_MAX;
     if (f->options->name != NULL) {
         return;
     }

@@ -14,6 +14,8 @@ struct files {
     /* Prints a warning at once, because a service never reaches the end of its input. The owner sets
      * this after files_init. */
     void (*warn)(void *context, const char *text);
+    /* Asks the node whether the stage is exactly-once. The owner sets this too. */
+    bool (*is_exactly_once)(void *context);
     void *context;
     enum weft_format format;
     struct rows rows;
@@ -50,7 +52,6 @@ struct files {
     bool is_inspecting;
     bool has_content; /* The current file is not empty, and its end has not been handled yet. */
     bool has_sent_binary; /* A file that is not text has been reported. */
-    bool has_long_header; /* The header is too long to be sent to committing sinks. */
     bool needs_input; /* Everything that was read has been sent. */
     bool is_announcement_due; /* The hook `on_send` has yet to be called for this file. */
     bool is_idle; /* The spool has no file ready. */

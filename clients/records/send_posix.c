@@ -26,6 +26,7 @@ enum {
     BLOCKER_BYTES = 160,
     BLOCKER_MS = 100, /* The timeout of a request that asks what is blocking the source. */
     BLOCKER_EVERY_MS = 1000, /* The time between two such requests. */
+    MODE_MS = 10000, /* The timeout of a request that asks for the stage's mode. */
 };
 
 enum send_state {
@@ -426,6 +427,30 @@ static void request_blocker(
     json_close(info);
 }
 
+/* Returns false if the node does not tell, as earlier releases do not. */
+static bool is_exactly_once(void *context)
+{
+    const struct send_options *options = ((const struct send *)context)->options;
+    struct weft_node *node;
+    struct json_object *info;
+    struct json_object *stage;
+    const char *json;
+    bool is_so;
+
+    if (options->socket == NULL) {
+        return false;
+    }
+    node = weft_node_open(options->socket);
+    weft_node_set_timeout(node, MODE_MS);
+    json = weft_node_call(node, "{\"cmd\":\"info\"}");
+    info = json == NULL ? NULL : json_parse(bytes_text(json));
+    stage = find_object(json_field(info, "stages"), "name", bytes_text(options->files.stage));
+    is_so = bytes_equal_text(json_text(stage, "mode"), "exactly-once");
+    json_close(info);
+    weft_node_close(node);
+    return is_so;
+}
+
 /* Returns what a stalled source is waiting for. The node knows this only while records are in
  * flight. */
 static const char *describe_blocker(struct send *s, uint64_t now_ms)
@@ -576,6 +601,7 @@ int send_run(int fd, const struct send_options *options)
 
     files_init(&s.files, &options->files);
     s.files.warn = print_warning;
+    s.files.is_exactly_once = is_exactly_once;
     s.files.context = &s;
     progress_init(&s.progress, options->shows_progress, files_include_terminal(&options->files));
     if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {

@@ -75,9 +75,6 @@ void warnings_print(const struct files *f)
     if (f->rows.keyless.count > 0) {
         warn_of_keyless(f);
     }
-    if (f->has_long_header) {
-        cmd_notice("the header is larger than 64 KiB, so it is not written to the committed files");
-    }
     if (f->rows.bad_encoding.count > 0 && !f->has_sent_binary && !f->options->accepts_binary) {
         warn_of_bad_encoding(&f->rows);
     }

@@ -127,6 +127,19 @@ class Contents(Spooling):
             self.assertEqual(sent.returncode, DONE)
             self.assertIn(b"/t contains no records", sent.stderr)
 
+    def test_long_header_reaches_only_at_most_once_sinks(self):
+        table = b"k," + b"x" * 70_000 + b"\n1,2\n"
+        sink = self.sink()
+        sent = self.send(self.node, table, "--csv", "--key-field", "k")
+        self.assertIn(b"the header is larger than 64 KiB", sent.stderr)
+        self.end_well(sink)
+        self.assertEqual(lines_in(self.out), [b"1,2"])
+        sink = self.recv(self.node, stage="printed")
+        sent = self.node.run("send", "printed", "--csv", "--key-field", "k", self.put("t", table))
+        self.assertEqual(sent.returncode, DONE)
+        self.end_well(sink)
+        self.assertEqual(sink.lines(), table.splitlines())
+
     def test_log_in_latin_1_with_nul_bytes_is_sent(self):
         self.sink("--follow")
         lines = [bytes(8192) + b"caf\xe9", b"na\xefve" + bytes(100) + b"restart", b"end"]
