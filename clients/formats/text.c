@@ -8,6 +8,8 @@ enum {
     DEL_BIT = 32,
     HIGH_BIT = 33,
     MARKS_MIN = 5,
+    HEAD_BYTES = 256,
+    LONE_BYTES_MIN = 3,
     DENSE_BYTES_MIN = 16, /* The share of stray bytes means nothing in a shorter file. */
 };
 
@@ -33,14 +35,20 @@ static void note_control(struct text *t, uint8_t c, uint64_t at)
     uint64_t bit = BIT(c == DEL ? DEL_BIT : c);
 
     t->marks |= bit;
-    t->is_line_stray |= (bit & (COMMON | OCCASIONAL)) == 0;
     if (c == '\n') {
         end_line(t, at + 1);
-    } else if (c == 0) {
-        t->nul_runs += t->nul_runs == 0 || t->nul_run_at != at ? 1 : 0;
-        t->nul_run_at = at;
-    } else if ((bit & (COMMON | OCCASIONAL)) == 0) {
+    }
+    if ((bit & (COMMON | OCCASIONAL)) != 0) {
+        return;
+    }
+    t->is_line_stray = true;
+    t->head_strays |= at < HEAD_BYTES ? bit : 0;
+    if (c != 0) {
         t->stray_controls++;
+    } else if (t->nul_runs == 0 || at > t->nul_run_at) {
+        t->lone_bytes += t->nul_runs > 0 && at == t->nul_run_at + 1 ? 1 : 0;
+        t->nul_runs++;
+        t->nul_run_at = at;
     }
 }
 
@@ -61,19 +69,28 @@ static inline void examine_block(struct text *t, const uint8_t *data, size_t siz
     t->size += size - nuls;
 }
 
-static enum text_verdict judge(struct text *t, bool is_whole_file)
+static bool has_binary_lines(const struct text *t)
+{
+    bool has_open_line = t->line_begin < t->size;
+    uint64_t stray_size = t->stray_lines_size + (t->is_line_stray ? t->size - t->line_begin : 0);
+    int marks = __builtin_popcountll(t->marks & ~COMMON) + (t->line_begin == 0 ? 1 : 0) +
+                (has_open_line && t->size < TEXT_SAMPLE_BYTES ? 1 : 0);
+
+    return marks >= MARKS_MIN && 3 * stray_size >= t->size;
+}
+
+static bool has_wide_characters(const struct text *t)
 {
     uint64_t units = t->size + t->nul_runs;
-    int marks = __builtin_popcountll(t->marks & ~COMMON) + (t->line_begin == 0 ? 1 : 0) +
-                (is_whole_file && t->line_begin < t->size ? 1 : 0);
 
-    end_line(t, t->size);
-    return (marks >= MARKS_MIN && 3 * t->stray_lines_size >= t->size) ||
-                           (units >= DENSE_BYTES_MIN &&
-                                   5 * (t->stray_controls + t->nul_runs) >= 2 * units) ||
-                           (t->size == 0 && t->nul_runs > 0)
-                   ? TEXT_IS_BINARY
-                   : TEXT_IS_TEXT;
+    return (units >= DENSE_BYTES_MIN && 5 * (t->stray_controls + t->nul_runs) >= 2 * units) ||
+           (t->lone_bytes >= LONE_BYTES_MIN && 16 * t->lone_bytes >= t->size);
+}
+
+static bool is_binary(const struct text *t)
+{
+    return has_binary_lines(t) || __builtin_popcountll(t->head_strays) >= MARKS_MIN ||
+           has_wide_characters(t) || (t->size == 0 && t->nul_runs > 0);
 }
 
 enum text_verdict text_examine(struct text *t, struct bytes next, bool is_last)
@@ -93,7 +110,7 @@ enum text_verdict text_examine(struct text *t, struct bytes next, bool is_last)
         examine_block(t, padded, next.size);
     }
     if (is_last || t->size >= TEXT_SAMPLE_BYTES) {
-        t->verdict = judge(t, t->size < TEXT_SAMPLE_BYTES);
+        t->verdict = is_binary(t) ? TEXT_IS_BINARY : TEXT_IS_TEXT;
     }
     return t->verdict;
 }

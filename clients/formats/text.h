@@ -8,7 +8,9 @@
  *   - A third of its bytes are in lines with a stray byte, and it has five marks of binary data.
  *     Each different control character is a mark, except for white space, ESC and the delimiter ^A.
  *     So are bytes above 127, the lack of a final line feed, and the lack of any line feed.
- *   - Two in five of its bytes are stray, as in UTF-16 and in arrays of small numbers.
+ *   - Its first 256 bytes contain five different stray bytes, as the header of a container does.
+ *   - Two in five of its bytes are stray, or one in 16 stands alone between NULs, as in UTF-16,
+ *     UTF-32 and arrays of small numbers.
  *   - It consists of NUL bytes only.
  *
  * The sample is the first TEXT_SAMPLE_BYTES bytes other than NUL, so zeroed blocks hide nothing.
@@ -34,6 +36,8 @@ struct text {
     uint64_t line_begin; /* The size before the current line. */
     uint64_t stray_lines_size; /* The size of the complete lines that have a stray byte. */
     uint64_t stray_controls; /* The number of stray bytes other than NUL. */
+    uint64_t head_strays; /* One bit for each stray byte that was seen near the beginning. */
+    uint64_t lone_bytes; /* The number of single bytes between two NULs. */
     uint64_t nul_runs;
     uint64_t nul_run_at; /* The size before the latest run of NULs. */
     uint64_t marks; /* One bit for each control character that was seen, and for bytes above 127. */

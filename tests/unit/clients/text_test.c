@@ -48,7 +48,12 @@ TEST(lines_in_other_encodings_or_with_control_characters_are_text)
 
 TEST(log_with_a_damaged_part_is_text)
 {
-    assert_int_equal(judge(noise(4096), BYTES("request served\n"), 1000), TEXT_IS_TEXT);
+    struct text t = {0};
+
+    for (size_t i = 0; i < 1000; i++) {
+        (void)text_examine(&t, i == 100 ? noise(4096) : BYTES("request served\n"), false);
+    }
+    assert_int_equal(text_examine(&t, BYTES(""), true), TEXT_IS_TEXT);
     assert_int_equal(judge(bytes_of(zeros, sizeof(zeros)), BYTES("up\n"), 1), TEXT_IS_TEXT);
 }
 
@@ -62,6 +67,8 @@ TEST(compressed_data_is_binary_whatever_precedes_it)
 
 TEST(strings_in_a_binary_container_are_binary)
 {
+    assert_int_equal(
+            judge(BYTES("BOX\0\x10\0\0\x06\x05\x04"), BYTES("a line\n"), 1000), TEXT_IS_BINARY);
     assert_int_equal(judge(BYTES("PAR1\x15\x04\x15\xA0\x02\x12\0\0"),
                              BYTES("#\0\0\0an order of one customer, in words."), 1000),
             TEXT_IS_BINARY);
@@ -69,6 +76,8 @@ TEST(strings_in_a_binary_container_are_binary)
 
 TEST(wide_characters_and_zeroed_files_are_binary)
 {
+    assert_int_equal(
+            judge(BYTES(""), BYTES("7\0,\0\xA2\x8BUS\xF2]\xCF~6e0R\n\0"), 10), TEXT_IS_BINARY);
     assert_int_equal(judge(BYTES(""), BYTES("\0\0\0a\0\0\0\n"), 10), TEXT_IS_BINARY);
     assert_int_equal(judge(BYTES(""),
                              BYTES("4\x04"
