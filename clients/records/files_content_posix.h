@@ -1,0 +1,18 @@
+/* The checks of a file's content while `weft send` reads it: is it text, intact, and made of lines?
+ *
+ * The rules are in clients/formats/text.h and clients/formats/magic.h. After an error, the file
+ * cannot be sent. */
+#pragma once
+
+#include "clients/records/files_posix.h"
+
+/* A spool deletes its files, so it checks each one before it sends any of it: it reads enough to
+ * know whether the file is text, and all of a compressed file, whose checksum comes last. */
+int files_content_inspect(struct files *f, struct error *err);
+
+/* Other input than a spool's is not deleted, so it is sent even if it is not text. */
+void files_content_warn(struct files *f, struct bytes next, bool is_last);
+
+/* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
+ * set if more bytes are needed. */
+int files_content_check(struct files *f, struct error *err);
