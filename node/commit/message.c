@@ -60,6 +60,7 @@ static const struct control_commit *copy_message(struct commit *c, const struct 
             actions_copy(&c->actions, msg->members, msg->members_count * sizeof(*msg->members));
     copy.lagging_count = 0;
     copy.partitions_count = 0;
+    copy.passed_epochs_count = 0;
     copy.voters_count = 0;
     copy.leaving_count = 0;
     copy.log = bytes_of(NULL, 0);

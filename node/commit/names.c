@@ -155,6 +155,10 @@ static void set_name(struct commit *c, const struct shuffle_name *name)
     if (known != NULL && name->ended == 0 && name->records == known->records) {
         next.ended = known->ended;
     }
+    /* A grant repeats the name's old position, which must not undo `weft forget partition`. */
+    if (known != NULL && name->records > known->records) {
+        commit_partition_table_note_passed(&c->partitions, name);
+    }
     shuffle_names_set(&c->named_sources, &next);
 }
 

@@ -16,7 +16,7 @@
  * for each phase or step in which it appears. */
 
 enum {
-    FIELDS_MAX = 36,
+    FIELDS_MAX = 37,
     /* This exceeds the length of every field name and every entry of WORDS. */
     WORD_BYTES = 32,
     PREPARE = 1 << CONTROL_PREPARE,
@@ -61,6 +61,7 @@ enum kind {
     IDS, /* This and all following kinds are lists. */
     ASCENDING_IDS,
     GENERATIONS, /* digits, as many as members */
+    PASSED, /* digits, at most one for each partition */
     STAGES,
     ASKED, /* {"2":"17"} */
     SINKS, /* {"words":"3"} */
@@ -173,6 +174,7 @@ static const struct field STEPS[] = {
         {"partitions", PARTITIONS, S(partitions), S(partitions_count),
                 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_WRITTEN |
                         1 << CONTROL_WANT | STATE | OPTIONAL},
+        {"passed", PASSED, S(passed_epochs), S(passed_epochs_count), STATE | OPTIONAL},
         {"partitions_epoch", DIGITS, S(partitions_epoch), 0, STATE | OPTIONAL},
         {"release_epoch", DIGITS, S(release_epoch), 0, STATE | 1 << CONTROL_WANT | OPTIONAL},
         {"log", TEXT, S(log), 0, STATE},
@@ -305,6 +307,7 @@ static const struct list_type {
         [IDS] = {sizeof(uint64_t), NONE, ID, 0, SIZE_MAX, ANY_ORDER},
         [ASCENDING_IDS] = {sizeof(uint64_t), NONE, ID, 0, SIZE_MAX, ASCENDING},
         [GENERATIONS] = {sizeof(uint64_t), NONE, DIGITS, 0, SIZE_MAX, ANY_ORDER},
+        [PASSED] = {sizeof(uint64_t), NONE, DIGITS, 0, CONTROL_PARTITIONS_MAX, ANY_ORDER},
         [STAGES] = {sizeof(struct bytes), NONE, STAGE, 0, CONTROL_STAGES_MAX, ANY_ORDER},
         [ASKED] = {sizeof(struct control_asked), ID, DIGITS, offsetof(struct control_asked, token),
                 SIZE_MAX, ASCENDING},
@@ -587,6 +590,7 @@ static bool read_value(
         return read_list(m, &LISTS[kind], value, at, count) && *count == members;
     case IDS:
     case ASCENDING_IDS:
+    case PASSED:
     case STAGES:
     case ASKED:
     case SINKS:
@@ -662,6 +666,7 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
     case IDS:
     case ASCENDING_IDS:
     case GENERATIONS:
+    case PASSED:
     case STAGES:
     case ASKED:
     case SINKS:

@@ -326,6 +326,10 @@ struct control_commit {
     /* The two epochs of struct commit_partition_table. A WANT carries `release_epoch` too. */
     uint64_t partitions_epoch;
     uint64_t release_epoch;
+    /* For each of `partitions`, the epoch up to which a pipe has passed its input on. Trailing zeros
+     * are left out. Weft 0.4 and earlier send none. */
+    const uint64_t *passed_epochs;
+    size_t passed_epochs_count;
     /* The sender's disk id, which ACCEPTED carries too. Weft 0.3 and earlier send none. */
     uint64_t disk;
 

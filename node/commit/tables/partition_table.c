@@ -5,6 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/hash.h"
+#include "shuffle/wire/passed.h"
+
 enum {
     /* The most missing partitions that a reason for waiting lists by number. */
     LISTED_MAX = 4,
@@ -62,10 +65,14 @@ static void add_stage(struct shuffle_partitions *entries, const struct shuffle_p
     }
 }
 
-static void remove_stage(struct shuffle_partitions *entries, size_t at)
+static void remove_stage(struct commit_partition_table *table, size_t at)
 {
+    struct shuffle_partitions *entries = &table->entries;
+    uint64_t *passed = table->passed_epochs;
     size_t end = at + entries->items[at].count;
 
+    memmove(&passed[at], &passed[end], (entries->count - end) * sizeof(*passed));
+    memset(&passed[entries->count - (end - at)], 0, (end - at) * sizeof(*passed));
     memmove(&entries->items[at], &entries->items[end],
             (entries->count - end) * sizeof(*entries->items));
     entries->count -= end - at;
@@ -84,8 +91,9 @@ bool commit_partition_table_set(
         }
         add_stage(entries, change);
     }
+    assert(entries->items != NULL);
     if (change->count == 0) {
-        remove_stage(entries, at);
+        remove_stage(table, at);
         return true;
     }
     if (change->count != entries->items[at].count) {
@@ -94,9 +102,59 @@ bool commit_partition_table_set(
     assert(change->index < change->count);
     before = entries->items[at + change->index];
     entries->items[at + change->index] = *change;
+    if (table->passed_epochs[at + change->index] > change->epoch) {
+        table->passed_epochs[at + change->index] = 0;
+    }
     return change->epoch < before.epoch ||
            (commit_partition_is_held(&before) &&
                    !shuffle_wire_is_same_sink(&before.holder, &change->holder));
+}
+
+/* A higher epoch than the entry's own belongs to input that the partition has forgotten. */
+static void advance_passed(struct commit_partition_table *table, size_t at, uint64_t epoch)
+{
+    if (epoch > table->passed_epochs[at] && epoch <= table->entries.items[at].epoch) {
+        table->passed_epochs[at] = epoch;
+    }
+}
+
+void commit_partition_table_note_passed(
+        struct commit_partition_table *table, const struct shuffle_name *name)
+{
+    const struct shuffle_partitions *entries = &table->entries;
+    struct shuffle_passed passed;
+
+    if (name->records == 0 || !shuffle_passed_decode(name->position, &passed)) {
+        return;
+    }
+    for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
+        if (passed.partition < entries->items[at].count &&
+                passed.stage_hash == hash_xxh3(bytes_text(entries->items[at].stage))) {
+            advance_passed(table, at + passed.partition, passed.epoch);
+        }
+    }
+}
+
+uint64_t commit_partition_table_passed_epoch(
+        const struct commit_partition_table *table, const struct shuffle_partition *entry)
+{
+    return table->passed_epochs[entry - table->entries.items];
+}
+
+/* Takes over the passed epochs of the first `count` entries of another table. */
+static void merge_passed(struct commit_partition_table *table,
+        const struct shuffle_partition *others, const uint64_t *passed_epochs, size_t count)
+{
+    const struct shuffle_partitions *entries = &table->entries;
+
+    for (size_t i = 0; i < count; i++) {
+        size_t at = passed_epochs[i] == 0 ? entries->count
+                                          : find_stage(entries, bytes_text(others[i].stage));
+
+        if (at < entries->count && entries->items[at].count == others[i].count) {
+            advance_passed(table, at + others[i].index, passed_epochs[i]);
+        }
+    }
 }
 
 void commit_partition_table_apply(
@@ -121,20 +179,36 @@ void commit_partition_table_apply(
 void commit_partition_table_read(
         struct commit_partition_table *table, const struct control_commit *state)
 {
+    struct commit_partition_table next = {
+            .changed_epoch = state->partitions_epoch, .release_epoch = state->release_epoch};
+
     if (state->partitions_epoch < table->changed_epoch) {
         return;
     }
-    shuffle_partitions_clear(&table->entries);
     for (size_t i = 0; i < state->partitions_count; i++) {
-        (void)commit_partition_table_set(table, &state->partitions[i]);
+        (void)commit_partition_table_set(&next, &state->partitions[i]);
     }
-    table->changed_epoch = state->partitions_epoch;
-    table->release_epoch = state->release_epoch;
+    if (state->passed_epochs_count <= state->partitions_count) {
+        merge_passed(&next, state->partitions, state->passed_epochs, state->passed_epochs_count);
+    }
+    merge_passed(&next, table->entries.items, table->passed_epochs, table->entries.count);
+    for (size_t i = 0; i < state->names_count; i++) {
+        commit_partition_table_note_passed(&next, &state->names[i]);
+    }
+    commit_partition_table_clear(table);
+    *table = next;
 }
 
 void commit_partition_table_write(
         const struct commit_partition_table *table, struct control_commit *state)
 {
+    size_t count = table->entries.count;
+
+    while (count > 0 && table->passed_epochs[count - 1] == 0) {
+        count--;
+    }
+    state->passed_epochs = table->passed_epochs;
+    state->passed_epochs_count = count;
     state->partitions = table->entries.items;
     state->partitions_count = table->entries.count;
     state->partitions_epoch = table->changed_epoch;
@@ -143,6 +217,7 @@ void commit_partition_table_write(
 
 void commit_partition_table_clear(struct commit_partition_table *table)
 {
+    memset(table->passed_epochs, 0, table->entries.count * sizeof(*table->passed_epochs));
     shuffle_partitions_clear(&table->entries);
     table->changed_epoch = 0;
     table->release_epoch = 0;
@@ -160,6 +235,7 @@ void commit_partition_table_check(const struct commit_partition_table *table)
         for (uint32_t i = 0; i < first->count; i++) {
             assert(first[i].index == i && first[i].count == first->count);
             assert(strcmp(first[i].stage, first->stage) == 0);
+            assert(table->passed_epochs[at + i] <= first[i].epoch);
         }
     }
 }

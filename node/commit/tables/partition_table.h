@@ -6,7 +6,13 @@
  *
  * An epoch lists the entries that it replaces. An entry of an unlisted stage adds that stage, and
  * an entry whose `count` is 0 removes its stage. Nothing else removes a stage: when the table has
- * CONTROL_PARTITIONS_MAX entries, claims for further stages are refused. */
+ * CONTROL_PARTITIONS_MAX entries, claims for further stages are refused.
+ *
+ * If the worker of a partition is a pipe, the table also records the last epoch of input from which
+ * output has been committed: the partition's *passed epoch*. No epoch lists it. Each node derives it
+ * from the position of the pipe's source (shuffle/wire/passed.h), so it does not matter which release
+ * leads. Nodes of release 0.4 drop it from their states, which makes it a lower bound. It never
+ * exceeds the entry's epoch, so forgetting a partition resets it too. */
 #pragma once
 
 #include "node/control/control_json.h"
@@ -14,6 +20,8 @@
 /* A zeroed struct is an empty table. */
 struct commit_partition_table {
     struct shuffle_partitions entries;
+    /* The passed epoch of each entry, or 0. */
+    uint64_t passed_epochs[CONTROL_PARTITIONS_MAX];
     /* The latest epoch that changed a holder, forgot something, or placed a partitioned stage. */
     uint64_t changed_epoch;
     /* The latest epoch that released a holder or forgot something. */
@@ -44,12 +52,20 @@ bool commit_partition_table_has_room(const struct commit_partition_table *table,
 bool commit_partition_table_set(
         struct commit_partition_table *table, const struct shuffle_partition *change);
 
+/* Advances a passed epoch if the name belongs to a pipe with committed records. */
+void commit_partition_table_note_passed(
+        struct commit_partition_table *table, const struct shuffle_name *name);
+
+/* Returns the passed epoch of one of the table's entries. */
+uint64_t commit_partition_table_passed_epoch(
+        const struct commit_partition_table *table, const struct shuffle_partition *entry);
+
 /* Applies a decided epoch. */
 void commit_partition_table_apply(
         struct commit_partition_table *table, const struct control_commit *value);
 
 /* Replaces the table with the table in a stored or received state. A state with an older table, or
- * without one, leaves it unchanged. */
+ * without one, leaves it unchanged. Passed epochs that the state lacks are kept. */
 void commit_partition_table_read(
         struct commit_partition_table *table, const struct control_commit *state);
 

@@ -78,8 +78,13 @@ char *report_owner(const struct node *n, struct bytes stage,
 
     json_add_bytes(object, "stage", stage);
     if (partition != NULL) {
+        uint64_t passed = commit_partition_table_passed_epoch(&n->commit.partitions, partition);
+
         json_add_number(object, "partition", partition->index);
         json_add_number(object, "partitions", partition->count);
+        if (passed != 0) {
+            json_add_digits(object, "passed_epoch", passed);
+        }
     } else {
         json_add(object, "partition", NULL);
         json_add(object, "partitions", NULL);

@@ -154,6 +154,8 @@ static struct control_commit make_commit(const struct parts *p, enum control_ste
             .names_count = length_of(p, 4, CONTROL_NAMES_MAX),
             .partitions = p->partitions,
             .partitions_count = length_of(p, 5, CONTROL_PARTITIONS_MAX),
+            .passed_epochs = p->ids,
+            .passed_epochs_count = length_of(p, 5, CONTROL_PARTITIONS_MAX),
             .lagging = p->lagging,
             .lagging_count = length_of(p, 6, CONTROL_STAGES_MAX),
             .members = p->ids,

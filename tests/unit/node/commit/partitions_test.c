@@ -1,7 +1,9 @@
 /* Fixed partitions in the commit core. A single real node leads, and the tests play its streams and
  * the other members. tests/sim covers whole clusters with failures. */
+#include "base/hash.h"
 #include "base/xmalloc.h"
 #include "node/commit/internal.h"
+#include "shuffle/wire/passed.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -537,6 +539,117 @@ TEST(state_without_a_table_does_not_erase_it)
     commit_partition_table_read(
             &table, &(struct control_commit){.epoch = 9, .partitions_epoch = 8});
     assert_int_equal(table.entries.count, 0);
+    commit_partition_table_clear(&table);
+}
+
+/* Returns a table with the stages "first" and "orders". Partition 1/2 of "orders" is at epoch 9. */
+static struct commit_partition_table table_with_records(void)
+{
+    struct shuffle_partition entry = entry_of("first", 0, 3, 1, 4);
+    struct commit_partition_table table = {.changed_epoch = 5};
+
+    (void)commit_partition_table_set(&table, &entry);
+    entry = entry_of("orders", 1, 2, 1, 4);
+    entry.epoch = 9;
+    (void)commit_partition_table_set(&table, &entry);
+    return table;
+}
+
+static struct shuffle_name name_of_pipe(
+        uint32_t partition, uint64_t epoch, uint8_t memory[static SHUFFLE_PASSED_BYTES])
+{
+    const struct shuffle_passed passed = {hash_xxh3(bytes_text("orders")), partition, epoch};
+
+    return (struct shuffle_name){.records = 1, .position = shuffle_passed_encode(&passed, memory)};
+}
+
+static void pass_on(struct commit_partition_table *table, uint32_t partition, uint64_t epoch)
+{
+    uint8_t memory[SHUFFLE_PASSED_BYTES];
+    struct shuffle_name name = name_of_pipe(partition, epoch, memory);
+
+    commit_partition_table_note_passed(table, &name);
+    commit_partition_table_check(table);
+}
+
+static uint64_t passed_epoch(const struct commit_partition_table *table)
+{
+    return commit_partition_table_passed_epoch(
+            table, commit_partition_table_find(table, bytes_text("orders")) + 1);
+}
+
+TEST(position_of_a_pipe_has_golden_bytes)
+{
+    static const uint8_t golden[] = {
+            0x89, 'W', 'P', 1, 7, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0};
+    struct shuffle_passed passed = {7, 2, 9};
+    uint8_t memory[SHUFFLE_PASSED_BYTES];
+
+    assert_memory_equal(shuffle_passed_encode(&passed, memory).data, golden, sizeof(golden));
+    for (size_t size = 0; size <= sizeof(golden); size++) {
+        passed.epoch = 0;
+        assert_int_equal(
+                shuffle_passed_decode(bytes_of(golden, size), &passed), size == sizeof(golden));
+    }
+    assert_int_equal(passed.epoch, 9);
+}
+
+TEST(passed_epoch_only_rises_until_its_partition_is_forgotten)
+{
+    struct commit_partition_table table = table_with_records();
+
+    pass_on(&table, 1, 7);
+    pass_on(&table, 1, 6);
+    pass_on(&table, 1, 10);
+    pass_on(&table, 2, 8);
+    assert_int_equal(passed_epoch(&table), 7);
+    (void)commit_partition_table_set(&table, &(struct shuffle_partition){.stage = "first"});
+    assert_int_equal(passed_epoch(&table), 7);
+    (void)commit_partition_table_set(
+            &table, &(struct shuffle_partition){.stage = "orders", .index = 1, .count = 2});
+    pass_on(&table, 1, 7);
+    assert_int_equal(passed_epoch(&table), 0);
+    commit_partition_table_clear(&table);
+}
+
+TEST(passed_epoch_survives_in_a_state_without_the_name)
+{
+    struct commit_partition_table table = table_with_records();
+    struct commit_partition_table other = {.changed_epoch = 0};
+    struct control_commit sent = {.step = CONTROL_STATE};
+    struct control_memory memory;
+    char text[1024];
+
+    pass_on(&table, 1, 7);
+    commit_partition_table_write(&table, &sent);
+    assert_int_equal(control_write_commit(&sent, text, sizeof(text)), 0);
+    assert_non_null(strstr(text, "\"passed\":[\"0\",\"0\",\"0\",\"0\",\"7\"]"));
+    control_memory_init(&memory);
+    assert_true(control_read_commit(&memory, bytes_text(text), &sent));
+    commit_partition_table_read(&other, &sent);
+    assert_int_equal(passed_epoch(&other), 7);
+    control_memory_close(&memory);
+    commit_partition_table_clear(&other);
+    commit_partition_table_clear(&table);
+}
+
+TEST(state_of_an_earlier_release_keeps_or_advances_the_passed_epoch)
+{
+    struct commit_partition_table table = table_with_records();
+    struct commit_partition_table earlier = table_with_records();
+    struct control_commit sent = {.step = CONTROL_STATE};
+    uint8_t memory[SHUFFLE_PASSED_BYTES];
+    struct shuffle_name name = name_of_pipe(1, 9, memory);
+
+    pass_on(&table, 1, 7);
+    commit_partition_table_write(&earlier, &sent);
+    commit_partition_table_read(&table, &sent);
+    assert_int_equal(passed_epoch(&table), 7);
+    sent.names = &name;
+    sent.names_count = 1;
+    commit_partition_table_read(&table, &sent);
+    assert_int_equal(passed_epoch(&table), 9);
+    commit_partition_table_clear(&earlier);
     commit_partition_table_clear(&table);
 }
 
