@@ -22,6 +22,7 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/protocol/client_posix.h"
+#include "clients/records/pipe/pipe_names.h"
 #include "clients/records/pipe/runner_posix.h"
 #include "clients/records/send_posix.h"
 #include "clients/records/standby_posix.h"
@@ -486,15 +487,23 @@ static int resume_job(struct pipe *p)
 /* Rejects a directory with batches of another stage, because they would never be processed. */
 static int check_stage(const struct pipe *p)
 {
-    char pattern[NAME_BYTES];
-    char name[NAME_BYTES];
+    struct bytes stage = bytes_text(p->cli->arguments[0]);
+    DIR *list = opendir(p->in);
+    const struct dirent *entry;
+    int code = CLI_EXIT_DONE;
 
-    (void)snprintf(pattern, sizeof(pattern), "%s-[0-9]*", p->cli->arguments[0]);
-    return find_name(p->in, "[!.]*", name) && fnmatch(pattern, name, 0) != 0
-                   ? cmd_fail(CLI_EXIT_NO,
-                             "%s/%s is a batch of another stage; each pipe needs its own --dir",
-                             p->in, name)
-                   : CLI_EXIT_DONE;
+    if (list == NULL) {
+        return fail_in_directory(p, "list", "in");
+    }
+    while (code == CLI_EXIT_DONE && (entry = readdir(list)) != NULL) {
+        if (pipe_names_is_foreign_batch(stage, entry->d_name)) {
+            code = cmd_fail(CLI_EXIT_NO,
+                    "%s/%s is a batch of another stage; each pipe needs its own --dir", p->in,
+                    entry->d_name);
+        }
+    }
+    (void)closedir(list);
+    return code;
 }
 
 static int prepare_program(struct pipe *p)

@@ -12,6 +12,7 @@
 #include "base/files/entries_posix.h"
 #include "base/text/format.h"
 #include "clients/commands/cmd.h"
+#include "clients/records/pipe/pipe_names.h"
 
 enum {
     DIRECTORY_MODE = 0777,
@@ -31,8 +32,8 @@ struct set_aside_usage set_aside_measure(const struct set_aside *a)
     struct stat file;
 
     while (list != NULL && (entry = readdir(list)) != NULL) {
-        if (entry->d_name[0] != '.' && fstatat(fd, entry->d_name, &file, 0) == 0 &&
-                S_ISREG(file.st_mode)) {
+        if (pipe_names_is_set_aside(bytes_text(a->stage), entry->d_name) &&
+                fstatat(fd, entry->d_name, &file, 0) == 0 && S_ISREG(file.st_mode)) {
             usage.files++;
             usage.bytes += (uint64_t)file.st_size;
         }

@@ -1,0 +1,48 @@
+"""`weft pipe` with stage names that resemble hidden files or each other."""
+
+import os
+import unittest
+
+from pipe_test import OneNode
+from support.cluster import wait_until
+from support.programs import DONE, NO, Program
+
+
+class StageNames(OneNode):
+    def pipe_of(self, stage, *args):
+        return Program(self, self.nodes[0], "pipe", stage, self.stage() + ".out",
+                       "--dir", self.path("pipe"), *args)
+
+    def sends(self, stage, data):
+        sent = self.send(self.nodes[0], data, stage=stage)
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+
+    def leaves_a_batch(self, stage):
+        pipe = self.pipe_of(stage, "--follow", "--", "false")
+        self.sends(stage, b"kept\n")
+        wait_until("the program has failed", lambda: "retrying" in pipe.said())
+        pipe.end()
+
+    def test_directory_of_a_stage_with_a_similar_name_is_refused(self):
+        for own, other in (("logs-2", "logs"), (".logs", "logs"), ("log", ".log")):
+            with self.subTest(own=own):
+                self.leaves_a_batch(own)
+                pipe = self.pipe_of(other, "--", "cat")
+                self.assertEqual(pipe.wait(), NO)
+                self.assertIn("is a batch of another stage", pipe.said())
+                os.rename(self.path("pipe"), self.path("pipe-of-" + own))
+
+    def test_stage_with_a_leading_dot_resumes_and_reports_what_it_sets_aside(self):
+        self.output()
+        self.leaves_a_batch(".logs")
+        pipe = self.pipe_of(".logs", "--follow", "--max-failures", "1", "--", "grep", "kept")
+        wait_until("the batch is passed on", lambda: self.lines() == [b"kept"])
+        self.sends(".logs", b"bad\n")
+        wait_until("the input is set aside", lambda: "set aside 1" in pipe.said())
+        pipe.end()
+        pipe = self.pipe_of(".logs", "--follow", "--", "cat")
+        wait_until("the file is reported", lambda: "holds 1 file of records" in pipe.said())
+
+
+if __name__ == "__main__":
+    unittest.main()
