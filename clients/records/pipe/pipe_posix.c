@@ -50,6 +50,7 @@ struct pipe {
     struct weft_batches *batches;
     struct supervisor supervisor;
     struct set_aside set_aside;
+    struct output_check check;
     struct runner runner;
     bool has_ended; /* the input ended during an earlier invocation */
     bool is_finished; /* the input has ended, and all output is committed */
@@ -224,6 +225,7 @@ static struct runner runner_of(struct pipe *p)
             .reporter = batches_reporter(p->batches),
             .spool = &p->spool,
             .set_aside = &p->set_aside,
+            .check = &p->check,
             .part_bytes = p->part_bytes,
             .signal_fd = p->signal_fd};
 }
@@ -316,6 +318,7 @@ static int send_output(struct pipe *p)
     options.files.rows.is_unchecked = true;
     options.files.spool = &p->spool;
     options.files.name = p->spool.source;
+    output_check_init(&p->check, &options.files.rows, &p->spool);
     code = p->cli->flag[CLI_PARTITION].given && !p->has_ended
                    ? await_partition(p, options.deadline_ms)
                    : CLI_EXIT_DONE;
@@ -336,6 +339,7 @@ static int send_output(struct pipe *p)
         status_reporter_stop(batches_reporter(p->batches), true);
     }
     weft_batches_close(p->batches);
+    output_check_close(&p->check);
     code = code == CLI_EXIT_DONE ? finish_job(p) : code;
     if (code != CLI_EXIT_DONE) {
         return code;

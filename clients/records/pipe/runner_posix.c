@@ -11,8 +11,6 @@
 
 #include "base/text/format.h"
 #include "clients/commands/cmd.h"
-#include "clients/records/send_posix.h"
-#include "shuffle/wire/record.h"
 
 enum {
     FILE_MODE = 0666,
@@ -76,7 +74,7 @@ static int open_output(struct runner *r, struct error *err)
 
 /* Syncs the file if `rc` is FILTER_DONE. Ctrl-C and service managers signal the program too, and
  * it may then exit with 0 in the middle of its input, so an interruption overrides any result. */
-static int close_output(struct runner *r, int rc, struct error *err)
+static int sync_output(struct runner *r, int rc, struct error *err)
 {
     if (runner_is_interrupted(r)) {
         rc = FILTER_STOPPED;
@@ -84,51 +82,15 @@ static int close_output(struct runner *r, int rc, struct error *err)
     if (rc == FILTER_DONE && fsync(r->filter.out_fd) != 0) {
         rc = fail_output(r, "sync", err);
     }
-    (void)close(r->filter.out_fd);
     return rc;
 }
 
-static int read_rows(const struct runner *r, struct rows *rows, struct error *err)
-{
-    off_t offset = 0;
-    ssize_t size;
-    int rc;
-
-    do {
-        struct row row;
-        size_t room;
-        uint8_t *to = input_room(&rows->input, &room);
-
-        size = pread(r->filter.out_fd, to, room, offset);
-        if (size < 0) {
-            return fail_output(r, "read", err);
-        }
-        if (size == 0) {
-            rows_end(rows);
-        }
-        rows_filled(rows, (size_t)size);
-        offset += size;
-        while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {
-        }
-    } while (rc == ROWS_MORE && size > 0);
-    return rc < 0 ? FILTER_FAILED : FILTER_DONE;
-}
-
-/* Parses the output as the sender will. Once the output is complete its input is gone, so a line
- * that the sender refuses can only make the run fail now. */
 static int check_output(const struct runner *r, struct error *err)
 {
-    struct send_options options = send_options_of(r->filter.cli);
     char name[ROWS_NAME_BYTES];
-    struct rows rows;
-    int rc;
 
     (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
-    rows_init(&rows, &options.files.rows, SHUFFLE_BODY_MAX);
-    rows_begin(&rows, name);
-    rc = read_rows(r, &rows, err);
-    rows_close(&rows);
-    return rc;
+    return output_check_file(r->check, r->filter.out_fd, name, err);
 }
 
 /* --- one run --- */
@@ -145,7 +107,11 @@ static int run_once(struct runner *r, struct error *err)
     if (rc == FILTER_DONE && r->filter.cli->flag[CLI_MAX_FAILURES].given) {
         rc = check_output(r, err);
     }
-    rc = close_output(r, rc, err);
+    rc = sync_output(r, rc, err);
+    if (rc == FILTER_DONE) {
+        output_check_accept(r->check, r->filter.out_fd);
+    }
+    (void)close(r->filter.out_fd);
     if (rc == FILTER_DONE) {
         supervisor_release(r->filter.supervisor);
         return rc;
@@ -243,7 +209,8 @@ static int copy_input(struct runner *r, struct error *err)
     if (rc != FILTER_DONE) {
         return rc;
     }
-    rc = close_output(r, filter_copy_input(&r->filter, err), err);
+    rc = sync_output(r, filter_copy_input(&r->filter, err), err);
+    (void)close(r->filter.out_fd);
     if (rc != FILTER_DONE) {
         (void)unlinkat(r->fd, RUNNER_OUTPUT, 0);
     }

@@ -11,6 +11,7 @@
 
 #include "clients/c/status_posix.h"
 #include "clients/records/pipe/filter_posix.h"
+#include "clients/records/pipe/output_check_posix.h"
 #include "clients/records/pipe/set_aside_posix.h"
 #include "clients/records/spool/spool_posix.h"
 
@@ -37,6 +38,7 @@ struct runner {
     struct status_reporter *reporter; /* Tells the node what the program is doing. */
     const struct spool *spool;
     const struct set_aside *set_aside;
+    struct output_check *check;
     uint64_t part_bytes; /* a third of --max-bytes */
     int signal_fd; /* a signalfd, which only the main thread reads */
     struct filter_outcome outcome; /* the outcome of the latest run */
