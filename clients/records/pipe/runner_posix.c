@@ -9,8 +9,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "base/text/format.h"
 #include "clients/commands/cmd.h"
+#include "clients/records/standby_posix.h"
 
 enum {
     FILE_MODE = 0666,
@@ -185,7 +187,30 @@ static int check_room_for_input(const struct runner *r, struct error *err)
                 "files elsewhere, or raise the limit",
                 r->path, format_bytes(r->part_bytes, limit));
     }
-    if (set_aside_prepare(r->set_aside) != 0) {
+    return FILTER_DONE;
+}
+
+/* Returns true if a record of the input would belong to another partition if it were its own key.
+ * A pipe without a partition cannot tell. */
+static bool has_separate_keys(const struct runner *r)
+{
+    struct commit_partition own = standby_partition(r->filter.cli);
+    struct weft_record record;
+
+    while (own.count > 1 && weft_batches_record(r->filter.batches, &record) == WEFT_OK) {
+        if (hash_xxh3(bytes_of(record.data, record.size)) % own.count != own.index) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int prepare_failed_directory(const struct runner *r, struct error *err)
+{
+    bool has_header = *weft_batches_header(r->filter.batches) != '\0';
+
+    if (set_aside_prepare(r->set_aside) != 0 ||
+            set_aside_note_format(r->set_aside, has_header, has_separate_keys(r)) != 0) {
         return error_set(err, filter_result_of(errno),
                 "cannot create %.300s/" SET_ASIDE_DIRECTORY ": %s", r->path, strerror(errno));
     }
@@ -204,6 +229,8 @@ static int copy_input(struct runner *r, struct error *err)
         return FILTER_STOPPED;
     }
     rc = check_room_for_input(r, err);
+    rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
+    rc = rc == FILTER_DONE ? prepare_failed_directory(r, err) : rc;
     rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
     rc = rc == FILTER_DONE ? open_output(r, err) : rc;
     if (rc != FILTER_DONE) {

@@ -16,6 +16,7 @@
 
 enum {
     DIRECTORY_MODE = 0777,
+    FILE_MODE = 0666,
 };
 
 static int open_failed(const struct set_aside *a)
@@ -53,6 +54,28 @@ int set_aside_prepare(const struct set_aside *a)
         return fsync(a->fd);
     }
     return errno == EEXIST ? 0 : -1;
+}
+
+/* A note stays for as long as any earlier file may need it. */
+static int update_note(const struct set_aside *a, const char *name, bool is_needed)
+{
+    int fd;
+
+    if (!is_needed) {
+        if (set_aside_measure(a).files == 0) {
+            (void)unlinkat(a->fd, name, 0);
+        }
+        return 0;
+    }
+    fd = openat(a->fd, name, O_RDONLY | O_CREAT | O_CLOEXEC, FILE_MODE);
+    return fd < 0 ? -1 : close(fd);
+}
+
+int set_aside_note_format(const struct set_aside *a, bool has_header, bool has_keys)
+{
+    return update_note(a, REPLAY_HAS_HEADER, has_header) == 0
+                   ? update_note(a, REPLAY_HAS_KEYS, has_keys)
+                   : -1;
 }
 
 void set_aside_name(uint64_t epoch, uint64_t records, char name[static SET_ASIDE_NAME_BYTES])
@@ -114,7 +137,8 @@ int set_aside_publish(struct set_aside *a, const char *name)
     a->records += records;
     return cmd_fail(CLI_EXIT_DONE,
             "set aside %s unprocessed record%s in %s/" SET_ASIDE_DIRECTORY
-            "/%s; continuing with the next records",
+            "/%s; continuing with the next records; when you send that file again, repeat the "
+            "flags of its first send",
             format_count(records, count), records == 1 ? "" : "s", a->path, published);
 }
 
@@ -127,7 +151,7 @@ int set_aside_report(const struct set_aside *a)
         return cmd_fail(CLI_EXIT_NO,
                 "%s/" SET_ASIDE_DIRECTORY
                 " holds %s file%s of records that were set aside; correct the records, send them "
-                "to %s again, and remove the file%s",
+                "to %s again with the flags of their first send, and remove the file%s",
                 a->path, format_count(files, count), files == 1 ? "" : "s", a->stage,
                 files == 1 ? "" : "s");
     }

@@ -14,8 +14,9 @@
 #include <stdint.h>
 
 #include "base/error.h"
+#include "clients/records/replay_posix.h"
 
-#define SET_ASIDE_DIRECTORY "failed"
+#define SET_ASIDE_DIRECTORY REPLAY_DIRECTORY
 /* Matches the name of a file that is not published yet. */
 #define SET_ASIDE_PENDING "failed-[0-9]*-[0-9]*"
 
@@ -39,6 +40,10 @@ struct set_aside_usage set_aside_measure(const struct set_aside *a);
 
 /* Creates DIR/failed if it is missing. Returns 0, or -1 and sets errno. */
 int set_aside_prepare(const struct set_aside *a);
+
+/* Records what sending the next file again will need (clients/records/replay_posix.h). The notes
+ * become durable with the file's commit point. Returns 0, or -1 and sets errno. */
+int set_aside_note_format(const struct set_aside *a, bool has_header, bool has_keys);
 
 /* Write and parse the name of a file that is not published yet. */
 void set_aside_name(uint64_t epoch, uint64_t records, char name[static SET_ASIDE_NAME_BYTES]);
