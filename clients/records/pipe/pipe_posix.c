@@ -11,13 +11,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/xmalloc.h"
 #include "clients/c/batches_posix.h"
 #include "clients/c/files/batch_files_posix.h"
+#include "clients/c/files/directory_lock_posix.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
@@ -32,6 +33,7 @@ enum {
     PATH_BYTES = 4096,
     NAME_BYTES = 256,
     RUN_BYTES = PATH_BYTES + NAME_BYTES,
+    FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
 };
 
 static const char DONE[] = "done-";
@@ -41,6 +43,8 @@ struct pipe {
     const struct cli *cli;
     const char *path; /* the pipe's directory */
     int fd; /* the pipe's directory, opened */
+    int lock_fd; /* the directory's lock file, or -1 */
+    struct fence fence;
     char socket[CONF_SOCKET_BYTES];
     char in[PATH_BYTES]; /* directory of the input batches */
     char out[PATH_BYTES]; /* directory of the output spool */
@@ -63,6 +67,14 @@ struct pipe {
 static int fail_in_directory(const struct pipe *p, const char *action, const char *name)
 {
     return cmd_fail(CLI_EXIT_NO, "cannot %s %s/%s: %s", action, p->path, name, strerror(errno));
+}
+
+static int check_fence(const struct pipe *p)
+{
+    struct error err;
+
+    return fence_check(&p->fence, &err) == 0 ? CLI_EXIT_DONE
+                                             : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
 
 /* --- output --- */
@@ -122,6 +134,9 @@ static int end_input(const struct pipe *p)
 {
     char path[RUN_BYTES];
 
+    if (check_fence(p) != CLI_EXIT_DONE) {
+        return CLI_EXIT_NO;
+    }
     return !find_run(p, path) || (renameat(AT_FDCWD, path, p->fd, ENDED) == 0 && fsync(p->fd) == 0)
                    ? CLI_EXIT_DONE
                    : fail_in_directory(p, "create", ENDED);
@@ -147,7 +162,10 @@ static int remove_batches(const struct pipe *p, uint64_t epoch)
  * `epoch`. */
 static int commit_run(const struct pipe *p, const char *name, uint64_t epoch)
 {
-    if (renameat(p->fd, RUNNER_OUTPUT, p->fd, name) != 0 || fsync(p->fd) != 0) {
+    if (check_fence(p) != CLI_EXIT_DONE) {
+        return CLI_EXIT_NO;
+    }
+    if (renameat(p->fd, p->fence.output, p->fd, name) != 0 || fsync(p->fd) != 0) {
         return fail_in_directory(p, "complete", name);
     }
     return weft_batches_remove(p->batches, epoch) == WEFT_OK
@@ -184,8 +202,8 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
         struct weft_poll batches = weft_batches_poll(p->batches);
         struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
 
-        (void)poll(fds, 2, -1);
-        if (fds[1].revents != 0) {
+        if ((poll(fds, 2, FENCE_MS) == 0 && check_fence(p) != CLI_EXIT_DONE) ||
+                fds[1].revents != 0) {
             return WEFT_AGAIN;
         }
     }
@@ -220,8 +238,7 @@ static struct runner runner_of(struct pipe *p)
                                    .batches = p->batches,
                                    .supervisor = &p->supervisor,
                                    .stop_fd = p->stop_fd},
-            .path = p->path,
-            .fd = p->fd,
+            .fence = &p->fence,
             .reporter = batches_reporter(p->batches),
             .spool = &p->spool,
             .set_aside = &p->set_aside,
@@ -298,11 +315,36 @@ static void stop_thread(struct pipe *p)
     }
 }
 
+/* --- the sender's hooks --- */
+
+static int on_take(void *context, struct error *err)
+{
+    const struct pipe *p = context;
+
+    return fence_check(&p->fence, err);
+}
+
+static int on_named(void *context, uint64_t committed, struct error *err)
+{
+    (void)committed;
+    return on_take(context, err);
+}
+
+static void on_send(void *context, struct weft_source *source, const char *path)
+{
+    (void)context;
+    (void)source;
+    (void)path;
+}
+
 /* --- the command --- */
 
 /* Removes DIR/ended, so that the next command with this directory starts a new job. */
 static int finish_job(const struct pipe *p)
 {
+    if (check_fence(p) != CLI_EXIT_DONE) {
+        return CLI_EXIT_NO;
+    }
     return (unlinkat(p->fd, ENDED, 0) == 0 ? fsync(p->fd) == 0 : errno == ENOENT)
                    ? CLI_EXIT_DONE
                    : fail_in_directory(p, "remove", ENDED);
@@ -310,6 +352,7 @@ static int finish_job(const struct pipe *p)
 
 static int send_output(struct pipe *p)
 {
+    const struct files_hooks hooks = {on_named, on_take, on_send, p};
     struct send_options options = send_options_of(p->cli);
     struct client client;
     int code;
@@ -317,6 +360,7 @@ static int send_output(struct pipe *p)
     options.files.stage = p->cli->arguments[1];
     options.files.rows.is_unchecked = true;
     options.files.spool = &p->spool;
+    options.files.hooks = &hooks;
     options.files.name = p->spool.source;
     output_check_init(&p->check, &options.files.rows, &p->spool);
     code = p->cli->flag[CLI_PARTITION].given && !p->has_ended
@@ -377,12 +421,16 @@ static bool is_directory_at_its_path(const struct pipe *p)
 }
 
 /* The pipe of a partition waits here, as a standby, while another pipe uses the directory. */
-static int lock_directory(const struct pipe *p)
+static int lock_directory(struct pipe *p)
 {
     struct standby standby;
+    struct error err;
 
     standby_init(&standby, p->cli, p->path, cmd_deadline_ms(p->cli));
-    while (flock(p->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+    while (directory_lock(p->fd, p->fd, &p->lock_fd) != 0) {
+        if (errno != EWOULDBLOCK) {
+            return fail_in_directory(p, "lock", DIRECTORY_LOCK_FILE);
+        }
         if (!p->cli->flag[CLI_PARTITION].given) {
             return cmd_fail(CLI_EXIT_NO, "another pipe is using %s; each pipe needs its own --dir",
                     p->path);
@@ -397,7 +445,9 @@ static int lock_directory(const struct pipe *p)
                 "%s was moved or replaced while this pipe waited for its lock; start it again",
                 p->path);
     }
-    return CLI_EXIT_DONE;
+    return fence_raise(&p->fence, p->path, p->fd, &err) == 0
+                   ? CLI_EXIT_DONE
+                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
 
 static int open_directory(struct pipe *p)
@@ -524,6 +574,7 @@ int cmd_pipe(const struct cli *cli)
     struct pipe p = {.cli = cli,
             .path = cli->flag[CLI_DIR].text,
             .fd = -1,
+            .lock_fd = -1,
             .part_bytes = part_bytes_of(cli),
             .command = command_of(cli),
             .spool = SPOOL_CLOSED,
@@ -554,11 +605,8 @@ int cmd_pipe(const struct cli *cli)
     supervisor_close(&p.supervisor, p.is_finished);
     spool_close(&p.spool);
     free(p.command);
-    if (p.fd >= 0) {
-        (void)close(p.fd);
-    }
-    if (p.stop_fd >= 0) {
-        (void)close(p.stop_fd);
-    }
+    descriptor_close(&p.lock_fd);
+    descriptor_close(&p.fd);
+    descriptor_close(&p.stop_fd);
     return cmd_finish(code);
 }

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "clients/commands/cmd.h"
@@ -51,26 +52,47 @@ static const char *program_of(const struct runner *r)
 
 static int fail_output(const struct runner *r, const char *action, struct error *err)
 {
-    return error_set(err, filter_result_of(errno), "cannot %s %s/%s: %s", action, r->path,
-            RUNNER_OUTPUT, strerror(errno));
+    return error_set(err, filter_result_of(errno), "cannot %s %s/%s: %s", action, r->fence->path,
+            r->fence->output, strerror(errno));
 }
 
-/* If an earlier pipe was killed, its supervisor holds the lock on the file until it has stopped
- * the program. Returns as filter_run does. */
+static void remove_output(const struct runner *r)
+{
+    (void)unlinkat(r->fence->fd, r->fence->output, 0);
+}
+
+/* If an earlier pipe was killed, its supervisor holds the lock on its output until it has stopped
+ * the program. Returns false if the thread must exit. */
+static bool remove_earlier_output(const struct runner *r)
+{
+    int fd = openat(r->fence->fd, r->fence->output, O_RDWR | O_CLOEXEC);
+    bool is_stopped = false;
+
+    while (fd >= 0 && !is_stopped && flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        is_stopped = wait_for_stop(r, WAIT_MS);
+    }
+    descriptor_close(&fd);
+    if (!is_stopped) {
+        remove_output(r);
+    }
+    return !is_stopped;
+}
+
+/* Returns as filter_run does. */
 static int open_output(struct runner *r, struct error *err)
 {
-    int fd = openat(r->fd, RUNNER_OUTPUT, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-
-    if (fd < 0) {
+    if (!remove_earlier_output(r)) {
+        return FILTER_STOPPED;
+    }
+    if (fence_check(r->fence, err) != 0) {
+        return ERR_DENIED;
+    }
+    r->filter.out_fd = openat(
+            r->fence->fd, r->fence->output, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    if (r->filter.out_fd < 0) {
         return fail_output(r, "create", err);
     }
-    while (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        if (wait_for_stop(r, WAIT_MS)) {
-            (void)close(fd);
-            return FILTER_STOPPED;
-        }
-    }
-    r->filter.out_fd = fd;
+    (void)flock(r->filter.out_fd, LOCK_EX | LOCK_NB);
     return FILTER_DONE;
 }
 
@@ -122,7 +144,7 @@ static int run_once(struct runner *r, struct error *err)
         cmd_notice(
                 "some processes of %s could not be killed, and are still running", program_of(r));
     }
-    (void)unlinkat(r->fd, RUNNER_OUTPUT, 0);
+    remove_output(r);
     return rc;
 }
 
@@ -185,7 +207,7 @@ static int check_room_for_input(const struct runner *r, struct error *err)
         return error_set(err, FILTER_UNAVAILABLE,
                 "%.300s/" SET_ASIDE_DIRECTORY " would exceed %s, a third of --max-bytes; move its "
                 "files elsewhere, or raise the limit",
-                r->path, format_bytes(r->part_bytes, limit));
+                r->fence->path, format_bytes(r->part_bytes, limit));
     }
     return FILTER_DONE;
 }
@@ -212,7 +234,8 @@ static int prepare_failed_directory(const struct runner *r, struct error *err)
     if (set_aside_prepare(r->set_aside) != 0 ||
             set_aside_note_format(r->set_aside, has_header, has_separate_keys(r)) != 0) {
         return error_set(err, filter_result_of(errno),
-                "cannot create %.300s/" SET_ASIDE_DIRECTORY ": %s", r->path, strerror(errno));
+                "cannot create %.300s/" SET_ASIDE_DIRECTORY ": %s", r->fence->path,
+                strerror(errno));
     }
     return FILTER_DONE;
 }
@@ -228,7 +251,8 @@ static int copy_input(struct runner *r, struct error *err)
     if (wait_for_stop(r, was_signalled ? SHUTDOWN_MS : 0)) {
         return FILTER_STOPPED;
     }
-    rc = check_room_for_input(r, err);
+    rc = fence_check(r->fence, err);
+    rc = rc == FILTER_DONE ? check_room_for_input(r, err) : rc;
     rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
     rc = rc == FILTER_DONE ? prepare_failed_directory(r, err) : rc;
     rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
@@ -239,7 +263,7 @@ static int copy_input(struct runner *r, struct error *err)
     rc = sync_output(r, filter_copy_input(&r->filter, err), err);
     (void)close(r->filter.out_fd);
     if (rc != FILTER_DONE) {
-        (void)unlinkat(r->fd, RUNNER_OUTPUT, 0);
+        remove_output(r);
     }
     return rc;
 }

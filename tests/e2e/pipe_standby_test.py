@@ -1,0 +1,83 @@
+"""Two pipes with one directory: the lock, and what happens when it is lost."""
+
+import fcntl
+import os
+import pathlib
+import signal
+import unittest
+
+from pipe_test import OneNode
+from support.cluster import wait_until
+from support.programs import NO, Program
+
+# Copies its input, reports that, and then waits for permission to exit.
+GATED = 'cat; : > "$0.ran"; until test -e "$0.go"; do sleep 0.02; done'
+
+
+class Standby(OneNode):
+    def start(self, *program, node=None, flags=()):
+        return Program(self, node or self.nodes[0], "pipe", self.stage(), self.stage() + ".out",
+                       "--follow", "--dir", self.path("pipe"), "--partition", "0/1", *flags,
+                       "--", *program)
+
+    def feed(self, data, *flags):
+        self.assertEqual(self.send(self.nodes[0], data, *flags).returncode, 0)
+
+    def arrives(self, *lines):
+        wait_until("the output is committed", lambda: self.lines() == list(lines))
+
+    def contents(self):
+        paths = pathlib.Path(self.path("pipe")).rglob("*")
+        return {path: path.read_bytes() for path in paths if path.is_file()}
+
+    def take_over(self):
+        """Does to the directory what a successor does once the lock has expired."""
+        for stem in (".owner", "output"):
+            for path in pathlib.Path(self.path("pipe")).glob(stem + "-*"):
+                path.rename(path.with_name(stem + "-" + "0" * 16))
+
+
+class Locks(Standby):
+    def test_lock_on_the_file_or_on_the_directory_makes_a_pipe_wait(self):
+        os.mkdir(self.path("pipe"))
+        for name, flags in (("pipe/.lock", os.O_RDWR | os.O_CREAT), ("pipe", os.O_RDONLY)):
+            with self.subTest(name=name):
+                fd = os.open(self.path(name), flags)
+                fcntl.flock(fd, fcntl.LOCK_EX)
+                pipe = self.start("cat", flags=["--timeout", "200ms"])
+                self.assertEqual(pipe.wait(), 5)
+                self.assertIn(self.path("pipe"), pipe.said())
+                self.assertEqual(list(pathlib.Path(self.path("pipe")).glob(".owner*")), [])
+                os.close(fd)
+
+    def test_pipe_that_wakes_during_a_run_changes_nothing(self):
+        self.output()
+        old = self.start("sh", "-c", GATED, self.path("old"))
+        self.feed(b"once\n")
+        wait_until("the program has run", lambda: os.path.exists(self.path("old.ran")))
+        wait_until("its output is stored", lambda: b"once\n" in self.contents().values())
+        old.process.send_signal(signal.SIGSTOP)
+        self.take_over()
+        before = self.contents()
+        self.path("old.go", "")
+        old.process.send_signal(signal.SIGCONT)
+        self.assertEqual(old.wait(), NO)
+        self.assertIn("another pipe has taken over", old.said())
+        self.assertEqual(self.contents(), before)
+        self.start("cat")
+        self.feed(b"next\n")
+        self.arrives(b"once", b"next")
+        self.assertEqual(list(pathlib.Path(self.path("pipe")).glob("output*")), [])
+
+    def test_idle_pipe_exits_after_a_takeover(self):
+        self.output()
+        old = self.start("cat")
+        self.feed(b"once\n")
+        self.arrives(b"once")
+        self.take_over()
+        self.assertEqual(old.wait(), NO)
+        self.assertIn("another pipe has taken over", old.said())
+
+
+if __name__ == "__main__":
+    unittest.main()
