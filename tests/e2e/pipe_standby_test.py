@@ -79,5 +79,32 @@ class Locks(Standby):
         self.assertIn("another pipe has taken over", old.said())
 
 
+class NodeGone(Standby):
+    def is_taken_over(self):
+        return list(pathlib.Path(self.path("pipe")).glob(".owner-*"))
+
+    def test_pipe_that_waits_for_its_node_lets_a_standby_take_over(self):
+        self.output()
+        absent = self.cluster.node(2)
+        waiting = self.start("cat", node=absent, flags=["--timeout", "10m"])
+        wait_until("the pipe has had the lock", self.is_taken_over)
+        self.start("cat")
+        self.feed(b"once\n")
+        self.arrives(b"once")
+        self.assertIsNone(waiting.process.poll())
+
+    def test_pipe_whose_node_exits_before_the_grant_lets_a_standby_take_over(self):
+        self.output()
+        alone = self.cluster.node(2, seeds=[], **{"node.data_dir": self.path("data2"),
+                                                  "checkpoint.expect": 3}).start()
+        waiting = self.start("cat", node=alone)
+        wait_until("the pipe waits for its partition", lambda: "waiting" in waiting.said())
+        alone.kill()
+        self.start("cat")
+        self.feed(b"once\n")
+        self.arrives(b"once")
+        self.assertIsNone(waiting.process.poll())
+
+
 if __name__ == "__main__":
     unittest.main()

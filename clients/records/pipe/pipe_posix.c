@@ -34,6 +34,8 @@ enum {
     NAME_BYTES = 256,
     RUN_BYTES = PATH_BYTES + NAME_BYTES,
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
+    /* Used in place of an exit code: the pipe must unlock its directory and wait for its node. */
+    NODE_ABSENT = -1,
 };
 
 static const char DONE[] = "done-";
@@ -48,6 +50,8 @@ struct pipe {
     char socket[CONF_SOCKET_BYTES];
     char in[PATH_BYTES]; /* directory of the input batches */
     char out[PATH_BYTES]; /* directory of the output spool */
+    uint64_t deadline_ms; /* the end of the waits that follow the lock */
+    bool has_seen_node;
     uint64_t part_bytes; /* size limit for each of `in` and `out` */
     struct spool spool;
     char **command; /* the program, with its arguments and NULL */
@@ -266,30 +270,63 @@ static void open_batches(struct pipe *p)
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
 }
 
+static bool has_partition(const struct pipe *p)
+{
+    return p->cli->flag[CLI_PARTITION].given;
+}
+
+/* The pipe of a partition must not wait for its node while it holds the lock, because a standby on
+ * another node could take over. */
+static int connect_node(struct pipe *p, struct client *client)
+{
+    int rc = has_partition(p) ? client_connect(client, p->socket, NULL) : ERR_IO;
+
+    if (rc == ERR_NOT_FOUND) {
+        return NODE_ABSENT;
+    }
+    p->has_seen_node = true;
+    return rc == 0 ? CLI_EXIT_DONE : cmd_connect(p->cli, p->deadline_ms, client);
+}
+
+/* Returns true if the directory is accepted or `code` has been set, and false to try again. */
+static bool try_partition(struct pipe *p, struct client *client, struct error *reason, int *code)
+{
+    int rc;
+
+    if (client_receive(client, NULL) != 0 || client->ended) {
+        *code = NODE_ABSENT;
+        return true;
+    }
+    if (p->batches == NULL) {
+        open_batches(p);
+    }
+    rc = batches_check_partition(p->batches);
+    (void)error_set(reason, 0, "%s", weft_batches_error(p->batches));
+    *code = rc == WEFT_ERROR ? cmd_fail(CLI_EXIT_NO, "%s", reason->text) : CLI_EXIT_DONE;
+    return rc != WEFT_AGAIN;
+}
+
 /* An outdated copy of the directory contains input and output that have already been passed on. The
  * pipe therefore neither runs its program nor sends anything until the directory is accepted. */
-static int await_partition(struct pipe *p, uint64_t deadline_ms)
+static int await_partition(struct pipe *p)
 {
     struct standby standby;
     struct client client;
-    int code = cmd_connect(p->cli, deadline_ms, &client);
-    int rc;
+    int code = connect_node(p, &client);
 
     if (code != CLI_EXIT_DONE) {
-        return code; /* The batches would wait for a missing node without a limit. */
+        return code;
     }
-    client_close(&client);
-    open_batches(p);
-    standby_init(&standby, p->cli, p->path, deadline_ms);
-    while ((rc = batches_check_partition(p->batches)) == WEFT_AGAIN) {
-        (void)error_set(&standby.reason, 0, "%s", weft_batches_error(p->batches));
+    standby_init(&standby, p->cli, p->path, p->deadline_ms);
+    while (!try_partition(p, &client, &standby.reason, &code)) {
         if (!standby_pause(&standby)) {
-            return CLI_EXIT_TIMED_OUT;
+            code = CLI_EXIT_TIMED_OUT;
+            break;
         }
     }
     standby_end(&standby);
-    return rc == WEFT_OK ? CLI_EXIT_DONE
-                         : cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+    client_close(&client);
+    return code;
 }
 
 static int start_thread(struct pipe *p)
@@ -363,11 +400,10 @@ static int send_output(struct pipe *p)
     options.files.hooks = &hooks;
     options.files.name = p->spool.source;
     output_check_init(&p->check, &options.files.rows, &p->spool);
-    code = p->cli->flag[CLI_PARTITION].given && !p->has_ended
-                   ? await_partition(p, options.deadline_ms)
-                   : CLI_EXIT_DONE;
+    p->deadline_ms = options.deadline_ms;
+    code = has_partition(p) && !p->has_ended ? await_partition(p) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE) {
-        code = cmd_connect(p->cli, options.deadline_ms, &client);
+        code = connect_node(p, &client);
     }
     if (code == CLI_EXIT_DONE) {
         options.stop_fd = cmd_catch_signals();
@@ -383,6 +419,7 @@ static int send_output(struct pipe *p)
         status_reporter_stop(batches_reporter(p->batches), true);
     }
     weft_batches_close(p->batches);
+    p->batches = NULL;
     output_check_close(&p->check);
     code = code == CLI_EXIT_DONE ? finish_job(p) : code;
     if (code != CLI_EXIT_DONE) {
@@ -431,7 +468,7 @@ static int lock_directory(struct pipe *p)
         if (errno != EWOULDBLOCK) {
             return fail_in_directory(p, "lock", DIRECTORY_LOCK_FILE);
         }
-        if (!p->cli->flag[CLI_PARTITION].given) {
+        if (!has_partition(p)) {
             return cmd_fail(CLI_EXIT_NO, "another pipe is using %s; each pipe needs its own --dir",
                     p->path);
         }
@@ -529,6 +566,7 @@ static int resume_job(struct pipe *p)
     }
     (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
     p->has_ended = stat(path, &ended) == 0;
+    p->exit = CLI_EXIT_DONE;
     if (p->has_ended || find_run(p, path)) {
         cmd_notice(RUN_FILE_RESUMING "%s", p->path, path);
     }
@@ -569,6 +607,66 @@ static int prepare_program(struct pipe *p)
                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
 
+/* Runs the pipe from locking its directory to unlocking it. Returns an exit code or NODE_ABSENT. */
+static int run_pipe(struct pipe *p)
+{
+    int code = open_directory(p);
+
+    if (code == CLI_EXIT_DONE) {
+        code = check_stage(p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = resume_job(p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        p->spool.is_pipe_output = true;
+        atomic_store(&p->spool.is_followed, !p->has_ended);
+        code = recover(p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = send_output(p);
+    }
+    if (code != NODE_ABSENT) {
+        supervisor_close(&p->supervisor, p->is_finished);
+    }
+    spool_close(&p->spool);
+    descriptor_close(&p->lock_fd);
+    descriptor_close(&p->fd);
+    return code;
+}
+
+static bool is_node_absent(const struct pipe *p, struct error *why)
+{
+    struct client client;
+    int rc = client_connect(&client, p->socket, why);
+
+    if (rc == 0) {
+        client_close(&client);
+    }
+    return rc == ERR_NOT_FOUND;
+}
+
+/* A node that has answered before may be restarting, so only --timeout limits the wait for it. */
+static int await_node(const struct pipe *p)
+{
+    struct standby standby;
+    struct client client;
+    int code;
+
+    standby_init(&standby, p->cli, p->path, p->deadline_ms);
+    while (p->has_seen_node && is_node_absent(p, &standby.reason)) {
+        if (!standby_pause(&standby)) {
+            return CLI_EXIT_TIMED_OUT;
+        }
+    }
+    standby_end(&standby);
+    code = cmd_connect(p->cli, p->deadline_ms, &client);
+    if (code == CLI_EXIT_DONE) {
+        client_close(&client);
+    }
+    return code;
+}
+
 int cmd_pipe(const struct cli *cli)
 {
     struct pipe p = {.cli = cli,
@@ -585,28 +683,11 @@ int cmd_pipe(const struct cli *cli)
     if (code == CLI_EXIT_DONE) {
         code = prepare_program(&p);
     }
-    if (code == CLI_EXIT_DONE) {
-        code = open_directory(&p);
+    while (code == CLI_EXIT_DONE && (code = run_pipe(&p)) == NODE_ABSENT) {
+        code = await_node(&p);
     }
-    if (code == CLI_EXIT_DONE) {
-        code = check_stage(&p);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = resume_job(&p);
-    }
-    if (code == CLI_EXIT_DONE) {
-        p.spool.is_pipe_output = true;
-        atomic_store(&p.spool.is_followed, !p.has_ended);
-        code = recover(&p);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = send_output(&p);
-    }
-    supervisor_close(&p.supervisor, p.is_finished);
-    spool_close(&p.spool);
+    supervisor_close(&p.supervisor, false);
     free(p.command);
-    descriptor_close(&p.lock_fd);
-    descriptor_close(&p.fd);
     descriptor_close(&p.stop_fd);
     return cmd_finish(code);
 }
