@@ -23,6 +23,7 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/protocol/client_posix.h"
+#include "clients/records/pipe/outdated_posix.h"
 #include "clients/records/pipe/pipe_names.h"
 #include "clients/records/pipe/runner_posix.h"
 #include "clients/records/send_posix.h"
@@ -34,6 +35,7 @@ enum {
     NAME_BYTES = 256,
     RUN_BYTES = PATH_BYTES + NAME_BYTES,
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
+    ANSWER_MS = 1000, /* How long a standby waits for its node before it reports that. */
     /* Used in place of an exit code: the pipe must unlock its directory and wait for its node. */
     NODE_ABSENT = -1,
 };
@@ -47,6 +49,7 @@ struct pipe {
     int fd; /* the pipe's directory, opened */
     int lock_fd; /* the directory's lock file, or -1 */
     struct fence fence;
+    struct outdated outdated; /* used only with a partition */
     char socket[CONF_SOCKET_BYTES];
     char in[PATH_BYTES]; /* directory of the input batches */
     char out[PATH_BYTES]; /* directory of the output spool */
@@ -291,17 +294,20 @@ static int connect_node(struct pipe *p, struct client *client)
 /* Returns true if the directory is accepted or `code` has been set, and false to try again. */
 static bool try_partition(struct pipe *p, struct client *client, struct error *reason, int *code)
 {
-    int rc;
+    int rc = outdated_check(&p->outdated, client, client_now_ms() + ANSWER_MS, reason);
 
-    if (client_receive(client, NULL) != 0 || client->ended) {
-        *code = NODE_ABSENT;
-        return true;
+    if (rc != 0) {
+        *code = rc == ERR_DENIED ? cmd_fail(CLI_EXIT_NO, "%s", reason->text) : NODE_ABSENT;
+        return rc != CLIENT_TIMED_OUT;
     }
     if (p->batches == NULL) {
         open_batches(p);
     }
     rc = batches_check_partition(p->batches);
     (void)error_set(reason, 0, "%s", weft_batches_error(p->batches));
+    if (rc == WEFT_OK && outdated_defer(&p->outdated, reason) != 0) {
+        rc = WEFT_ERROR;
+    }
     *code = rc == WEFT_ERROR ? cmd_fail(CLI_EXIT_NO, "%s", reason->text) : CLI_EXIT_DONE;
     return rc != WEFT_AGAIN;
 }
@@ -363,15 +369,21 @@ static int on_take(void *context, struct error *err)
 
 static int on_named(void *context, uint64_t committed, struct error *err)
 {
-    (void)committed;
-    return on_take(context, err);
+    const struct pipe *p = context;
+    int rc = fence_check(&p->fence, err);
+
+    return rc == 0 && has_partition(p)
+                   ? outdated_check_finally(&p->outdated, p->socket, committed, err)
+                   : rc;
 }
 
 static void on_send(void *context, struct weft_source *source, const char *path)
 {
-    (void)context;
-    (void)source;
-    (void)path;
+    const struct pipe *p = context;
+
+    if (has_partition(p)) {
+        outdated_announce(&p->outdated, source, path);
+    }
 }
 
 /* --- the command --- */
@@ -607,6 +619,18 @@ static int prepare_program(struct pipe *p)
                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
 
+static int survey_backlog(struct pipe *p)
+{
+    struct error err;
+
+    p->outdated = (struct outdated){.path = p->path,
+            .fd = p->fd,
+            .stage = p->cli->arguments[0],
+            .partition = standby_partition(p->cli)};
+    return outdated_survey(&p->outdated, &err) == 0 ? CLI_EXIT_DONE
+                                                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+}
+
 /* Runs the pipe from locking its directory to unlocking it. Returns an exit code or NODE_ABSENT. */
 static int run_pipe(struct pipe *p)
 {
@@ -622,6 +646,9 @@ static int run_pipe(struct pipe *p)
         p->spool.is_pipe_output = true;
         atomic_store(&p->spool.is_followed, !p->has_ended);
         code = recover(p);
+    }
+    if (code == CLI_EXIT_DONE && has_partition(p)) {
+        code = survey_backlog(p);
     }
     if (code == CLI_EXIT_DONE) {
         code = send_output(p);

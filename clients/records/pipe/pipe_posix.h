@@ -12,6 +12,7 @@
  * that is set aside takes the same steps to DIR/failed (set_aside_posix.h).
  *
  * Only the pipe that has taken the directory over last may perform these steps (fence_posix.h).
+ * With a partition, an old copy of the directory is refused (outdated_posix.h).
  *
  * After the last batch, the run file (run_file_posix.h) becomes DIR/ended. It is removed when all
  * output has been committed. Until then, a restarted pipe only sends the remaining output.
