@@ -95,6 +95,12 @@ char *report_owner(const struct node *n, struct bytes stage,
     } else {
         json_add(object, "node_name", NULL);
     }
+    if (partition != NULL && node == 0) {
+        json_add_digits(object, "epoch", partition->epoch);
+    }
+    if (n->checkpoint.is_fenced) {
+        json_add_flag(object, "was_paused", true);
+    }
     return json_finish(object);
 }
 
