@@ -11,8 +11,8 @@
 struct files {
     const struct files_options *options;
     struct weft_source *source; /* set before files_begin */
-    /* Prints a warning at once, because a service never reaches the end of its input. The owner sets
-     * this after files_init. */
+    /* Prints a warning at once, because a service never reaches the end of its input. The owner
+     * sets this after files_init. */
     void (*warn)(void *context, const char *text);
     /* Asks the node whether the stage is exactly-once. The owner sets this too. */
     bool (*is_exactly_once)(void *context);

@@ -666,7 +666,8 @@ static int remove_committed(struct spool *s, struct error *err)
     return rc;
 }
 
-/* Applies to the files from the index `first`. Works backwards, so that the names stay in order if the command is killed in between. */
+/* Applies to the files from the index `first`. Works backwards, so that the names stay in order if
+ * the command is killed in between. */
 static int unnumber_uncommitted(struct spool *s, size_t first, struct error *err)
 {
     int rc = 0;

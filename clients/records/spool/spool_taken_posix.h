@@ -6,9 +6,9 @@
  * that an earlier command took waits for its turn. Every operation on the queue takes amortised
  * constant time.
  *
- * An empty file .source.sending-RECORDS marks the oldest open file, so that the next command notices
- * if someone has removed that file after a part of it was committed. The marker only causes a
- * message, so it is not synced, and a failure to write it is ignored. */
+ * An empty file .source.sending-RECORDS marks the oldest open file, so that the next command
+ * notices if someone has removed that file after a part of it was committed. The marker only causes
+ * a message, so it is not synced, and a failure to write it is ignored. */
 #pragma once
 
 #include "clients/records/spool/spool_listing_posix.h"
@@ -55,7 +55,8 @@ void spool_taken_name_with(
 bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin);
 
 /* Renames a file to .kept-RECORDS-SERIAL-NAME, and stores that name. Every job counts from the same
- * numbers, so SERIAL is raised until the name is unused. Returns false and sets errno on failure. */
+ * numbers, so SERIAL is raised until the name is unused. Returns false and sets errno on
+ * failure. */
 bool spool_taken_keep(
         const struct spool_file *file, int directory, char name[static SPOOL_NAME_BYTES]);
 
