@@ -22,6 +22,7 @@
 enum {
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
     ANSWER_MS = 1000, /* How long a standby waits for its node before it reports that. */
+    DRAIN_MS = 20, /* The pause between two checks for output that is not committed yet. */
     /* Used in place of an exit code: the pipe must unlock its directory and wait for its node. */
     NODE_ABSENT = -1,
 };
@@ -82,6 +83,15 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
 
 /* --- the thread --- */
 
+/* Waits until the output of the completed runs is committed, or the thread must exit. */
+static void drain_output(const struct pipe *p)
+{
+    struct pollfd stop = {p->stop_fd, POLLIN, 0};
+
+    while (spool_bytes(&p->dir.spool) > 0 && poll(&stop, 1, DRAIN_MS) <= 0) {
+    }
+}
+
 static void *run_batches(void *context)
 {
     struct pipe *p = context;
@@ -93,6 +103,10 @@ static void *run_batches(void *context)
     }
     if (rc == WEFT_ERROR) {
         p->exit = cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+    }
+    /* An error of the batches, such as a lost history, may recur at every start. */
+    if (rc == WEFT_ERROR && !batches_are_over(p->batches)) {
+        drain_output(p);
     }
     runner_report_unread(&p->runner);
     if (!runner_is_interrupted(&p->runner)) {
