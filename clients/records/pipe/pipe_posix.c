@@ -385,20 +385,26 @@ static bool is_node_absent(const struct pipe *p, struct error *why)
 }
 
 /* A node that has answered before may be restarting, so only --timeout limits the wait for it. */
-static int await_node(const struct pipe *p)
+static int await_restart(const struct pipe *p)
 {
     struct standby standby;
-    struct client client;
-    int code;
 
     standby_init(&standby, p->cli, p->dir.path, p->deadline_ms);
-    while (p->has_seen_node && is_node_absent(p, &standby.reason)) {
+    (void)error_set(&standby.reason, 0, "the node has closed the connection");
+    do {
         if (!standby_pause(&standby)) {
             return CLI_EXIT_TIMED_OUT;
         }
-    }
+    } while (is_node_absent(p, &standby.reason));
     standby_end(&standby);
-    code = cmd_connect(p->cli, p->deadline_ms, &client);
+    return CLI_EXIT_DONE;
+}
+
+static int await_first_start(const struct pipe *p)
+{
+    struct client client;
+    int code = cmd_connect(p->cli, p->deadline_ms, &client);
+
     if (code == CLI_EXIT_DONE) {
         client_close(&client);
     }
@@ -418,7 +424,7 @@ int cmd_pipe(const struct cli *cli)
         code = prepare_program(&p);
     }
     while (code == CLI_EXIT_DONE && (code = run_pipe(&p)) == NODE_ABSENT) {
-        code = await_node(&p);
+        code = p.has_seen_node ? await_restart(&p) : await_first_start(&p);
     }
     supervisor_close(&p.supervisor, false);
     free(p.command);
