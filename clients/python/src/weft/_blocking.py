@@ -42,12 +42,15 @@ def _wait(link: Optional[Link], seconds: float) -> bool:
     def waiter() -> None:
         """Does nothing, because poll() notices a change without being woken."""
 
-    link.waiters.add(waiter)
     try:
+        link.waiters.add(waiter)
         if link.is_closed:
             return True
         poll = select.poll()  # select() cannot handle descriptors above 1,023.
         poll.register(link, select.POLLIN | (select.POLLOUT if link.can_send else 0))
+        if link.was_reentered:
+            link.was_reentered = False
+            return True
         return bool(poll.poll(None if seconds == math.inf else math.ceil(seconds * 1000)))
     finally:
         link.stop_waiting(waiter)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
+import math
 import os
+import queue
 import threading
 import time
 import weakref
 from types import TracebackType
-from typing import Any, Callable, Iterable, Iterator, Optional, TypeVar, Union
+from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
 
 from . import _steps
 from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchSink
@@ -18,6 +22,7 @@ from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, 
                         owner_fields)
 from ._steps import Steps
 
+_Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
 
 
@@ -31,6 +36,40 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
     _run(_steps.wait_for_node(node.path, min(wait, timeout)), _deadline(timeout),
          lambda: f"the node at {node.path} is not responding")
     return node
+
+
+class _Lock:
+    """A lock that an exception from a signal handler cannot leave locked, as it can with a `with`
+    statement. The thread that holds the lock may enter it again, as a handler or callback does."""
+
+    def __init__(self, on_reentry: Callable[[], None] = lambda: None) -> None:
+        self._lock: Any = threading.RLock()
+        self._on_reentry = on_reentry
+
+    def call(self, function: Callable[[_Argument], _Result], argument: _Argument,
+             deadline: float = math.inf) -> _Result:
+        """Calls the function with the lock held. Raises _Locked at the deadline."""
+        lock = self._lock
+        if lock._is_owned():
+            self._on_reentry()
+            return function(argument)
+        try:
+            if deadline == math.inf:
+                lock.acquire()
+            elif not lock.acquire(False) and not lock.acquire(
+                    timeout=min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)):
+                raise _Locked
+            result = function(argument)
+            lock.release()
+        except BaseException:
+            if lock._is_owned():
+                lock.release()
+            raise
+        return result
+
+
+class _Locked(Exception):
+    """Another thread holds the lock."""
 
 
 # --- requests ---
@@ -192,14 +231,23 @@ class Changes:
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
         self._steps = steps
-        self._lock = threading.Lock()
+        self._lock = _Lock()
 
     def __iter__(self) -> Changes:
         return self
 
     def __next__(self) -> dict[str, Any]:
-        with self._lock:
-            return _run(self._steps.next(), _deadline(self.timeout), lambda: "no KV entry changed")
+        while True:
+            try:
+                for change in self._steps.rest:
+                    return change
+            except BaseException as error:
+                self._steps.interrupt(error)
+                raise
+            self._lock.call(self._fill, self.timeout)
+
+    def _fill(self, timeout: Optional[float]) -> None:
+        _run(self._steps.fill(), _deadline(timeout), lambda: "no KV entry changed")
 
     def close(self) -> None:
         self._steps.close()
@@ -218,7 +266,7 @@ class _Stream:
 
     def __init__(self, steps: _steps.Attached) -> None:
         self._attached = steps
-        self._lock = threading.RLock()
+        self._lock = _Lock(steps.note_reentry)
 
     def _timeout_message(self) -> str:
         return f"timed out: {self._attached.waits_for}"
@@ -226,34 +274,43 @@ class _Stream:
     def _do(self, steps: Callable[[], Steps[_Result]], deadline: float) -> _Result:
         # Check for a fork first, because no thread would release the lock in a child.
         self._attached.check()
-        left = deadline - time.monotonic()
-        if not self._lock.acquire(timeout=min(max(left, 0), threading.TIMEOUT_MAX)):
-            raise TimeoutError(self._timeout_message())
         try:
-            return _run(steps(), deadline, self._timeout_message)
-        finally:
-            self._lock.release()
+            return self._lock.call(lambda _: _run(steps(), deadline, self._timeout_message), None,
+                                   deadline)
+        except _Locked:
+            raise TimeoutError(self._timeout_message()) from None
 
 
 class Source(_Stream):
     """Writes records to a stage. The end of a `with` block waits until all records are
     acknowledged. An exception in the block fails the source.
 
-    Threads may share a source, and it remains usable after a timeout. The attribute `timeout`
-    applies to the end of the block, and to calls that have no timeout of their own."""
+    Threads and signal handlers may share a source. It remains usable after a timeout, and after an
+    exception from a signal handler. The attribute `timeout`, which is None at first, applies to the
+    end of the block, and to calls that have no timeout of their own."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
         self._stream = stream
         self._steps = _steps.SourceSteps(path, stream)
         super().__init__(self._steps)
-        self._must_flush = threading.Event()
-        self._has_flusher = False
+        # An item in this queue wakes the flushing thread. A signal handler may use a SimpleQueue,
+        # whereas it would deadlock on an Event.
+        self._must_flush: queue.SimpleQueue[None] = queue.SimpleQueue()
         try:
             self._do(self._steps.begin, _deadline(timeout))
+            self._has_flusher = self._start_flusher()
         except BaseException:
             self._steps.close()
             raise
+
+    def _start_flusher(self) -> bool:
+        try:
+            threading.Thread(target=_flush_often, args=(weakref.ref(self), self._must_flush),
+                             name="weft", daemon=True).start()
+        except RuntimeError:  # There are too many threads, or the program is exiting.
+            return False
+        return True
 
     @property
     def committed(self) -> int:
@@ -289,7 +346,7 @@ class Source(_Stream):
         record was not queued."""
         if not self._stream.is_collecting:
             self._do(self._steps.prepare, self._deadline(timeout))
-        self._add(self._stream.add, record)
+        self._lock.call(self._add, record)
 
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
         """Sends records as the iterable yields them. Passing a list is several times faster."""
@@ -297,7 +354,7 @@ class Source(_Stream):
         if isinstance(records, (list, tuple)):
             for part in _steps.split_records(records):
                 self._do(self._steps.prepare, deadline)
-                self._add(self._stream.add_many, part)
+                self._lock.call(functools.partial(self._add_many, []), part)
             return
         iterator, is_over = iter(records), False
         while not is_over:
@@ -306,7 +363,7 @@ class Source(_Stream):
                 self._do(self._steps.prepare, deadline)
             is_over = True
             for record in iterator:
-                self._add(self._stream.add, record)
+                self._lock.call(self._add, record)
                 is_over = False
                 break
 
@@ -318,49 +375,51 @@ class Source(_Stream):
         This method does not wait for the node, and may be called after every record. While the
         program skips committed records, positions are ignored until the first record is sent."""
         self._steps.check()
-        with self._lock:
-            is_kept = self._stream.set_position(position)
-        if is_kept and not self._must_flush.is_set():
-            self._flush_soon()
+        self._lock.call(self._set_position, position)
 
-    def _add(self, add: Callable[[_Result], None], records: _Result) -> None:
-        with self._lock:
-            add(records)
-            if self._stream.output:
-                self._steps.send_frames()
-        if not self._must_flush.is_set():
-            self._flush_soon()
+    # The next three methods need the lock. They wake the flushing thread before they change
+    # anything, so that the change is sent even if the call is interrupted.
 
-    def _flush_soon(self) -> None:
-        self._must_flush.set()
+    def _set_position(self, position: bytes) -> None:
+        if self._must_flush.empty():
+            self._must_flush.put(None)
+        if self._stream.set_position(position) and not self._has_flusher:
+            self.flush()
+
+    def _add(self, record: Record) -> None:
+        if self._must_flush.empty():
+            self._must_flush.put(None)
+        self._stream.add(record)
+        if self._stream.output or not self._has_flusher:
+            self._send_frames()
+
+    def _add_many(self, counts: list[int], records: Sequence[Record]) -> None:
+        if self._must_flush.empty():
+            self._must_flush.put(None)
+        self._stream.add_many(records, counts)
+        self._send_frames()
+
+    def _send_frames(self) -> None:
         if not self._has_flusher:
-            self._has_flusher = True
-            try:
-                threading.Thread(target=_flush_often, args=(weakref.ref(self), self._must_flush),
-                                 name="weft", daemon=True).start()
-            except RuntimeError:  # There are too many threads, or the program is exiting.
-                self._has_flusher = False
-                self._must_flush.clear()
-                self.flush()
+            self.flush()
+        elif self._stream.output:
+            self._steps.send_frames()
 
     def _flush_now(self) -> None:
-        is_done = False
-        if self._lock.acquire(blocking=False):
-            try:
-                is_done = self._steps.flush_now()
-            finally:
-                self._lock.release()
-        if not is_done:
-            self._must_flush.set()
+        with contextlib.suppress(_Locked):
+            if self._lock.call(_steps.SourceSteps.flush_now, self._steps, deadline=0):
+                return
+        self._must_flush.put(None)
 
     def flush(self, timeout: Optional[float] = None) -> None:
         """Waits until all records are sent to the node."""
         self._do(self._steps.flush, self._deadline(timeout))
 
     def close(self, timeout: Optional[float] = None) -> None:
-        """Ends the input, and waits for the last acknowledgement."""
+        """Ends the input, and waits for the last acknowledgement. A signal handler may call this
+        method, and the `send` that it has interrupted then either succeeds or raises WeftError."""
         self._do(self._steps.finish, self._deadline(timeout))
-        self._must_flush.set()  # This wakes the flushing thread, which then exits.
+        self._must_flush.put(None)  # This wakes the flushing thread, which then exits.
 
     def __enter__(self) -> Source:
         return self
@@ -372,18 +431,21 @@ class Source(_Stream):
                 self.close()
         finally:
             self._steps.close()
-            self._must_flush.set()
+            self._must_flush.put(None)
 
     def __del__(self) -> None:
-        self._must_flush.set()
+        if hasattr(self, "_must_flush"):  # __init__ may have been interrupted.
+            self._must_flush.put(None)
 
 
-def _flush_often(source_of: Callable[[], Optional[Source]], must_flush: threading.Event) -> None:
+def _flush_often(source_of: Callable[[], Optional[Source]],
+                 must_flush: queue.SimpleQueue[None]) -> None:
     """Runs in a background thread, and sends the records that the program does not flush."""
     while True:
-        must_flush.wait()
+        must_flush.get()
         time.sleep(_steps.LINGER_S)
-        must_flush.clear()
+        while not must_flush.empty():
+            must_flush.get()
         source = source_of()
         if source is None or source._steps.is_closed:
             return
@@ -410,9 +472,15 @@ class Sink(_Stream):
         return self._steps.stream.lost
 
     def _next_batch(self) -> list[bytes]:
-        if not self._do(self._steps.fill, _deadline(self.timeout)):
-            return []
-        return self._steps.take_rest()
+        while self._do(self._steps.fill, _deadline(self.timeout)):
+            try:
+                # There are no records if the sink was closed, or another thread has taken them.
+                if records := self._steps.take_rest():
+                    return records
+            except BaseException as error:
+                self._lock.call(self._steps.interrupt, error)
+                raise
+        return []
 
     def batches(self) -> Iterator[list[bytes]]:
         """Yields lists of records as they arrive."""
@@ -423,21 +491,22 @@ class Sink(_Stream):
 
     def __next__(self) -> bytes:
         while True:
-            for record in self._steps.rest:
-                return record
+            try:
+                for record in self._steps.rest:
+                    return record
+            except BaseException as error:
+                self._lock.call(self._steps.interrupt, error)
+                raise
             if not self._do(self._steps.fill, _deadline(self.timeout)):
                 raise StopIteration
 
     def close(self) -> None:
         """Acknowledges the processed records and closes the sink. If another thread is waiting for
-        records, its call fails."""
-        if not self._lock.acquire(blocking=False):
-            self._steps.shut()  # The waiting thread has already acknowledged the records.
-            return
+        records, or a signal handler calls this method, the call that reads records fails."""
         try:
-            self._steps.close()
-        finally:
-            self._lock.release()
+            self._lock.call(_steps.SinkSteps.close, self._steps, deadline=0)
+        except _Locked:
+            self._steps.shut()  # The waiting thread has already acknowledged the records.
 
     def __enter__(self) -> Sink:
         return self

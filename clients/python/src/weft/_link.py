@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import errno
+import functools
+import itertools
 import os
 import re
 import socket
@@ -14,6 +17,9 @@ from ._protocol import NoNodeError, WeftError
 _SYSTEM_FILE = "/etc/weft/weft.ini"
 _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“", "‘": "’", "«": "»"}
 _READ_BYTES = 256 * 1024
+# The errors of a connection that has ended. Any other OSError is passed on, because it may come
+# from a signal handler, such as one that raises TimeoutError.
+_ENDED = (errno.EPIPE, errno.ECONNRESET, errno.ENOTCONN, errno.EBADF)
 
 
 # --- the path of the node's socket ---
@@ -107,13 +113,21 @@ class Link:
     socket is closed only after the last waiter has left, because its descriptor could otherwise be
     reused for another file during a wait."""
 
+    is_closed = False
+    is_inherited = False
+    is_send_closed = False  # The node has closed its receiving end.
+    # A signal handler has used the link, and may have done what the interrupted call waits for.
+    was_reentered = False
+
     def __init__(self, connected: socket.socket, output: bytearray) -> None:
         self.output = output
         self.waiters: set[Callable[[], None]] = set()
-        self.is_closed = False
-        self.is_inherited = False
         self._socket = connected
-        self.is_send_closed = False  # the node has closed its receiving end
+        # Each step of this iterator is `del output[:send(output)]`. No signal can separate the two
+        # operations (see `_atomic`), which would cause the bytes to be sent twice.
+        self._sending = map(output.__delitem__,
+                            map(slice, map(connected.send, itertools.repeat(output))))
+        self._receiving = iter(functools.partial(connected.recv, _READ_BYTES), b"")
         left_to_parent.add(self)
 
     def fileno(self) -> int:
@@ -125,14 +139,30 @@ class Link:
 
     def send(self) -> None:
         """Sends what the socket accepts now."""
-        while self.can_send:
+        while self.output and not self.is_send_closed:
             try:
-                del self.output[:self._socket.send(self.output)]
+                next(self._sending)
             except BlockingIOError:
                 return
-            except OSError:
+            except OSError as error:
+                if error.errno not in _ENDED:
+                    raise
                 # The node's explanation may still be waiting to be read.
                 self.is_send_closed = True
+
+    def receive_into(self, received: bytearray) -> Optional[bool]:
+        """Appends what has arrived to `received`, in one step. Returns None if nothing has arrived
+        yet, and False at the end of the connection."""
+        try:
+            is_open = bool(list(map(received.extend, itertools.islice(self._receiving, 1))))
+        except BlockingIOError:
+            return None
+        except OSError as error:
+            if error.errno not in _ENDED:
+                raise
+            is_open = False
+        self.wake()
+        return is_open
 
     def receive(self) -> Optional[bytes]:
         """Returns the received bytes, None if nothing has arrived yet, or b"" at the end of the
@@ -141,7 +171,9 @@ class Link:
             data = self._socket.recv(_READ_BYTES)
         except BlockingIOError:
             return None
-        except OSError:
+        except OSError as error:
+            if error.errno not in _ENDED:
+                raise
             data = b""
         self.wake()
         return data
@@ -156,13 +188,15 @@ class Link:
             self._socket.close()
 
     def close(self) -> None:
-        if self.is_closed:
+        """Closes the connection. A second call completes a call that was interrupted."""
+        if self.is_inherited:
             return
         self.is_closed = True
         try:
             self._socket.shutdown(socket.SHUT_RDWR)  # This also affects copies in other processes.
-        except OSError:
-            pass  # The node has already closed the connection.
+        except OSError as error:
+            if error.errno not in _ENDED:
+                raise
         self.wake()
         if not self.waiters:
             self._socket.close()
@@ -172,7 +206,8 @@ class Link:
         self._socket.close()
 
     def __del__(self) -> None:
-        self.close()
+        if not self.is_closed and hasattr(self, "_socket"):  # __init__ may have been interrupted.
+            self.close()
 
 
 # The objects whose descriptors a forked child must close. A copy of a socket in the child would
@@ -201,6 +236,8 @@ def connect(path: str, output: bytearray) -> Optional[Link]:
             raise
     except BlockingIOError:
         return None
+    except TimeoutError:
+        raise  # A socket that does not block has no timeout, so a signal handler has raised this.
     except PermissionError as error:
         raise WeftError(f"permission denied for the node at {path}; run this as the node's user, "
                          "as a member of its node.socket_group, or as root") from error

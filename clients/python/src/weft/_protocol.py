@@ -6,11 +6,12 @@ import bisect
 import dataclasses
 import itertools
 import json
-import operator
 import struct
 from collections import deque
+from functools import partial
 from typing import Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
 
+from ._atomic import Transactions, at_once, commit
 from ._xxh3 import fastest_xxh3
 
 Record = Union[bytes, str]
@@ -51,6 +52,7 @@ _ATTACH = struct.Struct("<BBIB")
 # The protocol has no code for a refusal of format HASHED, so these parts of its text identify it.
 # The first comes from a node of release 0.1, and the second from a sink that asks for KEYED.
 _FORMAT_REFUSALS = (b"there is no record format 4", b"takes records of another format")
+_AFTER_END = "a record cannot be sent after the end of the input"
 
 
 class WeftError(Exception):
@@ -177,6 +179,7 @@ class Stream:
     """The protocol state that sources and sinks have in common. `output` holds the bytes that must
     be sent to the node."""
 
+    role = ""  # "source" or "sink", for messages.
     default_waits_for = ""  # What the stream is waiting for if the node reports no other reason.
 
     def __init__(self, role: int, stage: str, record_format: int, want: int,
@@ -194,14 +197,17 @@ class Stream:
         self.waits_for = "the node has not answered yet"
         self._on_mark = on_mark
         self._on_outcome = on_outcome
-        self._frames = Frames()
-        # Frames that have been received but not yet handled.
-        self._waiting: deque[tuple[int, bytes]] = deque()
 
     def fail(self, text: str) -> StreamError:
-        self.is_over = True
+        # The reason comes first, because a stream that is over without a reason has succeeded.
         self.reason = self.reason or text
+        self.is_over = True
         return StreamError(self.reason, self.acknowledged())
+
+    def interrupt(self, error: BaseException) -> None:
+        """Fails the stream, because the exception may have left its state half changed."""
+        self.fail(f"the {self.role} was interrupted by {type(error).__name__} while it handled a "
+                  f"message from the node; open a new {self.role}")
 
     def check(self) -> None:
         """Raises StreamError if the stream has failed. A failure is permanent."""
@@ -211,19 +217,14 @@ class Stream:
     def acknowledged(self) -> int:
         raise NotImplementedError
 
-    def receive(self, data: bytes) -> None:
-        """Queues the frames in `data`. Empty data means that the node closed the connection."""
-        if not data:
-            raise self.fail("the node closed the connection")
-        self._waiting.extend(self._frames.feed(data))
-
     def _report(self, function: Optional[Callable[[_Event], None]], event: _Event) -> None:
         if function is None:
             return
         try:
             function(event)
-        except BaseException:
-            self.fail("a callback of the program raised an exception")
+        except BaseException as error:
+            self.fail(f"a callback of the program raised an exception, {type(error).__name__}, "
+                      f"which interrupted the {self.role}")
             raise
 
     def _handle_state(self, payload: bytes) -> None:
@@ -255,13 +256,39 @@ def _to_bytes(value: object, what: str = "a record") -> bytes:
     raise TypeError(f"{what} must be bytes or str, not {type(value).__name__}")
 
 
+def _data_head(size: int, first: int) -> bytes:
+    return _HEAD.pack(1 + _DATA.size + size, DATA) + _DATA.pack(0, first)
+
+
+def _data_frames(parts: list[bytes], first: int) -> list[Union[bytes, memoryview]]:
+    """Encodes records, each given as its head and its body, as DATA frames of up to FRAME_BYTES. A
+    longer record has a frame of its own. `first` is the number of earlier records. Returns pieces,
+    because joining them would copy long records once more."""
+    data = b"".join(parts)
+    if len(data) <= FRAME_BYTES:
+        return [_data_head(len(data), first) + data]
+    starts = list(itertools.accumulate(map(len, parts), initial=0))[::2]
+    frames: list[Union[bytes, memoryview]] = []
+    at = 0
+    while at < len(starts) - 1:
+        end = max(at + 1, bisect.bisect_right(starts, starts[at] + FRAME_BYTES, at) - 1)
+        records = memoryview(data)[starts[at]:starts[end]]
+        frames += _data_head(len(records), first + at), records
+        at = end
+    return frames
+
+
 class SourceStream(Stream):
     """Packs records into frames, and learns how many were acknowledged.
 
     A source's format is fixed when it attaches, before any key is known. A source with a key
     function therefore uses HASHED, which can carry any key. If that format is refused, the source
-    attaches again with KEYED, which is limited to keys that occur literally in their records."""
+    attaches again with KEYED, which is limited to keys that occur literally in their records.
 
+    A signal handler may raise an exception or call this object at any moment. Each change that must
+    not be lost or repeated is therefore made in one step (see `_atomic`)."""
+
+    role = "source"
     default_waits_for = "the sinks have not accepted the records yet"
 
     def __init__(self, stage: str, key: Optional[KeyOf], sinks: int,
@@ -275,11 +302,14 @@ class SourceStream(Stream):
         self._key = key
         self._hash = None if key is None else fastest_xxh3()  # None unless the format is HASHED
         self.must_reconnect = False  # `output` holds the ATTACH for a new connection
-        self._packed: list[bytes] = []
-        self._packed_bytes = 0
-        self._packed_count = 0
+        self.input = bytearray()  # The bytes from the node that have not been handled.
+        self._receiving = Transactions()
+        self._flushing = Transactions()
+        self._packed: list[bytes] = []  # The head and the body of each record of the open frame.
+        self._packed_bytes = 0  # An estimate, which only decides when to close the frame.
         self.is_collecting = False  # the next record does not begin a frame
         self.is_ending = False  # no record may follow
+        self._has_end_mark = False  # The end of the input has been moved to `output`.
         # The size of the longest record that the sinks accept.
         self.record_bytes = SAFE_RECORD_BYTES - _KEYED.size
         self.sent = 0
@@ -299,43 +329,48 @@ class SourceStream(Stream):
 
     def add(self, record: Record) -> None:
         """Adds a copy of the record to the open frame. Full frames move to `output`."""
-        self._check_open()
+        if self.is_ending:
+            raise WeftError(_AFTER_END)
         body = record if type(record) is bytes else _to_bytes(record)
         head = self._head(body)
         size = len(head) + len(body)
         if self._packed_bytes + size > FRAME_BYTES:
             self.flush()  # a long record has a frame of its own
-        self._packed += head, body
         self._packed_bytes += size
-        self._packed_count += 1
+        self._packed += head, body
         self.is_collecting = True
+        if self._has_end_mark:
+            self._reject_late_records()
 
-    def add_many(self, records: Sequence[Record]) -> None:
-        """Works like `add`, but faster, for several records of up to 256 KiB in total."""
-        self._check_open()
+    def add_many(self, records: Sequence[Record], counts: list[int]) -> None:
+        """Works like `add`, but faster, for several records of up to 256 KiB in total. Adds either
+        all records or none, and appends their number to `counts` in the same step."""
+        if self.is_ending:
+            raise WeftError(_AFTER_END)
         bodies = [r if type(r) is bytes else _to_bytes(r) for r in records]
         heads = self._heads(bodies)
-        ends = list(itertools.accumulate(map(operator.add, map(len, heads), map(len, bodies))))
-        at = before = 0
-        while at < len(bodies):
-            end = bisect.bisect_right(ends, before + FRAME_BYTES - self._packed_bytes, at)
-            if end == at:
-                self.flush()
-                self.add(bodies[at])
-                end += 1
-            else:
-                self._packed += itertools.chain.from_iterable(zip(heads[at:end], bodies[at:end]))
-                self._packed_bytes += ends[end - 1] - before
-                self._packed_count += end - at
-            at, before = end, ends[end - 1]
+        size = sum(map(len, bodies), len(heads[0]) * len(heads))
+        if size > self.record_bytes:
+            self._check_length(max(bodies, key=len))
+        if self._packed_bytes + size > FRAME_BYTES:
+            self.flush()
+        parts = heads + bodies
+        parts[::2], parts[1::2] = heads, bodies
+        self._packed_bytes += size
+        at_once(partial(self._packed.extend, parts), partial(counts.append, len(bodies)))
         self.is_collecting = True
+        if self._has_end_mark:
+            self._reject_late_records()
 
-    def _check_open(self) -> None:
-        if self.is_ending:
-            raise WeftError("a record cannot be sent after the end of the input")
+    def _reject_late_records(self) -> None:
+        """A signal handler has ended the input during this call. Records that were added before the
+        end have left the open frame."""
+        if self._packed:
+            self._packed.clear()
+            raise WeftError(_AFTER_END)
 
     def _heads(self, bodies: list[bytes]) -> list[bytes]:
-        """Does not check sizes, because `add_many` passes each long record to `add`."""
+        """Does not check sizes, because `add_many` does so for all records at once."""
         if self._key is None:
             return list(map(_LENGTH.pack, map(len, bodies)))
         if self._hash is None:
@@ -343,10 +378,14 @@ class SourceStream(Stream):
         keys = [k if type(k) is bytes else _to_bytes(k, "a key") for k in map(self._key, bodies)]
         return list(map(_HASHED.pack, map(self._hash, keys), map(len, bodies)))
 
-    def _head(self, body: bytes) -> bytes:
+    def _check_length(self, body: bytes) -> None:
         if len(body) > self.record_bytes:
             raise ValueError(f"a record of {len(body):,} bytes is too long; the sinks accept at "
                              f"most {self.record_bytes:,}")
+
+    def _head(self, body: bytes) -> bytes:
+        if len(body) > self.record_bytes:
+            self._check_length(body)
         if self._key is None:
             return _LENGTH.pack(len(body))
         key = self._key(body)
@@ -364,7 +403,11 @@ class SourceStream(Stream):
     @property
     def count(self) -> int:
         """The number of records added so far."""
-        return self.sent + self._packed_count
+        while True:
+            sent = self.sent
+            packed = 0 if self._has_end_mark else len(self._packed) // 2
+            if sent == self.sent:  # Otherwise the frame was closed between the two readings.
+                return sent + packed
 
     @property
     def skip(self) -> int:
@@ -392,24 +435,38 @@ class SourceStream(Stream):
         return True
 
     def flush(self) -> None:
-        """Closes the open frame, and appends the newest position to it."""
-        if self._packed:
-            self.output += _HEAD.pack(1 + _DATA.size + self._packed_bytes, DATA)
-            self.output += _DATA.pack(0, self.sent)
-            self.output += b"".join(self._packed)
-            self.sent += self._packed_count
-            self._packed.clear()
-            self._packed_bytes = self._packed_count = 0
-        if self._unsent_position is not None and self.is_attached:
-            records, position = self._unsent_position
-            self.output += frame(POSITION, _POSITION.pack(records) + position)
-            self._unsent_position = None
+        """Moves the open frame to `output`, followed by the newest position, and by the end of the
+        input once `is_ending` is set."""
+        while not self._try_flush():
+            pass
+        self._packed_bytes = 0
         self.is_collecting = False
 
+    def _try_flush(self) -> bool:
+        ticket = self._flushing.begin()
+        if self._has_end_mark:
+            return True
+        # These two are read first, so that `parts` includes every record that precedes them.
+        is_ending, position = self.is_ending, self._unsent_position
+        parts, first = self._packed[:], self.sent
+        sent = first + len(parts) // 2
+        changes: list[partial[Any]] = [partial(self._packed.__delitem__, slice(len(parts))),
+                                       partial(setattr, self, "sent", sent)]
+        frames = _data_frames(parts, first) if parts else []
+        if position is not None and self.is_attached:
+            frames.append(frame(POSITION, _POSITION.pack(position[0]) + position[1]))
+            changes.append(partial(setattr, self, "_unsent_position", None))
+        if is_ending:
+            frames.append(frame(MARK, _MARK.pack(0, sent, 0, 0, DRAIN)))
+            changes.append(partial(setattr, self, "_has_end_mark", True))
+        for piece in frames:
+            changes.append(partial(self.output.extend, piece))
+        return commit(ticket, *changes)
+
     def end(self) -> None:
-        self.flush()
-        self.output += frame(MARK, _MARK.pack(0, self.sent, 0, 0, DRAIN))
+        """Ends the input. A second call does nothing."""
         self.is_ending = True
+        self.flush()
 
     def _handle_position(self, payload: bytes) -> None:
         """The node sends POSITION before the GRANT that gives the source its name."""
@@ -432,42 +489,69 @@ class SourceStream(Stream):
                 and tag == STATE and any(text in payload for text in _FORMAT_REFUSALS))
 
     def _fall_back_to_keyed(self) -> None:
-        self._hash = None
-        self._frames = Frames()
-        self._waiting.clear()
-        self.output[:] = self._attach_as(KEYED)
-        self.must_reconnect = True
+        at_once(partial(setattr, self, "_hash", None), partial(self.input.clear),
+                partial(self.output.clear), partial(self.output.extend, self._attach_as(KEYED)),
+                partial(setattr, self, "must_reconnect", True))
 
-    def receive(self, data: bytes) -> None:
-        super().receive(data)
-        while self._waiting:
-            tag, payload = self._waiting.popleft()
-            if self._refuses_hashes(tag, payload):
-                self._fall_back_to_keyed()
-            elif tag == STATE:
-                self._handle_state(payload)
-            elif tag == POSITION:
-                self._handle_position(payload)
-            elif tag == GRANT:
-                self._handle_grant(payload)
-            elif tag == MARK:
-                self._report_mark(payload)
-            elif tag == OUTCOME:
-                self._report_outcome(payload)
-            elif tag == DONE:
-                self._acknowledged = _DATA.unpack_from(payload)[1]
-                if self._acknowledged != self.sent:
-                    raise self.fail(f"only {self._acknowledged:,} of {self.sent:,} records were "
-                                    "confirmed")
-                self.is_over = True
-            elif tag == FAIL:
-                self._acknowledged = _FAIL.unpack_from(payload)[1]
-                raise self.fail(payload[_FAIL.size:].decode())
+    def handle_input(self) -> bool:
+        """Handles the complete frames in `input`. Returns False if there were none."""
+        has_handled = False
+        while self.input:
+            ticket = self._receiving.begin()
+            end = 4 + int.from_bytes(self.input[:4], "big")
+            data = bytes(self.input[:end])
+            if ticket and len(data) < end:
+                break
+            if ticket:
+                remove = partial(commit, ticket, partial(self.input.__delitem__, slice(end)))
+                self._handle(data[_HEAD.size - 1], data[_HEAD.size:], remove)
+            has_handled = True
+        return has_handled
+
+    def _handle(self, tag: int, payload: bytes, remove: Callable[[], bool]) -> None:
+        """A frame that only sets state is removed after it was handled, because handling it twice
+        does no harm. A callback must be called exactly once, or else the source must fail."""
+        if tag == MARK and self._on_mark is not None:
+            self._report_once(self._report_mark, payload, remove)
+        elif tag == OUTCOME and self._on_outcome is not None:
+            self._report_once(self._report_outcome, payload, remove)
+        else:
+            self._set_state(tag, payload)
+            remove()
+
+    def _report_once(self, report: Callable[[bytes], None], payload: bytes,
+                     remove: Callable[[], bool]) -> None:
+        try:
+            if remove():
+                report(payload)
+        except BaseException as error:
+            self.interrupt(error)
+            raise
+
+    def _set_state(self, tag: int, payload: bytes) -> None:
+        if self._refuses_hashes(tag, payload):
+            self._fall_back_to_keyed()
+        elif tag == STATE:
+            self._handle_state(payload)
+        elif tag == POSITION:
+            self._handle_position(payload)
+        elif tag == GRANT:
+            self._handle_grant(payload)
+        elif tag == DONE:
+            self._acknowledged = _DATA.unpack_from(payload)[1]
+            if self._acknowledged != self.sent:
+                raise self.fail(f"only {self._acknowledged:,} of {self.sent:,} records were "
+                                "confirmed")
+            self.is_over = True
+        elif tag == FAIL:
+            self._acknowledged = _FAIL.unpack_from(payload)[1]
+            raise self.fail(payload[_FAIL.size:].decode())
 
 
 class SinkStream(Stream):
     """Splits frames into records, and acknowledges records once they have been processed."""
 
+    role = "sink"
     default_waits_for = "no record has arrived yet"
 
     def __init__(self, stage: str, sources: int,
@@ -493,6 +577,9 @@ class SinkStream(Stream):
             role, name = PARTITION_SINK, f"{partition[0]}/{partition[1]}:{name}"
         super().__init__(role, stage, WHOLE, sources, on_mark, on_outcome, name)
         self._on_claim = None if partition is None else on_claim
+        self._frames = Frames()
+        # Frames that have been received but not yet handled.
+        self._waiting: deque[tuple[int, bytes]] = deque()
         self.lost: list[str] = []
         self._on_header = on_header
         self._is_committing = is_committing
@@ -516,6 +603,12 @@ class SinkStream(Stream):
                             RECORD_BYTES + _KEYED.size)
         interval = _LENGTH.pack(self._interval_ms) if self._interval_ms else b""
         self.output += frame(GRANT, grant + interval)
+
+    def receive(self, data: bytes) -> None:
+        """Queues the frames in `data`. Empty data means that the node closed the connection."""
+        if not data:
+            raise self.fail("the node closed the connection")
+        self._waiting.extend(self._frames.feed(data))
 
     def take(self) -> Optional[list[bytes]]:
         """Returns the records of the next DATA frame, or None if there is no such frame yet."""

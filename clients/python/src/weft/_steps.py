@@ -3,13 +3,15 @@
 A generator yields whenever it has to wait. If it yields a link, the client waits until that link
 can receive data or send its queued output. If it yields None, the client pauses briefly. A client
 may abandon a generator at any yield, as it does after a timeout. Nothing is lost then, and the next
-call resumes the operation."""
+call resumes the operation.
+
+An exception from a signal handler can also end a generator between two yields. A source then
+resumes too. A sink or a watch resumes if it was waiting, and fails if it was handling its input."""
 
 from __future__ import annotations
 
 import operator
 import time
-from collections import deque
 from typing import (Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar,
                     Union)
 
@@ -86,28 +88,57 @@ class Changes:
         self._path = path
         self._output = bytearray(request(command, fields))
         self._answers = Answers(command)
-        self._waiting: deque[dict[str, Any]] = deque()
+        self.rest: Iterator[dict[str, Any]] = iter(())  # The answers that have not been returned.
+        self._reason = ""  # Why the request has ended, or "" if it has not.
         self._link = connect(path, self._output)
         if self._link is not None:
             self._link.send()  # Send the request at once, so that no later change is missed.
 
-    def next(self) -> Steps[dict[str, Any]]:
-        if self._link is None:
-            self._link = yield from _open(self._path, self._output)
-        while not self._waiting:
-            if self._link.is_closed:
-                raise WeftError("this request is closed, or belongs to another process")
-            self._link.send()
-            data = self._link.receive()
-            if data is None:
+    def fill(self) -> Steps[None]:
+        """Waits until `rest` has answers."""
+        while operator.length_hint(self.rest) == 0:
+            if self._reason or self._link is not None and self._link.is_closed:
+                raise WeftError(self._reason or "this request belongs to another process")
+            if self._link is None:
+                self._link = connect(self._path, self._output)
+            if self._link is None or not self._receive(self._link):
                 yield self._link
-            elif data:
-                self._waiting.extend(self._answers.feed(data, is_endless=True))
-            elif not self._link.is_closed:
-                raise NoNodeError("the node closed the connection")
-        return self._waiting.popleft()
 
-    def close(self) -> None:
+    def _receive(self, link: Link) -> bool:
+        """Returns False if nothing has arrived yet."""
+        link.send()
+        try:
+            data = link.receive()
+            if data:
+                self._decode(data)
+        except WeftError:
+            raise
+        except BaseException as error:
+            self.interrupt(error)
+            raise
+        if data == b"" and not link.is_closed:
+            raise NoNodeError("the node closed the connection")
+        return data is not None
+
+    def _decode(self, data: bytes) -> None:
+        answers: list[dict[str, Any]] = []
+        try:
+            answers.extend(self._answers.feed(data, is_endless=True))
+        finally:
+            self.rest = iter(answers)  # This keeps the answers that precede an error.
+
+    def next(self) -> Steps[dict[str, Any]]:
+        yield from self.fill()
+        return next(self.rest)
+
+    def interrupt(self, error: BaseException) -> None:
+        """Ends the request, because the exception may have discarded an answer."""
+        self.rest = iter(())
+        self.close(f"this request was interrupted by {type(error).__name__} while it received a "
+                   "change; make the request again")
+
+    def close(self, reason: str = "this request is closed") -> None:
+        self._reason = self._reason or reason
         if self._link is not None:
             self._link.close()
 
@@ -115,11 +146,10 @@ class Changes:
 class Attached:
     """The connection handling that sources and sinks have in common."""
 
-    role = ""
-
     def __init__(self, path: str, stream: Union[SourceStream, SinkStream]) -> None:
         self._path = path
         self._stream = stream
+        self.role = stream.role
         self._link: Optional[Link] = None
         left_to_parent.add(self)
 
@@ -146,26 +176,25 @@ class Attached:
 
     def open(self) -> Steps[Link]:
         """Connects if necessary, and sends as much queued output as the socket accepts."""
-        self.check()
         while self._link is None:
+            self.check()
             self._link = connect(self._path, self._stream.output)
             if self._link is None:
                 yield None
-        if self._link.is_closed and not self._stream.is_over:
-            raise self._stream.fail(f"the {self.role} is closed")
-        self._link.send()
-        return self._link
+        return self._send(self._link)
 
-    def receive(self, link: Link) -> bool:
-        """Passes received data to the stream. Returns False if nothing has arrived yet."""
-        data = link.receive()
-        if data or data is not None and not link.is_closed:
-            try:
-                self._stream.receive(data)
-            except BaseException:
-                self.close()
-                raise
-        return data is not None
+    def _send(self, link: Link) -> Link:
+        """Does what `open` does once there is a link, without the cost of a generator."""
+        self.check()
+        if link.is_closed and not self._stream.is_over:
+            raise self._stream.fail(f"the {self.role} is closed")
+        link.send()
+        return link
+
+    def note_reentry(self) -> None:
+        """Tells an interrupted call that a signal handler may have done what it waits for."""
+        if self._link is not None:
+            self._link.was_reentered = True
 
     def close(self) -> None:
         if self._link is not None:
@@ -183,8 +212,6 @@ class Attached:
 
 
 class SourceSteps(Attached):
-    role = "source"
-
     def __init__(self, path: str, stream: SourceStream) -> None:
         super().__init__(path, stream)
         self.stream = stream
@@ -193,17 +220,25 @@ class SourceSteps(Attached):
         self.stream.is_collecting = False
 
     def receive(self, link: Link) -> bool:
-        has_received = super().receive(link)
-        if self.stream.must_reconnect:
-            self.stream.must_reconnect = False
-            self._link = None
+        """Handles what the node has sent. Returns False if nothing has arrived yet."""
+        stream = self.stream
+        try:
+            is_open = link.receive_into(stream.input)
+            has_handled = stream.handle_input()
+            if is_open is False and not (stream.is_over or stream.must_reconnect or link.is_closed):
+                raise stream.fail("the node closed the connection")
+        finally:
+            if stream.reason:
+                link.close()
+        if stream.must_reconnect:
+            self._link, stream.must_reconnect = None, False
             link.close()
-        return has_received
+        return has_handled or is_open is not None
 
     def _until(self, is_done: Callable[[], bool]) -> Steps[None]:
         while True:
-            link = yield from self.open()
-            if is_done():
+            link = self._send(self._link) if self._link else (yield from self.open())
+            if is_done() or self.stream.is_over:
                 return self.check()
             if not self.receive(link):
                 yield link
@@ -218,11 +253,17 @@ class SourceSteps(Attached):
 
     def prepare(self) -> Steps[None]:
         """Waits until there is room for a record."""
-        yield from self.attach()
-        link = yield from self.open()
+        if not self.stream.is_attached:
+            yield from self.attach()
+        assert self._link is not None
+        link = self._send(self._link)
         self.receive(link)
-        yield from self._until(
-            lambda: len(self.stream.output) < QUEUE_BYTES and not link.is_send_closed)
+
+        def has_room() -> bool:
+            return len(self.stream.output) < QUEUE_BYTES and not link.is_send_closed
+
+        if not has_room():
+            yield from self._until(has_room)
 
     def send_frames(self) -> None:
         """Sends what the socket accepts now. The next record must be preceded by `prepare`."""
@@ -248,10 +289,9 @@ class SourceSteps(Attached):
         yield from self.begin()
         if self.stream.is_attached or self.stream.count > 0:
             yield from self.attach()
-            if not self.stream.is_ending:
-                self.stream.end()
+            self.stream.end()
             yield from self._until(lambda: self.stream.is_over)
-        self.stream.is_over = True
+        self.stream.is_ending = self.stream.is_over = True
         self.close()
 
     def read(self) -> Steps[None]:
@@ -260,8 +300,6 @@ class SourceSteps(Attached):
 
 
 class SinkSteps(Attached):
-    role = "sink"
-
     def __init__(self, path: str, stream: SinkStream) -> None:
         super().__init__(path, stream)
         self.stream = stream
@@ -270,51 +308,80 @@ class SinkSteps(Attached):
         self._latest: list[bytes] = []
         # How many of the returned records the program may still be processing.
         self._unprocessed = 1
-        self._is_taking = False
+        self._is_busy = False  # A call is changing the state.
 
     def leave_to_parent(self) -> None:
         self.rest = iter(())
 
     def fill(self) -> Steps[bool]:
         """Waits until `rest` has records. Returns False at the end of the input."""
-        if self._is_taking:
-            raise WeftError("a callback of a sink must not read from that sink")
+        if self._is_busy:
+            raise WeftError("a callback of a sink must not read from that sink, and neither must a "
+                            "signal handler that has interrupted it")
         self.check()
         while operator.length_hint(self.rest) == 0:
-            self._acknowledge(len(self._latest))
+            self._change(self._acknowledge, len(self._latest))
             if not self.stream.is_over:
                 yield from self.open()
-            records = self._take()
-            if records is not None:
-                self._latest, self.rest, self._unprocessed = records, iter(records), 1
-            elif self.stream.is_over:
+            if self._change(self._take):
+                continue
+            if self.stream.is_over:
                 yield from self._finish()
                 return False
-            else:
-                link = yield from self.open()
-                if not self.receive(link):
-                    yield link
+            link = yield from self.open()
+            if not self._change(self._receive, link):
+                yield link
         return True
 
+    def _change(self, function: Callable[..., _Result], *arguments: object) -> _Result:
+        """Calls a function that changes the state. Any exception fails the sink."""
+        try:
+            self._is_busy = True
+            result = function(*arguments)
+            self._is_busy = False
+        except BaseException as error:
+            self._is_busy = False
+            self.interrupt(error)
+            raise
+        return result
+
+    def interrupt(self, error: BaseException) -> None:
+        """Fails the sink, because the exception may have discarded records. The records that the
+        program has processed are still acknowledged, unless the sink had already failed."""
+        try:
+            self.close()
+        finally:
+            self.stream.interrupt(error)
+
     def take_rest(self) -> list[bytes]:
-        records = list(self.rest)
-        self._unprocessed = len(records)
-        return records
+        """Returns the records of `rest`. The caller must pass any exception to `interrupt`."""
+        self._unprocessed = operator.length_hint(self.rest)
+        return list(self.rest)
 
     def _acknowledge(self, count: int) -> None:
-        if self._latest:
-            self.stream.mark_processed(self._latest[:count])
-            self._latest = []
+        # The records are forgotten first, so that an interruption cannot count them twice.
+        latest, self._latest = self._latest, []
+        if latest:
+            self.stream.mark_processed(latest[:count])
 
-    def _take(self) -> Optional[list[bytes]]:
-        self._is_taking = True
-        try:
-            return self.stream.take()
-        except BaseException:
-            self.close()
-            raise
-        finally:
-            self._is_taking = False
+    def _receive(self, link: Link) -> bool:
+        """Passes received data to the stream. Returns False if nothing has arrived yet."""
+        data = link.receive()
+        if data or data is not None and not link.is_closed:
+            self.stream.receive(data)
+        return data is not None
+
+    def _take(self) -> bool:
+        """Moves the records of the next frame to `rest`. Returns False if there is no frame."""
+        records = self.stream.take()
+        if records is None:
+            return False
+        # `_latest` comes last, because `close` acknowledges its records that are not in `rest`.
+        self.rest, self._unprocessed = iter(records), 1
+        self._latest = records
+        if self.is_closed:  # A signal handler or another thread has closed the sink meanwhile.
+            self._latest, self.rest = [], iter(())
+        return True
 
     def _finish(self) -> Steps[None]:
         """Sends the last frames, closes the connection, and reports lost sources."""
@@ -334,10 +401,10 @@ class SinkSteps(Attached):
 
     def close(self) -> None:
         """Acknowledges the records that the program has processed, and closes the connection."""
-        if self._link is not None and not self._link.is_closed and not self._is_taking:
+        if self._link is not None and not self._link.is_closed and not self.stream.reason:
             taken = len(self._latest) - operator.length_hint(self.rest)
             self._acknowledge(max(0, taken - self._unprocessed))
             self.stream.grant_rest()
             self._link.send()
-        self.rest = iter(())
+        self._latest, self.rest = [], iter(())
         super().close()

@@ -19,7 +19,7 @@ import time
 import weakref
 from types import TracebackType
 from typing import (Any, AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Optional,
-                    TypeVar, Union)
+                    Sequence, TypeVar, Union)
 
 from . import _steps
 from ._batch import Batch
@@ -74,21 +74,26 @@ async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> 
         if not future.done():
             future.set_result(None)
 
+    def stop_waiting() -> None:
+        if timer is not None:
+            timer.cancel()
+        if link.waiters == {waiter} and not link.is_inherited:
+            loop.remove_reader(link.fileno())
+            loop.remove_writer(link.fileno())
+        link.stop_waiting(waiter)
+
     timer = None if seconds == math.inf else loop.call_later(seconds, waiter)
-    link.waiters.add(waiter)
     try:
+        link.waiters.add(waiter)
         if not link.is_closed:
             loop.add_reader(link.fileno(), link.wake)
             if link.can_send:
                 loop.add_writer(link.fileno(), link.wake)
             await future
-    finally:
-        if timer is not None:
-            timer.cancel()
-        if len(link.waiters) == 1 and not link.is_inherited:
-            loop.remove_reader(link.fileno())
-            loop.remove_writer(link.fileno())
-        link.stop_waiting(waiter)
+        stop_waiting()  # Unlike a `finally` clause, this is repeated if a signal interrupts it.
+    except BaseException:
+        stop_waiting()
+        raise
 
 
 # --- requests ---
@@ -200,8 +205,14 @@ class Changes:
         return self
 
     async def __anext__(self) -> dict[str, Any]:
-        return await _run(self._steps.next(), _deadline(self.timeout),
-                          lambda: "no KV entry changed")
+        while True:
+            try:
+                for change in self._steps.rest:
+                    return change
+            except BaseException as error:
+                self._steps.interrupt(error)
+                raise
+            await _run(self._steps.fill(), _deadline(self.timeout), lambda: "no KV entry changed")
 
     async def aclose(self) -> None:
         self._steps.close()
@@ -219,8 +230,11 @@ async def _read(steps: _steps.SourceSteps) -> None:
     """Handles marks and failures while the program does something else."""
     try:
         await _run(steps.read(), math.inf, str)
-    except Exception:
+    except WeftError:
         pass  # The program's next call reports the error.
+    except Exception as error:  # It comes from a callback or from a signal handler.
+        steps.stream.interrupt(error)
+        steps.close()
 
 
 def _next_of(records: Union[Iterable[Record], AsyncIterable[Record]],
@@ -296,7 +310,7 @@ class Source:
 
     async def send(self, record: Record, timeout: Optional[float] = None) -> None:
         await self._prepare(self._deadline(timeout))
-        self._add(self._stream.add, record)
+        self._add(record)
 
     async def send_many(self, records: Union[Iterable[Record], AsyncIterable[Record]],
                         timeout: Optional[float] = None) -> None:
@@ -304,7 +318,7 @@ class Source:
         if isinstance(records, (list, tuple)):
             for part in _steps.split_records(records):
                 await self._prepare(deadline)
-                self._add(self._stream.add_many, part)
+                self._add_many(part, [])
             return
         iterator = _next_of(records)
         while True:
@@ -314,7 +328,7 @@ class Source:
                 record = await iterator()
             except StopAsyncIteration:
                 return
-            self._add(self._stream.add, record)
+            self._add(record)
 
     def set_position(self, position: bytes) -> None:
         """The asyncio version of `weft.Source.set_position`. It is not a coroutine."""
@@ -328,16 +342,23 @@ class Source:
             await asyncio.sleep(0)  # Let other tasks run after each frame.
             await self._do(self._steps.prepare(), deadline)
 
-    def _add(self, add: Callable[[_Result], None], records: _Result) -> None:
-        add(records)
-        if self._stream.output:
-            self._steps.send_frames()
+    def _add(self, record: Record) -> None:
         if not self._is_flushing:
             self._flush_soon()
+        self._stream.add(record)
+        if self._stream.output:
+            self._steps.send_frames()
+
+    def _add_many(self, records: Sequence[Record], counts: list[int]) -> None:
+        if not self._is_flushing:
+            self._flush_soon()
+        self._stream.add_many(records, counts)
+        if self._stream.output:
+            self._steps.send_frames()
 
     def _flush_soon(self) -> None:
-        self._is_flushing = True
         asyncio.get_running_loop().call_later(_steps.LINGER_S, self._flush_now)
+        self._is_flushing = True
 
     def _flush_now(self) -> None:
         self._is_flushing = False
@@ -374,7 +395,8 @@ class Source:
             self._steps.close()
 
     def __del__(self) -> None:
-        self._steps.close()  # Otherwise the reading task would keep running.
+        if hasattr(self, "_steps"):  # __init__ may have been interrupted.
+            self._steps.close()  # Otherwise the reading task would keep running.
 
 
 class Sink:
@@ -404,8 +426,12 @@ class Sink:
 
     async def __anext__(self) -> bytes:
         while True:
-            for record in self._steps.rest:
-                return record
+            try:
+                for record in self._steps.rest:
+                    return record
+            except BaseException as error:
+                self._steps.interrupt(error)
+                raise
             if not await self._fill():
                 raise StopAsyncIteration
 
@@ -428,9 +454,14 @@ class _Batches(AsyncIterator[list[bytes]]):
         self._sink = sink
 
     async def __anext__(self) -> list[bytes]:
+        steps = self._sink._steps
         if not await self._sink._fill():
             raise StopAsyncIteration
-        return self._sink._steps.take_rest()
+        try:
+            return steps.take_rest()
+        except BaseException as error:
+            steps.interrupt(error)
+            raise
 
 
 # --- batches ---

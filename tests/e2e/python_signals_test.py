@@ -1,0 +1,468 @@
+"""A signal handler may raise an exception or call the Python client between any two bytecodes.
+
+A trace function stands in for the signal, and interrupts each bytecode of the client in turn. These
+thousands of runs use a scripted node, which checks every frame. The last tests use real signals and
+a real node."""
+
+import asyncio
+import collections
+import contextlib
+import dis
+import itertools
+import json
+import os
+import queue
+import signal
+import socket
+import struct
+import sys
+import tempfile
+import threading
+import traceback
+import unittest
+import warnings
+
+from support import ROOT
+from support.cluster import ClusterTest, seeded
+
+SOURCES = os.path.join(ROOT, "clients", "python", "src")
+sys.path.insert(0, SOURCES)
+import weft  # noqa: E402
+import weft.aio  # noqa: E402
+from weft import _protocol as wire  # noqa: E402
+
+WAIT_S = 60
+LARGE = b"L" * 250_000  # A socket accepts only a part of this record at a time.
+MEDIUM = [b"a" * 40_000, b"b" * 40_000, b"c"]  # These records need two frames.
+
+
+class Signal:
+    """Calls `handler` before one execution of one bytecode of the client. Without a `place`, it
+    counts the executions of all bytecodes."""
+
+    def __init__(self, place=None, executions=0, handler=None):
+        self.place, self.executions, self.handler = place, executions, handler
+        self.counts = collections.Counter()
+        self.has_arrived = False
+        self._finalizing = None
+
+    def __enter__(self):
+        sys.settrace(self._on_call)
+
+    def __exit__(self, *_):
+        sys.settrace(None)
+
+    def _on_call(self, frame, event, argument):
+        code = frame.f_code
+        if code.co_name == "__del__":
+            self._finalizing = frame  # Python ignores an exception in a finalizer.
+        if not (code is self.place[0] if self.place else code.co_filename.startswith(SOURCES)):
+            return None
+        if self._finalizing and any(f is self._finalizing for f, _ in traceback.walk_stack(frame)):
+            return None
+        frame.f_trace, frame.f_trace_lines = self._on_bytecode, False
+        frame.f_trace_opcodes = True
+        return self._on_bytecode
+
+    def _on_bytecode(self, frame, event, argument):
+        if event == "opcode":
+            place = frame.f_code, frame.f_lasti
+            self.counts[place] += 1
+            if place == self.place and self.counts[place] == self.executions:
+                self.has_arrived = True
+                self.handler()
+        return self._on_bytecode
+
+    @property
+    def is_after_delivery(self):
+        """True if an iterator has left its `try` block in order to return an item. An exception
+        there is the same as one in the program, just before it stores that item."""
+        if not self.place or self.place[0].co_name not in ("__next__", "__anext__", "_next_batch"):
+            return False
+        code, offset = self.place
+        names = (i.opname for i in dis.get_instructions(code) if i.offset >= offset)
+        return next(n for n in names if n not in ("SWAP", "POP_TOP", "POP_BLOCK")) == "RETURN_VALUE"
+
+
+def ctrl_c():
+    raise KeyboardInterrupt
+
+
+def alarm():
+    raise TimeoutError("the alarm rang")
+
+
+class Connection:
+    """What the scripted node has learned from one client."""
+
+    def __init__(self):
+        self.records, self.positions = [], []
+        self.acknowledged = 0
+        self.has_ended = False
+        self.error = None
+
+
+class ScriptedNode(threading.Thread):
+    """Serves one connection at a time, and puts a Connection into `finished` after each."""
+
+    FRAMES = [[b"0", b"1", b"2"], [b"3"], [b"4", b"5"]]  # What a sink receives.
+    RECORDS = sum(FRAMES, [])
+    MARK = wire.frame(wire.MARK, struct.pack("<IQQQQ", 0, 0, 7, 7, 0))
+
+    def __init__(self, path):
+        super().__init__(daemon=True)
+        self.finished = queue.SimpleQueue()
+        self.listener = socket.socket(socket.AF_UNIX)
+        self.listener.bind(path)
+        self.listener.listen()
+        self.start()
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.join(WAIT_S)
+        self.listener.close()
+
+    def run(self):
+        with contextlib.suppress(OSError):
+            while True:
+                self.serve(self.listener.accept()[0])
+
+    def serve(self, client):
+        seen, frames = Connection(), wire.Frames()
+        try:
+            with client, contextlib.suppress(ConnectionError):
+                while data := client.recv(1 << 20):
+                    for tag, payload in frames.feed(data):
+                        with contextlib.suppress(BrokenPipeError):
+                            client.sendall(self.answer(seen, tag, payload))
+        except Exception as error:
+            seen.error = error
+        self.finished.put(seen)
+
+    def answer(self, seen, tag, payload):
+        assert not seen.has_ended, "a frame follows the end"
+        attached = wire.frame(wire.STATE, b"\0")
+        if tag == wire.CALL:
+            return b"".join(wire.frame(wire.RESULT, struct.pack("<IBB", 1, 0, 0)
+                                       + json.dumps({"key": record.decode()}).encode())
+                            for record in self.RECORDS)
+        if tag == wire.ATTACH and payload[0] == wire.SOURCE:
+            return (wire.frame(wire.POSITION, bytes(8)) + wire.frame(wire.GRANT, bytes(25))
+                    + attached)
+        if tag == wire.ATTACH:
+            return attached + self.input_of_sink()
+        if tag == wire.POSITION:
+            seen.positions.append((struct.unpack_from("<Q", payload)[0], payload[8:]))
+            assert seen.positions[-1][0] <= len(seen.records)
+            return b""
+        count = struct.unpack_from("<IQ", payload)[1]
+        if tag in (wire.GRANT, wire.DONE):
+            assert count >= seen.acknowledged
+            seen.acknowledged, seen.has_ended = count, tag == wire.DONE
+            return b""
+        assert count == len(seen.records), f"frame {tag} follows {len(seen.records)}, not {count}"
+        if tag == wire.DATA:
+            return self.take_records(seen, payload)
+        assert tag == wire.MARK
+        seen.has_ended = bool(payload[-8] & wire.DRAIN)
+        return wire.frame(wire.DONE, payload[:12]) if seen.has_ended else b""
+
+    def take_records(self, seen, payload):
+        at, first = 12, len(seen.records)
+        while at < len(payload):
+            end = at + 4 + struct.unpack_from("<I", payload, at)[0]
+            seen.records.append(payload[at + 4:end])
+            at = end
+        assert at == len(payload) > 12 and (at < 65536 or len(seen.records) == first + 1)
+        return self.MARK if first == 0 else b""
+
+    def input_of_sink(self):
+        data, count = b"", 0
+        for records in self.FRAMES:
+            encoded = b"".join(struct.pack("<I", len(record)) + record for record in records)
+            data += wire.frame(wire.DATA, struct.pack("<IQ", 0, count) + encoded)
+            data += self.MARK if count == 0 else b""
+            count += len(records)
+        return data + wire.frame(wire.MARK, struct.pack("<IQQQQ", 0, count, 0, 0, wire.DRAIN))
+
+
+class Sweep(unittest.TestCase):
+    """A story is a coroutine that uses either client, through `call`."""
+
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.path = os.path.join(directory.name, "s")
+        self.node = ScriptedNode(self.path)
+        self.addCleanup(self.node.close)
+        self.loop = asyncio.new_event_loop()
+        self.addCleanup(self.loop.close)
+        self.loop.set_exception_handler(lambda *_: None)
+        warnings.filterwarnings("ignore", "coroutine .* was never awaited|unclosed <socket")
+
+    def sweep(self, story, client, *arguments, share=1.0):
+        """Runs the story once for each bytecode, with a signal at one of its executions. If another
+        sweep covers the code that both clients use, this one tries only a `share` of that code."""
+        chance, survey, arrived = seeded(), Signal(), 0
+        self.tell(story(client.Node(self.path, WAIT_S), survey, *arguments), client)
+        places = [place for place in survey.counts if chance.random() < share
+                  or place[0].co_filename.endswith(("aio.py", "_client.py"))
+                  or place[0].co_name == "take_rest"]
+        for code, offset in places:
+            count = survey.counts[code, offset]
+            interruption = Signal((code, offset), chance.randint(1, count))
+            try:
+                self.tell(story(client.Node(self.path, WAIT_S), interruption, *arguments), client)
+            except Exception as error:
+                raise AssertionError(f"after a signal at offset {offset} of {code}") from error
+            arrived += interruption.has_arrived
+        print(f"    interrupted {arrived} of {len(places)} bytecodes", flush=True)
+        self.assertGreater(arrived, len(places) / 2)
+
+    def tell(self, story, client):
+        if client is weft:
+            with contextlib.suppress(StopIteration):
+                story.send(None)
+            return
+        task = self.loop.create_task(story)
+        while not task.done():
+            with contextlib.suppress(KeyboardInterrupt):  # It has hit another task or a callback.
+                self.loop.run_until_complete(task)
+        task.result()
+
+    def seen(self):
+        seen = self.node.finished.get(timeout=WAIT_S)
+        self.assertIsNone(seen.error)
+        return seen
+
+
+async def call(function, *arguments):
+    result = function(*arguments)
+    return await result if asyncio.iscoroutine(result) else result
+
+
+class InterruptedSource(Sweep):
+    async def open(self, node, **options):
+        source = node.source("s", name="n", timeout=WAIT_S, **options)
+        source.timeout = WAIT_S
+        await call(source.flush)
+        return source
+
+    def calls_of(self, source):
+        """Returns each call of the story, and the records that it sends."""
+        return [(lambda: source.send(b"one"), [b"one"]),
+                (lambda: source.set_position(b"%d" % source.sent), []),
+                (source.flush, []),
+                (lambda: source.send(LARGE), [LARGE]),
+                (lambda: source.send_many(MEDIUM), MEDIUM),
+                (lambda: source.send_many(iter([b"last"])), [b"last"]),
+                (source.close, [])]
+
+    async def raise_and_resume(self, node, interruption, handler):
+        source, expected, raised = await self.open(node), [], 0
+        interruption.handler = handler
+        with interruption:
+            for function, records in self.calls_of(source):
+                try:
+                    await call(function)
+                except (KeyboardInterrupt, TimeoutError):
+                    raised += 1
+                    records = records[:source.sent - len(expected)]
+                expected += records
+        await call(source.close)
+        seen = self.seen()
+        self.assertTrue(seen.has_ended and seen.records == expected)
+        self.assertEqual((source.sent, source.acknowledged), (len(expected), len(expected)))
+        self.assertTrue(all(b"%d" % count == position for count, position in seen.positions))
+        if isinstance(node, weft.Node):
+            self.assertEqual(raised, interruption.has_arrived)
+            self.assertFalse(source._lock._lock._is_owned())
+
+    def test_blocking_source_resumes_after_an_exception(self):
+        self.sweep(self.raise_and_resume, weft, alarm)
+
+    def test_asyncio_source_resumes_after_an_exception(self):
+        self.sweep(self.raise_and_resume, weft.aio, ctrl_c, share=0.1)
+
+    async def use_in_handler(self, node, interruption, closes):
+        source, expected, from_handler = await self.open(node), [], []
+
+        def handler():
+            with contextlib.suppress(weft.WeftError):  # The input may have ended.
+                source.send(b"handler")
+                from_handler.append(b"handler")
+            source.close() if closes else source.flush()
+            self.assertTrue(not closes or source.acknowledged == source.sent)
+
+        interruption.handler = handler
+        with interruption:
+            for function, records in self.calls_of(source):
+                try:
+                    function()
+                    expected += records
+                except weft.WeftError as error:
+                    self.assertTrue(closes and "after the end of the input" in str(error), error)
+        seen = self.seen()
+        self.assertTrue(seen.has_ended)
+        self.assertTrue([record for record in seen.records if record != b"handler"] == expected)
+        count = len(expected + from_handler)
+        self.assertEqual((len(seen.records), source.sent, source.acknowledged), (count,) * 3)
+
+    def test_handler_sends_and_closes(self):
+        self.sweep(self.use_in_handler, weft, True)
+
+    def test_handler_sends_and_flushes(self):
+        self.sweep(self.use_in_handler, weft, False, share=0.2)
+
+    async def raise_near_callback(self, node, interruption):
+        marks = []
+        source = await self.open(node, on_mark=marks.append)
+        source.send(b"one")
+        interruption.handler = ctrl_c
+        with contextlib.suppress(KeyboardInterrupt), interruption:
+            source.close()
+        try:
+            source.close()
+            self.assertEqual(marks, [weft.Mark(7, 7, 0)])
+        except weft.StreamError as error:
+            self.assertRegex(str(error), "interrupted by KeyboardInterrupt|Interrupt, which interr")
+        self.assertIn(self.seen().records, ([], [b"one"]))
+
+    def test_callback_is_called_once_or_the_source_fails(self):
+        self.sweep(self.raise_near_callback, weft)
+
+
+async def read(iterator, received, limit=None):
+    """Appends what the iterator yields to `received`, until its end or the limit."""
+    with contextlib.suppress(StopIteration, StopAsyncIteration):
+        while len(received) != limit:
+            item = await iterator.__anext__() if hasattr(iterator, "__anext__") else next(iterator)
+            received += item if isinstance(item, list) else [item]
+
+
+class InterruptedSink(Sweep):
+    async def raise_and_resume(self, node, interruption, in_lists, handler):
+        marks, received, has_failed = [], [], False
+        sink = node.sink("s", on_mark=marks.append, timeout=WAIT_S)
+        if not isinstance(node, weft.Node):
+            await sink.__aenter__()
+        iterator = sink.batches() if in_lists else sink
+        interruption.handler = handler
+        try:
+            with interruption:
+                await read(iterator, received)
+            # An event loop only logs an exception in one of its callbacks.
+            self.assertFalse(interruption.has_arrived and isinstance(node, weft.Node))
+        except (KeyboardInterrupt, TimeoutError):
+            try:
+                await read(iterator, received)
+            except weft.StreamError as error:
+                self.assertIn("interrupted", str(error))
+                has_failed = True
+        await call(sink.close)
+        seen = self.seen()
+        if interruption.is_after_delivery:
+            return
+        self.assertEqual(received, ScriptedNode.RECORDS[:len(received)])
+        self.assertLessEqual(seen.acknowledged, len(received))
+        if not has_failed:
+            self.assertEqual((len(received), seen.acknowledged, len(marks)), (6, 6, 1))
+            self.assertTrue(seen.has_ended)
+
+    def test_sink_resumes_after_an_exception_or_names_it(self):
+        self.sweep(self.raise_and_resume, weft, False, alarm)
+        self.sweep(self.raise_and_resume, weft, True, ctrl_c, share=0)
+        for in_lists in (False, True):
+            self.sweep(self.raise_and_resume, weft.aio, in_lists, ctrl_c, share=0.1)
+
+    async def close_in_handler(self, node, interruption, in_lists):
+        sink, received = node.sink("s", timeout=WAIT_S), []
+        interruption.handler = sink.close
+        try:
+            with interruption:
+                await read(sink.batches() if in_lists else sink, received)
+            self.assertEqual(received, ScriptedNode.RECORDS)
+        except weft.StreamError as error:
+            self.assertEqual(str(error), "the sink is closed")
+        self.assertEqual(received, ScriptedNode.RECORDS[:len(received)])
+        self.assertLessEqual(self.seen().acknowledged, len(received))
+
+    def test_handler_closes_sink(self):
+        self.sweep(self.close_in_handler, weft, False)
+        self.sweep(self.close_in_handler, weft, True, share=0.1)
+
+    async def interrupt_watch(self, node, interruption, closes):
+        changes, received = node.watch(timeout=WAIT_S), []
+        interruption.handler = changes.close if closes else ctrl_c
+        limit = len(ScriptedNode.RECORDS)
+        if interruption.is_after_delivery and not closes:
+            limit -= 1
+        try:
+            with contextlib.suppress(KeyboardInterrupt), interruption:
+                await read(changes, received, limit)
+            await read(changes, received, limit)
+        except weft.WeftError as error:
+            self.assertIn("is closed" if closes else "interrupted by KeyboardInterrupt", str(error))
+        await call(getattr(changes, "aclose", None) or changes.close)
+        self.seen()
+        if limit == len(ScriptedNode.RECORDS):
+            keys = [change["key"].encode() for change in received]
+            self.assertEqual(keys, ScriptedNode.RECORDS[:len(keys)])
+
+    def test_watch_resumes_after_an_exception_or_names_it(self):
+        self.sweep(self.interrupt_watch, weft, False)
+        self.sweep(self.interrupt_watch, weft.aio, False, share=0.1)
+
+    def test_handler_closes_watch(self):
+        self.sweep(self.interrupt_watch, weft, True)
+
+
+class RealSignals(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        self.node = weft.connect(node.socket)
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.getsignal(signal.SIGALRM))
+
+    def check_commits(self, interrupted_run):
+        """Runs 20 sources, each of which returns how many records it has sent."""
+        chance, expected = seeded(), []
+        with self.node.batches("s", self.path("batches"), 0, sources=0, timeout=WAIT_S) as batches:
+            for run in range(20):
+                padding = b"x" * chance.choice((0, 100, 100_000))
+                with self.node.source("s", timeout=WAIT_S) as source:
+                    source.timeout = WAIT_S
+                    records = (b"%d %d %s" % (run, n, padding) for n in range(10**9))
+                    interrupted_run(source, records, chance.uniform(0.0001, 0.003))
+                self.assertEqual(source.acknowledged, source.sent)
+                expected += (b"%d %d %s" % (run, n, padding) for n in range(source.sent))
+            received = itertools.islice(itertools.chain.from_iterable(batches), len(expected))
+            self.assertTrue(sorted(received) == sorted(expected))
+
+    def test_ctrl_c_in_the_block_commits_exactly_the_accepted_records(self):
+        def run(source, records, seconds):
+            signal.signal(signal.SIGALRM, signal.default_int_handler)
+            with contextlib.suppress(KeyboardInterrupt):
+                signal.setitimer(signal.ITIMER_REAL, seconds)
+                for record in records:
+                    source.send(record)
+                    source.flush()
+
+        self.check_commits(run)
+
+    def test_close_in_a_handler_commits_exactly_the_accepted_records(self):
+        def run(source, records, seconds):
+            signal.signal(signal.SIGALRM, lambda *_: source.close())
+            accepted = 0
+            with self.assertRaisesRegex(weft.WeftError, "after the end of the input"):
+                signal.setitimer(signal.ITIMER_REAL, seconds)
+                for record in records:
+                    source.send(record)
+                    accepted += 1
+            self.assertEqual(source.acknowledged, accepted)
+
+        self.check_commits(run)
+
+
+if __name__ == "__main__":
+    unittest.main()
