@@ -283,7 +283,8 @@ class _Stream:
 
 class Source(_Stream):
     """Writes records to a stage. The end of a `with` block waits until all records are
-    acknowledged. An exception in the block fails the source.
+    acknowledged. An exception in the block fails the source. A source that is never closed drops
+    its unacknowledged records, and issues a RuntimeWarning.
 
     Threads and signal handlers may share a source. It remains usable after a timeout, and after an
     exception from a signal handler. The attribute `timeout`, which is None at first, applies to the
@@ -430,12 +431,13 @@ class Source(_Stream):
             if error is None:
                 self.close()
         finally:
-            self._steps.close()
+            self._steps.abort()
             self._must_flush.put(None)
 
     def __del__(self) -> None:
         if hasattr(self, "_must_flush"):  # __init__ may have been interrupted.
             self._must_flush.put(None)
+            self._steps.warn_if_unclosed()
 
 
 def _flush_often(source_of: Callable[[], Optional[Source]],

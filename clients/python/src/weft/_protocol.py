@@ -191,6 +191,7 @@ class Stream:
         self._attach_as: Callable[[int], bytes] = lambda chosen: frame(
             ATTACH, _ATTACH.pack(role, chosen, want, len(stage_name)) + stage_name + name.encode())
         self.output = bytearray(self._attach_as(record_format))
+        self.stage = stage
         self.is_attached = False
         self.is_over = False
         self.reason = ""  # Why the stream has failed, or "" if it has not.

@@ -10,8 +10,11 @@ resumes too. A sink or a watch resumes if it was waiting, and fails if it was ha
 
 from __future__ import annotations
 
+import atexit
 import operator
 import time
+import warnings
+import weakref
 from typing import (Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar,
                     Union)
 
@@ -215,9 +218,27 @@ class SourceSteps(Attached):
     def __init__(self, path: str, stream: SourceStream) -> None:
         super().__init__(path, stream)
         self.stream = stream
+        self._must_be_closed = True
+        _sources.add(self)
 
     def leave_to_parent(self) -> None:
         self.stream.is_collecting = False
+        self._must_be_closed = False
+
+    def abort(self) -> None:
+        """Closes the connection on purpose, which fails the source unless it has ended."""
+        self._must_be_closed = False
+        self.close()
+
+    def warn_if_unclosed(self) -> None:
+        """Warns, at most once, if the program has sent records and has not closed the source."""
+        if self._must_be_closed and self.stream.count > 0:
+            self._must_be_closed = False
+            # Python hides a ResourceWarning by default.
+            warnings.warn(f"a source of stage {self.stream.stage} was never closed, so records "
+                          f"may have been dropped (it had accepted {self.stream.count:,}); call "
+                          "close(), or use a `with` block",
+                          RuntimeWarning, stacklevel=1)
 
     def receive(self, link: Link) -> bool:
         """Handles what the node has sent. Returns False if nothing has arrived yet."""
@@ -286,6 +307,7 @@ class SourceSteps(Attached):
 
     def finish(self) -> Steps[None]:
         """Ends the input, and waits for the last acknowledgement."""
+        self._must_be_closed = False  # From here on, an exception tells the program of any loss.
         yield from self.begin()
         if self.stream.is_attached or self.stream.count > 0:
             yield from self.attach()
@@ -297,6 +319,17 @@ class SourceSteps(Attached):
     def read(self) -> Steps[None]:
         """Handles the node's frames until the source has ended."""
         return self._until(lambda: self.stream.is_over)
+
+
+_sources: weakref.WeakSet[SourceSteps] = weakref.WeakSet()
+
+
+# Python does not finalize every object when it exits. This function runs after the program's own
+# exit functions, which were registered later and may close a source.
+@atexit.register
+def _warn_of_unclosed_sources() -> None:
+    for source in list(_sources):
+        source.warn_if_unclosed()
 
 
 class SinkSteps(Attached):

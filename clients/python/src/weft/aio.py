@@ -392,11 +392,12 @@ class Source:
             if error is None:
                 await self.close()
         finally:
-            self._steps.close()
+            self._steps.abort()
 
     def __del__(self) -> None:
         if hasattr(self, "_steps"):  # __init__ may have been interrupted.
             self._steps.close()  # Otherwise the reading task would keep running.
+            self._steps.warn_if_unclosed()
 
 
 class Sink:
