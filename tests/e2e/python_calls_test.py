@@ -1,8 +1,10 @@
 """Python calls that are forgotten, repeated or cancelled lose and duplicate nothing unnoticed."""
 
+import asyncio
 import os
 import subprocess
 import sys
+import threading
 import unittest
 
 from support import ROOT
@@ -14,6 +16,11 @@ import weft  # noqa: E402
 import weft.aio  # noqa: E402
 
 WAIT_S = 60
+
+
+def numbered(prefix):
+    """Returns more records than the buffers between a source and its sink can hold."""
+    return [b"%s%05d" % (prefix, n) + bytes(8000) for n in range(4000)]
 
 
 class PythonCalls(ClusterTest):
@@ -51,6 +58,55 @@ class PythonCalls(ClusterTest):
                     "RuntimeWarning: a source of stage notes was never closed, so records may "
                     "have been dropped (it had accepted 2)"), warnings, errors)
                 self.assertNotIn("Traceback", errors)
+
+    def read_later(self, stage):
+        """Returns a thread that reads the beginnings of the stage's records once it is started."""
+        sink, received = self.node.sink(stage, timeout=WAIT_S), []
+        heads = (record[:6] for record in sink)
+        return threading.Thread(target=received.extend, args=(heads,)), received
+
+    def send_until_stuck(self, source, records):
+        """Repeats the call until some of the records have been accepted."""
+        before = source.sent
+        for _ in range(1000):
+            with self.assertRaises(TimeoutError):
+                source.send_many(list(records), timeout=0.05)
+            if source.sent > before:
+                return
+        self.fail("no record was accepted")
+
+    def test_repeated_list_resumes_and_a_finished_list_is_sent_again(self):
+        records = numbered(b"a")
+        for stage in ("whole", "rest"):
+            reader, received = self.read_later(stage)
+            with self.node.source(stage, timeout=WAIT_S) as source:
+                source.timeout = WAIT_S
+                self.send_until_stuck(source, records)
+                with self.assertRaises(TimeoutError):
+                    source.send_many(records, timeout=0.05)
+                reader.start()
+                source.send_many(records if stage == "whole" else records[source.sent:])
+                source.send_many(records)
+            reader.join(WAIT_S)
+            self.assertTrue(received == [record[:6] for record in records] * 2, stage)
+
+    def test_tasks_each_resume_their_cancelled_list(self):
+        reader, received = self.read_later("tasks")
+        lists = [numbered(b"a"), numbered(b"b")]
+
+        async def story():
+            async with (await weft.aio.connect(self.node.path)).source("tasks") as source:
+                tasks = [asyncio.create_task(source.send_many(records)) for records in lists]
+                while source.sent < 20:
+                    await asyncio.sleep(0.001)
+                self.assertTrue(all([task.cancel() for task in tasks]))
+                await asyncio.wait(tasks)
+                reader.start()
+                await asyncio.gather(*map(source.send_many, lists))
+
+        asyncio.run(asyncio.wait_for(story(), WAIT_S))
+        reader.join(WAIT_S)
+        self.assertTrue(sorted(received) == [record[:6] for record in lists[0] + lists[1]])
 
 
 if __name__ == "__main__":

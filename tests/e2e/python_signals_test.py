@@ -21,6 +21,7 @@ import threading
 import traceback
 import unittest
 import warnings
+from unittest import mock
 
 from support import ROOT
 from support.cluster import ClusterTest, seeded
@@ -82,6 +83,16 @@ class Signal:
         code, offset = self.place
         names = (i.opname for i in dis.get_instructions(code) if i.offset >= offset)
         return next(n for n in names if n not in ("SWAP", "POP_TOP", "POP_BLOCK")) == "RETURN_VALUE"
+
+    @property
+    def is_storing_item(self):
+        """True between the two bytecodes in which a `for` loop takes an item and stores it. No
+        program can keep that item, and Python 3.10 and later run no handler there."""
+        if not self.place or self.place[0].co_name != "_send_each":
+            return False
+        code, offset = self.place
+        return [i.opname for i in dis.get_instructions(code) if i.offset < offset][-1:] == [
+            "FOR_ITER"]
 
 
 def ctrl_c():
@@ -313,6 +324,30 @@ class InterruptedSource(Sweep):
 
     def test_handler_sends_and_flushes(self):
         self.sweep(self.use_in_handler, weft, False, share=0.2)
+
+    async def repeat_send_many(self, node, interruption, kind):
+        source, expected = await self.open(node), [b"%d" % n for n in range(5)]
+        records, interruption.handler = kind(expected), ctrl_c
+        await call(source.send, b"first")
+        try:
+            with interruption, mock.patch("weft._steps.SLICE_RECORDS", 2):
+                await call(source.send_many, records)
+        except KeyboardInterrupt:
+            try:
+                # A call that had already left its `try` block has finished.
+                if source.sent <= len(expected):
+                    await call(source.send_many, records)
+            except weft.WeftError as error:
+                self.assertIn("send_many() was interrupted", str(error))
+                await call(source.send_many, expected[source.sent - 1:])
+        await call(source.close)
+        received = self.seen().records
+        if not interruption.is_storing_item:
+            self.assertEqual(received, [b"first", *expected])
+
+    def test_repeated_send_many_leaves_no_duplicate_and_no_gap(self):
+        for client, kind in itertools.product((weft, weft.aio), (list, iter)):
+            self.sweep(self.repeat_send_many, client, kind, share=0.1)
 
     async def raise_near_callback(self, node, interruption):
         marks = []

@@ -21,6 +21,7 @@ from ._link import socket_path
 from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text,
                         owner_fields)
 from ._steps import Steps
+from ._unfinished import Unfinished
 
 _Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
@@ -295,6 +296,7 @@ class Source(_Stream):
         self._stream = stream
         self._steps = _steps.SourceSteps(path, stream)
         super().__init__(self._steps)
+        self._unfinished = Unfinished()
         # An item in this queue wakes the flushing thread. A signal handler may use a SimpleQueue,
         # whereas it would deadlock on an Event.
         self._must_flush: queue.SimpleQueue[None] = queue.SimpleQueue()
@@ -350,23 +352,42 @@ class Source(_Stream):
         self._lock.call(self._add, record)
 
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
-        """Sends records as the iterable yields them. Passing a list is several times faster."""
-        deadline = self._deadline(timeout)
+        """Sends records as the iterable yields them. Passing a list is several times faster.
+
+        A call that times out may have accepted some records. If the program repeats the call with
+        the same iterator or an equal list, it resumes after those records."""
         if isinstance(records, (list, tuple)):
-            for part in _steps.split_records(records):
+            self._send_list(records, self._deadline(timeout))
+        else:
+            self._send_each(iter(records), self._deadline(timeout))
+
+    def _send_list(self, records: Sequence[Record], deadline: float) -> None:
+        counts: list[int] = []  # The sum is the number of accepted records.
+        try:
+            self._unfinished.resume_list(records, counts)
+            for part in _steps.split_records(records, sum(counts)):
                 self._do(self._steps.prepare, deadline)
-                self._lock.call(functools.partial(self._add_many, []), part)
-            return
-        iterator, is_over = iter(records), False
-        while not is_over:
+                self._lock.call(functools.partial(self._add_many, counts), part)
+        except BaseException:
+            self._unfinished.remember_list(records, sum(counts))
+            raise
+
+    def _send_each(self, iterator: Iterator[Record], deadline: float) -> None:
+        self._unfinished.check_iterator(iterator)
+        record: Any = None  # The record that has been taken and not yet accepted.
+        try:
             # Wait for room before taking a record, so that a timeout cannot lose it.
             if not self._stream.is_collecting:
                 self._do(self._steps.prepare, deadline)
-            is_over = True
             for record in iterator:
                 self._lock.call(self._add, record)
-                is_over = False
-                break
+                record = None
+                if not self._stream.is_collecting:
+                    self._do(self._steps.prepare, deadline)
+        except BaseException as error:
+            if record is not None:
+                self._unfinished.remember_iterator(iterator, error)
+            raise
 
     def set_position(self, position: bytes) -> None:
         """Declares that all records before this place in the input have been sent. A position is

@@ -61,9 +61,9 @@ def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
         link.close()
 
 
-def split_records(records: Sequence[Record]) -> Iterator[Sequence[Record]]:
-    """Splits the records into slices of less than QUEUE_BYTES, or else into single records."""
-    for at in range(0, len(records), SLICE_RECORDS):
+def split_records(records: Sequence[Record], first: int) -> Iterator[Sequence[Record]]:
+    """Splits `records[first:]` into slices of less than QUEUE_BYTES, or into single records."""
+    for at in range(first, len(records), SLICE_RECORDS):
         part = records[at:at + SLICE_RECORDS]
         if set(map(type, part)) <= {bytes, str} and sum(map(len, part)) < QUEUE_BYTES:
             yield part

@@ -28,6 +28,7 @@ from ._link import Link, socket_path
 from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, WeftError,
                         check_text, owner_fields)
 from ._steps import Steps
+from ._unfinished import Unfinished
 
 _Result = TypeVar("_Result")
 
@@ -237,20 +238,6 @@ async def _read(steps: _steps.SourceSteps) -> None:
         steps.close()
 
 
-def _next_of(records: Union[Iterable[Record], AsyncIterable[Record]],
-             ) -> Callable[[], Awaitable[Record]]:
-    if isinstance(records, AsyncIterable):
-        return records.__aiter__().__anext__
-    iterator = iter(records)
-
-    async def next_record() -> Record:
-        for record in iterator:
-            return record
-        raise StopAsyncIteration
-
-    return next_record
-
-
 class Source:
     """The asyncio version of `weft.Source`. Tasks may share a source."""
 
@@ -259,6 +246,7 @@ class Source:
         self._attach_timeout = timeout
         self._stream = stream
         self._steps = _steps.SourceSteps(path, stream)
+        self._unfinished = Unfinished()
         self._reading: Optional[asyncio.Task[None]] = None
         self._is_flushing = False
 
@@ -314,21 +302,44 @@ class Source:
 
     async def send_many(self, records: Union[Iterable[Record], AsyncIterable[Record]],
                         timeout: Optional[float] = None) -> None:
-        deadline = self._deadline(timeout)
         if isinstance(records, (list, tuple)):
-            for part in _steps.split_records(records):
+            await self._send_list(records, self._deadline(timeout))
+        else:
+            await self._send_each(records, self._deadline(timeout))
+
+    async def _send_list(self, records: Sequence[Record], deadline: float) -> None:
+        counts: list[int] = []  # The sum is the number of accepted records.
+        try:
+            self._unfinished.resume_list(records, counts)
+            for part in _steps.split_records(records, sum(counts)):
                 await self._prepare(deadline)
-                self._add_many(part, [])
-            return
-        iterator = _next_of(records)
-        while True:
+                self._add_many(part, counts)
+        except BaseException:
+            self._unfinished.remember_list(records, sum(counts))
+            raise
+
+    async def _send_each(self, records: Union[Iterable[Record], AsyncIterable[Record]],
+                         deadline: float) -> None:
+        iterator: Any = records.__aiter__() if isinstance(records, AsyncIterable) else iter(records)
+        self._unfinished.check_iterator(iterator)
+        record: Any = None  # The record that has been taken and not yet accepted.
+        try:
             # Wait for room before taking a record, so that a timeout cannot lose it.
             await self._prepare(deadline)
-            try:
-                record = await iterator()
-            except StopAsyncIteration:
-                return
-            self._add(record)
+            if isinstance(records, AsyncIterable):
+                async for record in iterator:
+                    self._add(record)
+                    record = None
+                    await self._prepare(deadline)
+            else:
+                for record in iterator:
+                    self._add(record)
+                    record = None
+                    await self._prepare(deadline)
+        except BaseException as error:
+            if record is not None:
+                self._unfinished.remember_iterator(iterator, error)
+            raise
 
     def set_position(self, position: bytes) -> None:
         """The asyncio version of `weft.Source.set_position`. It is not a coroutine."""
