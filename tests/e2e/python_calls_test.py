@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 import unittest
+from unittest import mock
 
 from support import ROOT
 from support.cluster import ClusterTest
@@ -107,6 +108,31 @@ class PythonCalls(ClusterTest):
         asyncio.run(asyncio.wait_for(story(), WAIT_S))
         reader.join(WAIT_S)
         self.assertTrue(sorted(received) == [record[:6] for record in lists[0] + lists[1]])
+
+    def test_source_takes_its_arguments_in_both_orders(self):
+        def understood(module, *arguments, **keywords):
+            with mock.patch.object(module, "Source") as source:
+                module.Node("unused", 1).source("s", None, 1, *arguments, **keywords)
+            _, stream, timeout = source.call_args.args
+            return timeout, stream._on_mark, stream._on_outcome
+
+        mark, outcome = mock.Mock(), mock.Mock()
+        for module in (weft._client, weft.aio):
+            for arguments in ((5, mark, outcome), (mark, outcome, 5), (mark, outcome, 5, "name")):
+                self.assertEqual(understood(module, *arguments), (5, mark, outcome))
+            self.assertEqual(understood(module, 5, on_mark=mark), (5, mark, None))
+            self.assertEqual(understood(module, mark, timeout=5), (5, mark, None))
+            self.assertEqual(understood(module, None, None, 5), (5, None, None))
+        # These arguments fit both orders, so each client keeps its own.
+        self.assertEqual(understood(weft._client, None, mark), (None, mark, None))
+        self.assertEqual(understood(weft.aio, None, outcome), (None, None, outcome))
+
+    def test_timeout_attribute_limits_the_end_of_the_block(self):
+        with self.node.sink("unread"), self.assertRaisesRegex(TimeoutError, "have not accepted"):
+            with self.node.source("unread", timeout=WAIT_S) as source:
+                self.assertIsNone(source.timeout)
+                source.send("never acknowledged")
+                source.timeout = 0.05
 
 
 if __name__ == "__main__":

@@ -18,6 +18,7 @@ from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchSink
 from ._blocking import deadline_of as _deadline
 from ._blocking import run as _run
 from ._link import socket_path
+from ._orders import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text,
                         owner_fields)
 from ._steps import Steps
@@ -121,12 +122,14 @@ class Node:
         entry has the value None."""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
+    @either_order(TIMEOUT_FIRST, TIMEOUT_LAST)
     def source(self, stage: str, key: Optional[KeyOf] = None, sinks: int = 1,
                timeout: Optional[float] = None,
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
                name: Optional[str] = None) -> Source:
-        """Opens a source. Waits for up to `timeout` seconds until the stage has `sinks` sinks.
+        """Opens a source. Waits for up to `timeout` seconds until the stage has `sinks` sinks. To
+        limit later waits, including the end of a `with` block, set `source.timeout`.
 
         Records with the same key go to the same sink. `key` receives a record as bytes and
         returns its key as bytes or str. Without `key`, the key is the whole record, except for a

@@ -25,6 +25,7 @@ from . import _steps
 from ._batch import Batch
 from ._batches import INTERVAL_S, MAX_BYTES, BatchSink
 from ._link import Link, socket_path
+from ._orders import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, WeftError,
                         check_text, owner_fields)
 from ._steps import Steps
@@ -136,6 +137,7 @@ class Node:
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
+    @either_order(TIMEOUT_LAST, TIMEOUT_FIRST)
     def source(self, stage: str, key: Optional[KeyOf] = None, sinks: int = 1,
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
