@@ -134,6 +134,42 @@ class PythonCalls(ClusterTest):
                 source.send("never acknowledged")
                 source.timeout = 0.05
 
+    def test_removal_of_a_cancelled_call_never_touches_the_next_batch(self):
+        has_begun, may_finish, overlaps = threading.Event(), threading.Event(), []
+
+        def send(record):
+            with self.node.source("s", timeout=WAIT_S) as source:
+                source.send(record)
+
+        async def story():
+            node = await weft.aio.connect(self.node.path)
+            async with node.batches("s", self.path("batches"), 0, sources=0) as batches:
+                remove = batches._sink.remove_previous
+
+                def remove_slowly():
+                    if has_begun.is_set():
+                        overlaps.append(not may_finish.is_set())
+                    else:
+                        has_begun.set()
+                        may_finish.wait(WAIT_S)
+                    remove()
+
+                await asyncio.to_thread(send, "one")
+                self.assertEqual(list(await batches.__anext__()), [b"one"])
+                await asyncio.to_thread(send, "two")
+                batches._sink.remove_previous = remove_slowly
+                cancelled = asyncio.create_task(batches.__anext__())
+                await asyncio.to_thread(has_begun.wait, WAIT_S)
+                cancelled.cancel()
+                second = asyncio.create_task(batches.__anext__())
+                await asyncio.wait([second], timeout=0.2)  # It must not overtake the removal.
+                may_finish.set()
+                self.assertEqual((list(await second), overlaps), ([b"two"], [False]))
+                await asyncio.to_thread(send, "three")
+                self.assertEqual(list(await batches.__anext__()), [b"three"])
+
+        asyncio.run(asyncio.wait_for(story(), WAIT_S))
+
 
 if __name__ == "__main__":
     unittest.main()

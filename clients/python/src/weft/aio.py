@@ -15,6 +15,7 @@ import asyncio
 import inspect
 import math
 import os
+import threading
 import time
 import weakref
 from types import TracebackType
@@ -487,6 +488,20 @@ class Batches:
         self.timeout = timeout
         self._sink = sink
         self._finalizer = weakref.finalize(self, sink.close, False)
+        self._calls = 0  # The number of calls that have requested a batch or closed the sink.
+        self._in_thread = threading.Lock()
+
+    async def _run_in_thread(self, function: Callable[[], None], is_optional: bool) -> None:
+        """Cancelling a call does not stop its thread. The function therefore waits for that of any
+        earlier call, and an optional function is skipped if a later call has already begun."""
+        self._calls = call = self._calls + 1
+
+        def run() -> None:
+            with self._in_thread:
+                if call == self._calls or not is_optional:
+                    function()
+
+        await asyncio.get_running_loop().run_in_executor(None, run)
 
     @property
     def lost(self) -> list[str]:
@@ -508,7 +523,7 @@ class Batches:
                 pass  # This event loop is closed, but the program may resume in another loop.
 
         self._sink.on_change = notify
-        await loop.run_in_executor(None, self._sink.remove_previous)
+        await self._run_in_thread(self._sink.remove_previous, is_optional=True)
         while True:
             changed.clear()
             if self._sink.pending_after is not None:
@@ -532,7 +547,7 @@ class Batches:
 
     async def close(self) -> None:
         self._finalizer.detach()
-        await asyncio.get_running_loop().run_in_executor(None, self._sink.close)
+        await self._run_in_thread(self._sink.close, is_optional=False)
 
     async def __aenter__(self) -> Batches:
         return self
