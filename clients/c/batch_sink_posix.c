@@ -130,15 +130,15 @@ static uint32_t wanted_interval_ms(const struct batch_sink *s)
 
 /* --- waiting --- */
 
-/* Sleeps until `until_ms`, or until the sink's socket is ready or the program of an attached sink
- * has taken a batch. Returns true if the program has closed the sink. */
+/* Sleeps until `until_ms`, or until the sink's socket is ready or the program needs the thread.
+ * Returns true if the program has closed the sink. */
 static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
 {
     struct weft_poll node = weft_sink_poll(s->sink);
     struct pollfd fds[] = {
             {s->close_fd, POLLIN, 0},
             {node.fd, node.events, 0},
-            {s->sink != NULL ? s->resume_fd : -1, POLLIN, 0},
+            {s->resume_fd, POLLIN, 0},
     };
     eventfd_t count;
 
@@ -180,15 +180,19 @@ static int lock_directory(struct batch_sink *s)
 /* Waits until the program has set `after` with batch_sink_resume. */
 static int wait_for_program(struct batch_sink *s)
 {
-    struct pollfd fds[] = {{s->close_fd, POLLIN, 0}, {s->resume_fd, POLLIN, 0}};
+    bool is_waiting = true;
 
     set_state(s, BATCH_SINK_LOCKED);
-    while (poll(fds, 2, -1) <= 0) {
+    while (is_waiting) {
+        if (pause_thread(s, UINT64_MAX)) {
+            return CLOSED;
+        }
+        /* Taking the mutex also makes `after` visible to this thread. */
+        (void)pthread_mutex_lock(&s->mutex);
+        is_waiting = s->progress.state == BATCH_SINK_LOCKED;
+        (void)pthread_mutex_unlock(&s->mutex);
     }
-    if (fds[0].revents != 0) {
-        return CLOSED;
-    }
-    set_reason(s, READING); /* Taking the mutex also makes `after` visible to this thread. */
+    set_reason(s, READING);
     return 0;
 }
 
@@ -212,7 +216,7 @@ static int remove_processed_batches(struct batch_sink *s)
     int rc = batch_files_open(&found, s->path, s->stage, &s->error);
 
     /* Programs that store no number start at 0 every time, but pass no function. */
-    if (rc == 0 && (s->after != 0 || s->is_after_stored)) {
+    if (rc == 0 && (s->is_after_stored || (s->dir.partition.count == 0 && s->after != 0))) {
         rc = batch_files_check_gap(&found, s->after, &s->error);
     }
     if (rc == 0) {
@@ -252,6 +256,80 @@ static int prepare(struct batch_sink *s)
         status_reporter_start(&s->reporter);
     }
     return rc;
+}
+
+/* Lets a standby take over, unless the program is still processing a batch. */
+static void give_up_directory(struct batch_sink *s)
+{
+    if (s->dir.partition.count == 0 || s->is_pipe || s->dir.fd < 0 || lease_is_busy(&s->lease)) {
+        return;
+    }
+    (void)pthread_mutex_lock(&s->mutex);
+    s->progress.ready = 0;
+    (void)pthread_mutex_unlock(&s->mutex);
+    committer_give_up_directory(&s->committer);
+    s->was_granted = false;
+    s->highest_epoch = 0;
+    s->committer.earlier_files.files.published = 0;
+}
+
+/* --- the lease of a partition --- */
+
+bool batch_sink_admit(struct batch_sink *s, uint64_t gaps)
+{
+    bool is_admitted = lease_admit(&s->lease, gaps);
+
+    if (!is_admitted) {
+        notify_eventfd(s->resume_fd);
+    }
+    return is_admitted;
+}
+
+static void announce_lease(struct batch_sink *s)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    s->progress.is_accepted = true;
+    (void)pthread_mutex_unlock(&s->mutex);
+    notify_eventfd(s->progress_fd);
+}
+
+/* Advances the probe if the program is waiting for the lease. */
+static enum lease_verdict renew_lease(struct batch_sink *s)
+{
+    const struct lifecycle *l = &s->committer.lifecycle;
+    struct lease_question question = {.socket = s->socket,
+            .stage = s->dir.stage,
+            .partition = s->dir.partition,
+            .holder = s->holds_partition ? l->node.id : 0,
+            /* The epochs of a lost history cannot be compared with those of the cluster. */
+            .latest = l->has_lost_history ? UINT64_MAX : s->dir.latest.epoch};
+    enum lease_verdict verdict;
+
+    if (!lease_needs_probe(&s->lease)) {
+        s->probe = (struct lease_probe){.epoch = 0};
+        return LEASE_PENDING;
+    }
+    verdict = lease_probe_step(&s->probe, &question);
+    if (verdict != LEASE_CONFIRMED) {
+        return verdict;
+    }
+    if (s->holds_partition) {
+        lease_extend(&s->lease, lease_now_ms());
+    } else {
+        lease_allow_one(&s->lease);
+    }
+    announce_lease(s);
+    return verdict;
+}
+
+/* Returns the time of the probe's next step if that is earlier than `until_ms`. */
+static uint64_t probe_due_ms(struct batch_sink *s, uint64_t until_ms)
+{
+    uint64_t due_ms = lease_needs_probe(&s->lease)
+                              ? client_now_ms() + lease_probe_pause_ms(&s->probe)
+                              : UINT64_MAX;
+
+    return due_ms < until_ms ? due_ms : until_ms;
 }
 
 /* --- records --- */
@@ -348,6 +426,11 @@ static int settle_sink(struct batch_sink *s, const struct weft_event *event)
 {
     int rc = committer_on_event(&s->committer, event, &s->error);
 
+    if (event->type == WEFT_MARK) {
+        s->marked_ms = lease_now_ms();
+    } else if (event->type == WEFT_COMMITTED) {
+        lease_extend(&s->lease, s->marked_ms);
+    }
     if (rc == 0) {
         update_ready(s);
     }
@@ -380,11 +463,14 @@ static int on_granted(struct batch_sink *s, uint64_t epoch)
     if (rc != 0 || s->committer.lifecycle.step != LIFECYCLE_ATTACH) {
         return ERR_DENIED;
     }
+    if (s->was_granted) {
+        lease_add_gap(&s->lease);
+    }
+    s->was_granted = true;
+    s->holds_partition = true;
+    lease_extend(&s->lease, s->attached_ms);
     update_ready(s);
-    (void)pthread_mutex_lock(&s->mutex);
-    s->progress.has_held_partition = true;
-    (void)pthread_mutex_unlock(&s->mutex);
-    notify_eventfd(s->progress_fd);
+    announce_lease(s);
     return 0;
 }
 
@@ -454,6 +540,9 @@ static int settle_if_due(struct batch_sink *s)
 
 static void detach_batch_sink(struct batch_sink *s)
 {
+    lease_revoke(&s->lease);
+    s->holds_partition = false;
+    s->probe = (struct lease_probe){.epoch = 0};
     weft_sink_close(s->sink);
     s->sink = NULL;
     s->node_fd = -1;
@@ -520,11 +609,17 @@ static int wait_for_room(struct batch_sink *s, const char *why)
     settle_request_pass(&s->committer.lifecycle.settle);
     while (rc == 0 && (rc = settle_if_due(s)) == 0 && !has_made_room(s) &&
             client_remaining_ms(until_ms) != 0) {
+        enum lease_verdict verdict = renew_lease(s);
+
+        if (verdict == LEASE_OUTDATED || verdict == LEASE_NO_NODE) {
+            break;
+        }
         if (s->status.fd < 0 || client_receive(&s->status, NULL) != 0 || s->status.ended) {
             status_report(&s->status, s->socket, s->stage, why);
         }
-        rc = pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
+        rc = pause_thread(s, probe_due_ms(s, client_now_ms() + PAUSE_MS)) ? CLOSED : 0;
     }
+    lease_revoke(&s->lease);
     return rc;
 }
 
@@ -594,6 +689,8 @@ static int take_records(struct batch_sink *s)
 
 static int receive(struct batch_sink *s)
 {
+    const struct settle *settle = &s->committer.lifecycle.settle;
+
     for (;;) {
         int rc = take_records(s);
 
@@ -609,7 +706,11 @@ static int receive(struct batch_sink *s)
         }
         sink_set_interval(s->sink, wanted_interval_ms(s));
         weft_sink_flush(s->sink);
-        if (pause_thread(s, s->committer.lifecycle.settle.due_ms)) {
+        if (s->holds_partition) {
+            (void)renew_lease(s);
+        }
+        if (pause_thread(
+                    s, s->holds_partition ? probe_due_ms(s, settle->due_ms) : settle->due_ms)) {
             return CLOSED;
         }
     }
@@ -628,6 +729,9 @@ static bool connect_node(struct batch_sink *s, struct client *client)
     } else if (rc != 0) {
         lifecycle_refused(&s->committer.lifecycle, client_now_ms(), err.text);
     }
+    if (rc == ERR_NOT_FOUND) {
+        give_up_directory(s);
+    }
     return rc == 0;
 }
 
@@ -641,6 +745,16 @@ static int begin_run(struct batch_sink *s, struct client *client)
     return rc;
 }
 
+/* Locks a directory again that the worker has given up, or whose lock it has lost. */
+static int regain_directory(struct batch_sink *s)
+{
+    give_up_directory(s);
+    if (s->dir.fd < 0) {
+        return prepare(s);
+    }
+    return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
+}
+
 /* Performs LIFECYCLE_ASK_NODE, and then the steps up to LIFECYCLE_BEGIN_RUN, which needs the same
  * connection. */
 static int ask_node(struct batch_sink *s)
@@ -652,6 +766,11 @@ static int ask_node(struct batch_sink *s)
 
     if (!connect_node(s, &client)) {
         return 0;
+    }
+    if (s->dir.fd < 0 ||
+            (s->dir.partition.count != 0 && !s->is_pipe && !sink_dir_keeps_lock(&s->dir))) {
+        client_close(&client);
+        return regain_directory(s);
     }
     if (outcome_request(&client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
                 NULL) != 0) {
@@ -708,6 +827,7 @@ static int attach_batch_sink(struct batch_sink *s)
     if (s->dir.partition.count != 0) {
         set_reason(s, "waiting for the cluster to grant the partition");
     }
+    s->attached_ms = lease_now_ms();
     s->node_fd = client_release(&client);
     s->sink = open_sink(s);
     weft_sink_set_timeout(s->sink, 0);
@@ -761,6 +881,56 @@ static int perform_step(struct batch_sink *s)
     abort();
 }
 
+/* After an error, lets the program take the waiting batches while nobody else holds the partition.
+ * A directory that contains a lost commit cannot obtain a grant, but its batches exist nowhere
+ * else. Returns false if the program must be started again to receive them. */
+static bool hand_out_rest(struct batch_sink *s)
+{
+    uint64_t ready = s->committer.lifecycle.settle.readable;
+    uint64_t give_up_ms = client_now_ms() + LIFECYCLE_REFUSED_MS;
+
+    s->usage.middle[0] = '\0';
+    (void)batch_files_measure(s->path, s->stage, ready, &s->usage, NULL);
+    /* A pipe may have output to send even if it has no batches. */
+    while (s->usage.middle[0] != '\0' || (s->is_pipe && !s->progress.is_accepted)) {
+        enum lease_verdict verdict;
+
+        if (!lease_needs_probe(&s->lease)) {
+            give_up_ms = client_now_ms() + LIFECYCLE_REFUSED_MS;
+        }
+        verdict = renew_lease(s);
+        if (verdict == LEASE_NO_NODE || client_now_ms() >= give_up_ms) {
+            return false;
+        }
+        if (verdict == LEASE_OUTDATED ||
+                pause_thread(s, probe_due_ms(s, client_now_ms() + PAUSE_MS))) {
+            break;
+        }
+        if (has_made_room(s)) {
+            (void)batch_files_measure(s->path, s->stage, ready, &s->usage, NULL);
+        }
+    }
+    return true;
+}
+
+static void report_failure(struct batch_sink *s)
+{
+    const struct lifecycle *l = &s->committer.lifecycle;
+    struct error reason = s->error;
+
+    if (status_is_disk_full(&s->error)) {
+        committer_report_full_disk(&s->committer);
+    }
+    if (s->dir.is_claimed && (l->has_held_partition || l->has_lost_history) && !hand_out_rest(s)) {
+        (void)error_set(&reason, 0,
+                "%.340s; batches remain in the directory: to receive them, start this program "
+                "again while its node is up and no other worker holds the partition",
+                s->error.text);
+    }
+    lease_revoke(&s->lease);
+    set_reason(s, reason.text);
+}
+
 static void *run_sink_thread(void *context)
 {
     struct batch_sink *s = context;
@@ -772,10 +942,7 @@ static void *run_sink_thread(void *context)
     commit_files_release(&s->files);
     committer_abandon_claim(&s->committer);
     if (rc < 0) {
-        set_reason(s, s->error.text);
-    }
-    if (rc < 0 && status_is_disk_full(&s->error)) {
-        committer_report_full_disk(&s->committer);
+        report_failure(s);
     } else if (rc == 0) {
         status_reporter_start(&s->reporter); /* A complete job claims no partition. */
     }
@@ -809,6 +976,7 @@ static void free_sink(struct batch_sink *s)
 {
     status_reporter_close(&s->reporter, false);
     close_files(s);
+    lease_close(&s->lease);
     free(s->header);
     free(s->head);
     free(s->socket);
@@ -847,6 +1015,8 @@ struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_
     s->interval_ms = interval_ms > 0 ? interval_ms : INTERVAL_MS;
     atomic_init(&s->taken, after);
     atomic_init(&s->max_bytes, WEFT_BATCHES_MAX_BYTES);
+    s->is_pipe = subject->to != NULL;
+    lease_init(&s->lease);
     s->status.fd = -1;
     s->node_fd = -1;
     s->progress_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

@@ -24,7 +24,9 @@
  *
  * Partitions. The sink of a partition waits for the directory's lock without a limit. The program
  * that held the lock may have processed more batches meanwhile, so the thread then pauses in
- * BATCH_SINK_LOCKED until the program has looked up `after`.
+ * BATCH_SINK_LOCKED until the program has looked up `after`. The program receives batches only
+ * under the lease of lease_posix.h. While the node is gone, the thread unlocks the directory once
+ * the program is between two batches, and it waits as a standby when the node is back.
  *
  * Memory: one frame of the sink, and the header of CSV records. */
 #pragma once
@@ -34,6 +36,7 @@
 
 #include "clients/c/committer_posix.h"
 #include "clients/c/files/batch_files_posix.h"
+#include "clients/c/lease_posix.h"
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,
@@ -47,7 +50,8 @@ struct batch_progress {
     enum batch_sink_state state;
     /* The program may read the files up to this epoch. It starts at `after`. */
     uint64_t ready;
-    bool has_held_partition; /* The directory has passed the partition check. */
+    /* The directory has passed the partition check, or holds a lost commit of a free partition. */
+    bool is_accepted;
     uint64_t lost; /* The number of lost sources. */
     struct error loss; /* The message for the first lost source. */
     struct error reason; /* Why the thread has failed, or what the sink is waiting for. */
@@ -63,6 +67,8 @@ struct batch_sink {
     uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
     uint32_t interval_ms; /* The commit interval that the program wants. */
+    bool is_pipe; /* A pipe keeps its lock even while the node is gone, because it then exits. */
+    struct lease lease;
     atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
 
     /* The fields from here to `error` belong to the thread. */
@@ -85,6 +91,11 @@ struct batch_sink {
     bool was_detached; /* The sink has detached for lack of room at least once. */
     /* The length of the latest pause for a full disk. A new batch resets it to 0. */
     uint64_t full_disk_pause_ms;
+    bool holds_partition; /* The attached sink has passed the partition check. */
+    bool was_granted; /* The partition was granted since the directory was locked. */
+    uint64_t attached_ms; /* When the sink attached, on the clock of the lease. */
+    uint64_t marked_ms; /* When the sink returned its latest mark, on the same clock. */
+    struct lease_probe probe;
     struct client status; /* The connection that tells the node why the sink is detached. */
     struct error error;
 
@@ -94,7 +105,7 @@ struct batch_sink {
     struct batch_progress progress;
     int progress_fd; /* An eventfd that becomes readable when `progress` changes. */
     int close_fd; /* An eventfd that becomes readable when the thread must exit. */
-    int resume_fd; /* An eventfd that becomes readable when the program sets `after` or `taken`. */
+    int resume_fd; /* An eventfd that becomes readable when the program needs the thread. */
 };
 
 /* Starts the thread, which writes to `subject->batches`. That path, the socket and the stage are
@@ -106,6 +117,10 @@ struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_
 
 /* Tells the thread that the program has taken the batches up to this number. */
 void batch_sink_note_taken(struct batch_sink *s, uint64_t number);
+
+/* Returns whether the program may take a batch of its partition, as lease_admit does. If not, the
+ * thread tries to renew the lease, and then makes `progress_fd` readable. */
+bool batch_sink_admit(struct batch_sink *s, uint64_t gaps);
 
 /* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
 void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);

@@ -19,6 +19,7 @@ struct weft_batches {
     void *context; /* The argument of `read_after`. */
     uint64_t current_number; /* The number of the latest batch returned, or at first `after`. */
     uint64_t lost; /* the number of lost sources */
+    uint64_t gaps; /* The gaps of the lease that the program has caught up with. */
     bool has_partition;
     bool keeps_run; /* See batches_open_for_pipe. */
     bool is_over; /* The program has seen the end of the input. */
@@ -187,19 +188,44 @@ struct weft_poll weft_batches_poll(const struct weft_batches *b)
             .fd = b == NULL || b->sink == NULL ? -1 : b->sink->progress_fd, .events = POLLIN};
 }
 
-/* Asks the program for the last batch that it has processed, now that no other program can process
- * one. Returns WEFT_AGAIN, or WEFT_ERROR if the program's function has failed. */
-static int resume_sink(struct weft_batches *b)
+/* Asks the program for the last batch that any worker has processed, and forgets the listing of the
+ * directory. Returns WEFT_ERROR if the program's function has failed. */
+static int read_number(struct weft_batches *b)
 {
+    uint64_t gaps = lease_gaps(&b->sink->lease);
     uint64_t after = 0;
 
     if (b->read_after != NULL && b->read_after(b->context, &after) != 0) {
         return error_set(&b->error, WEFT_ERROR,
                 "the program could not read the number of the last batch that it has processed");
     }
-    b->current_number = after;
-    batch_sink_resume(b->sink, after, b->read_after != NULL);
+    b->gaps = gaps;
+    b->current_number = after > b->current_number ? after : b->current_number;
+    batch_files_close(&b->files);
+    return WEFT_OK;
+}
+
+/* Lets the thread continue, now that no other program can process a batch. Returns WEFT_AGAIN or
+ * WEFT_ERROR. */
+static int resume_sink(struct weft_batches *b)
+{
+    if (read_number(b) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    batch_sink_resume(b->sink, b->current_number, b->read_after != NULL);
     return error_set(&b->error, WEFT_AGAIN, "waiting for the first batch");
+}
+
+/* Removes the batches that another worker has processed during a gap of the lease. */
+static int skip_processed(struct weft_batches *b)
+{
+    if (read_number(b) != WEFT_OK ||
+            batch_files_open(&b->files, b->sink->path, b->sink->stage, &b->error) != 0 ||
+            batch_files_list(&b->files, &b->error) != 0) {
+        return WEFT_ERROR;
+    }
+    batch_sink_note_taken(b->sink, b->current_number);
+    return weft_batches_remove(b, b->current_number);
 }
 
 /* Reports why there is no further batch. Returns WEFT_AGAIN if there may be one later. */
@@ -208,7 +234,13 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     switch (progress->state) {
     case BATCH_SINK_RUNNING:
         b->error = progress->reason;
-        return WEFT_AGAIN;
+        return progress->is_accepted && lease_needs_probe(&b->sink->lease)
+                       ? error_set(&b->error, WEFT_AGAIN,
+                                 "waiting for the cluster to confirm that no other worker holds "
+                                 "the "
+                                 "partition; %.400s",
+                                 progress->reason.text)
+                       : WEFT_AGAIN;
     case BATCH_SINK_LOCKED:
         return resume_sink(b);
     case BATCH_SINK_FAILED:
@@ -230,22 +262,19 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     return progress->lost > 0 ? WEFT_ERROR : WEFT_END;
 }
 
-/* A partition's directory may be an outdated copy, so its batches wait for the grant. The grant
- * precedes all records and needs no room. A complete job claims no partition. */
-static bool may_deliver(const struct weft_batches *b, const struct batch_progress *progress)
-{
-    return !b->has_partition || progress->has_held_partition || progress->state == BATCH_SINK_ENDED;
-}
-
 int batches_check_partition(struct weft_batches *b)
 {
     struct batch_progress progress;
+    bool is_accepted;
 
     if (check_usable(b) != WEFT_OK) {
         return WEFT_ERROR;
     }
     batch_sink_read_progress(b->sink, &progress);
-    return may_deliver(b, &progress) ? WEFT_OK : report_no_batch(b, &progress);
+    is_accepted = !b->has_partition || progress.is_accepted || progress.state == BATCH_SINK_ENDED;
+    /* A directory with a lost commit is accepted by a probe, and not by a grant. */
+    lease_set_wanted(&b->sink->lease, !is_accepted);
+    return is_accepted ? WEFT_OK : report_no_batch(b, &progress);
 }
 
 /* Opens the next file up to epoch `ready`, if there is one. */
@@ -270,6 +299,30 @@ static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
     return rc == 1 ? WEFT_OK : WEFT_AGAIN;
 }
 
+/* Opens the next file of a partition under its lease. A complete job claims no partition. */
+static int open_leased(
+        struct weft_batches *b, const struct batch_progress *progress, uint64_t *number)
+{
+    int rc;
+
+    if (progress->ready > b->current_number && b->gaps != lease_gaps(&b->sink->lease) &&
+            skip_processed(b) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (progress->ready <= b->current_number) {
+        lease_set_wanted(&b->sink->lease, false);
+        return WEFT_AGAIN;
+    }
+    if (progress->state != BATCH_SINK_ENDED && !batch_sink_admit(b->sink, b->gaps)) {
+        return WEFT_AGAIN;
+    }
+    rc = open_next(b, progress->ready, number);
+    if (rc != WEFT_OK) {
+        lease_finish_batch(&b->sink->lease);
+    }
+    return rc;
+}
+
 /* Waits for a batch, and sets `ready` to the number of the last available one. */
 static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
@@ -283,7 +336,9 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
         batch_sink_read_progress(b->sink, &progress);
         b->lost = progress.lost;
         *ready = progress.ready;
-        if (progress.ready > b->current_number && may_deliver(b, &progress)) {
+        if (b->has_partition) {
+            rc = open_leased(b, &progress, number);
+        } else if (progress.ready > b->current_number) {
             rc = open_next(b, progress.ready, number);
         }
         if (rc == WEFT_AGAIN) {
@@ -305,6 +360,7 @@ static int advance_batch(struct weft_batches *b, uint64_t *number, uint64_t *rea
         rc = weft_batches_remove(b, b->current_number);
     }
     if (rc == WEFT_OK) {
+        lease_finish_batch(&b->sink->lease);
         rc = wait_for_next(b, number, ready);
     }
     if (rc == WEFT_OK) {

@@ -255,6 +255,16 @@ void committer_report_full_disk(struct committer *c)
 
 /* --- stopping --- */
 
+void committer_give_up_directory(struct committer *c)
+{
+    struct sink_dir *dir = c->own_files->dir;
+
+    status_reporter_pause(c->reporter);
+    committer_abandon_claim(c);
+    sink_dir_give_up(dir);
+    c->run = (struct run_file){.dir = dir, .marker = {.fd = -1}};
+}
+
 void committer_abandon_claim(struct committer *c)
 {
     if (!c->lifecycle.has_held_partition && sink_dir_unclaim_unused(c->own_files->dir)) {

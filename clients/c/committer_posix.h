@@ -56,6 +56,9 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
 /* Reports a full disk, even if the sink has not reported anything yet. */
 void committer_report_full_disk(struct committer *c);
 
+/* Leaves the directory and its unfinished run to another worker. */
+void committer_give_up_directory(struct committer *c);
+
 /* Call this when the sink stops. If it never obtained its partition, this removes its markers from
  * an otherwise unused directory, so that a corrected command can use the directory. */
 void committer_abandon_claim(struct committer *c);

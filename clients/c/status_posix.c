@@ -387,15 +387,30 @@ static bool await_tick(struct status_reporter *r)
     return is_running;
 }
 
+static void report_unless_paused(struct status_reporter *r, bool is_last)
+{
+    bool is_paused;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    is_paused = r->is_paused;
+    (void)pthread_mutex_unlock(&r->mutex);
+    if (is_paused) {
+        status_close(&r->node);
+        status_close(&r->old_node);
+    } else {
+        report_if_due(r, is_last);
+    }
+}
+
 static void *run_reporter(void *context)
 {
     struct status_reporter *r = context;
 
     find_absolute_path(r);
     do {
-        report_if_due(r, false);
+        report_unless_paused(r, false);
     } while (await_tick(r));
-    report_if_due(r, true);
+    report_unless_paused(r, true);
     status_close(&r->node);
     status_close(&r->old_node);
     return NULL;
@@ -418,9 +433,17 @@ void status_reporter_init(struct status_reporter *r, const struct status_subject
 void status_reporter_start(struct status_reporter *r)
 {
     (void)pthread_mutex_lock(&r->mutex);
+    r->is_paused = false;
     if (!r->is_started && !r->is_stopped) {
         r->is_started = thread_start(&r->thread, run_reporter, r);
     }
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_reporter_pause(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    r->is_paused = true;
     (void)pthread_mutex_unlock(&r->mutex);
 }
 

@@ -75,9 +75,10 @@ struct status_reporter {
     struct status_subject subject;
     pthread_t thread;
     pthread_cond_t stopping;
-    pthread_mutex_t mutex; /* Protects the next three fields. It is never held during I/O. */
+    pthread_mutex_t mutex; /* Protects the next four fields. It is never held during I/O. */
     struct status_facts facts;
     bool is_started;
+    bool is_paused;
     bool is_stopped;
 
     /* The remaining fields belong to the thread. */
@@ -100,9 +101,12 @@ struct status_reporter {
 void status_reporter_init(struct status_reporter *r, const struct status_subject *subject);
 
 /* Begins to report. Call this once the program owns the directory, because a standby must not
- * replace the reports of the active worker. Does nothing after the first call, or if no thread can
- * be created. */
+ * replace the reports of the active worker. It also ends a pause. Does nothing if no thread can be
+ * created. */
 void status_reporter_start(struct status_reporter *r);
+
+/* Stops reporting until the next start, because the program no longer owns the directory. */
+void status_reporter_pause(struct status_reporter *r);
 
 /* Sends a last report and stops the thread, which waits at most half a second for the node. Call
  * this before unlocking the directory. `is_final` means that the job has ended and nothing is left.

@@ -260,7 +260,10 @@ typedef int weft_after_function(void *context, uint64_t *after);
  * A second program for the partition waits, and takes over when the first one stops. It cannot know
  * `after` until then, so weft_batches_next calls `read_after` once the directory is locked, on the
  * caller's thread, and only then attaches the sink. If `read_after` is NULL, `after` is 0, and the
- * batch that a program was processing when it stopped is delivered again. */
+ * batch that a program was processing when it stopped is delivered again.
+ *
+ * `read_after` is called again, between two batches, whenever another program may have had the
+ * partition. While the node is gone, no batch is delivered, and the directory is unlocked. */
 struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
         uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
         weft_after_function *read_after, void *context);

@@ -16,6 +16,8 @@
  *                                                program or its node is killed; $MAX_BYTES
  *   client partition SOCKET STAGE DIRECTORY I N  records of a partition, and for each of them
  *                                                the partition and node that own it
+ *   client worker SOCKET STAGE DIRECTORY FILE MAX  partition 0/1 after the number in FILE;
+ *                                                waits for a byte of input after each batch
  *   client members SOCKET                        how many, for each line of standard input
  *   client keys SOCKET                           sets, lists, watches and deletes */
 #include <assert.h>
@@ -444,6 +446,43 @@ static int run_batches(char **arguments)
     return rc == WEFT_ERROR;
 }
 
+static int read_number(void *path, uint64_t *after)
+{
+    FILE *file = fopen(path, "r");
+    unsigned long long number;
+
+    assert(file != NULL && fscanf(file, "%llu", &number) == 1);
+    (void)fclose(file);
+    *after = number;
+    return 0;
+}
+
+static int run_worker(char **arguments)
+{
+    struct weft_batches *batches = weft_batches_open_partition(
+            arguments[0], arguments[1], 0, arguments[2], 0, 1, read_number, arguments[3]);
+    struct weft_record record;
+    uint64_t number;
+    int rc;
+
+    weft_batches_set_max_bytes(batches, strtoull(arguments[4], NULL, 10));
+    weft_batches_set_timeout(batches, 100);
+    while ((rc = weft_batches_next(batches, &number)) != WEFT_ERROR) {
+        if (rc == WEFT_OK && weft_batches_record(batches, &record) == WEFT_OK) {
+            printf("batch %llu %.*s\n", (unsigned long long)number, (int)record.size, record.data);
+        } else {
+            printf("waiting: %s\n", weft_batches_error(batches));
+        }
+        (void)fflush(stdout);
+        if (rc == WEFT_OK && getchar() == EOF) {
+            break;
+        }
+    }
+    printf("error: %s\n", weft_batches_error(batches));
+    weft_batches_close(batches);
+    return 1;
+}
+
 static int run_partition(char **arguments)
 {
     struct weft_batches *batches = weft_batches_open_partition(arguments[0], arguments[1], 1,
@@ -555,6 +594,7 @@ int main(int count, char **arguments)
             {"committing", run_committing},
             {"batches", run_batches},
             {"partition", run_partition},
+            {"worker", run_worker},
             {"members", run_members},
             {"keys", run_keys},
     };

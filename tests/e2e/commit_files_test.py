@@ -27,7 +27,7 @@ def hidden_names(directory):
     names = [name for name in os.listdir(directory) if name.startswith(".") and name != ".weft"]
     with contextlib.suppress(FileNotFoundError):
         names += [f".weft/{name}" for name in os.listdir(os.path.join(directory, ".weft"))]
-    return sorted(name for name in names if not name.endswith((".latest", ".removed")))
+    return sorted(name for name in names if not name.endswith((".latest", ".removed", ".lock")))
 
 
 def unfinished_names(directory):

@@ -42,11 +42,10 @@ static bool is_lock_file(int parent_fd, int fd)
 
 static bool lock_file(int parent_fd, int *lock_fd)
 {
-    if (is_lock_file(parent_fd, *lock_fd)) {
-        return true;
+    if (!is_lock_file(parent_fd, *lock_fd)) {
+        descriptor_close(lock_fd);
+        *lock_fd = open_file(parent_fd);
     }
-    descriptor_close(lock_fd);
-    *lock_fd = open_file(parent_fd);
     if (*lock_fd < 0 || flock(*lock_fd, LOCK_EX | LOCK_NB) != 0) {
         return false;
     }

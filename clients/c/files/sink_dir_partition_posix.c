@@ -169,6 +169,24 @@ int sink_dir_claim(struct sink_dir *dir, struct error *err)
     return rc != 0 ? rc : SINK_LOCKED;
 }
 
+bool sink_dir_keeps_lock(struct sink_dir *dir)
+{
+    dir->is_claimed = try_lock(dir, NULL) == SINK_LOCKED;
+    return dir->is_claimed;
+}
+
+/* The tracked files are closed first, so that the next holder finds them unlocked. */
+void sink_dir_give_up(struct sink_dir *dir)
+{
+    for (size_t i = 0; i < dir->tracked_count; i++) {
+        sink_dir_release(dir->tracked[i]);
+    }
+    directory_unlock(dir->fd, &dir->lock_fd);
+    sink_dir_close(dir);
+    dir->is_claimed = false;
+    dir->latest = (struct commit_file){.epoch = 0};
+}
+
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
 {
     int rc;

@@ -148,6 +148,12 @@ int sink_dir_check_partition(const struct sink_dir *dir, struct error *err);
  * SINK_LOCKED, an error, or SINK_HELD, after which the caller may try again. */
 int sink_dir_claim(struct sink_dir *dir, struct error *err);
 
+/* Returns false if a file server has given the lock of a claimed directory to another process. */
+bool sink_dir_keeps_lock(struct sink_dir *dir);
+
+/* Unlocks and closes the directory and the tracked files. It may then be opened again. */
+void sink_dir_give_up(struct sink_dir *dir);
+
 /* Removes the partition's marker and returns true, unless the directory has received commits. */
 bool sink_dir_unclaim_unused(struct sink_dir *dir);
 

@@ -121,6 +121,7 @@ static const char *advice(const struct lifecycle *l)
 static void reject_lagging_cluster(struct lifecycle *l, uint64_t latest)
 {
     l->step = LIFECYCLE_FAILED;
+    l->has_lost_history = true;
     if (l->options.is_single_reader) {
         (void)error_set(&l->message, 0,
                 "batches up to %" PRIu64
@@ -183,6 +184,7 @@ static void check_cut(struct lifecycle *l, uint64_t now_ms, enum outcome outcome
                 "%.200s has received epoch %" PRIu64
                 ", but the cluster has a different commit with that number, %s",
                 l->settle.path, l->question.epoch, advice(l));
+        l->has_lost_history = true;
         l->step = LIFECYCLE_FAILED;
         break;
     }

@@ -153,6 +153,8 @@ struct lifecycle {
     uint64_t partition_epoch;
     /* The sink has passed the partition check at least once. */
     bool has_held_partition;
+    /* The history check has rejected the cluster. */
+    bool has_lost_history;
     /* The time at which continued refusals become an error, or UINT64_MAX if there are none. */
     uint64_t refusal_deadline_ms;
     /* The time after which no further LIFECYCLE_SETTLE_LAST begins. */

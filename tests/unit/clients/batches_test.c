@@ -1,10 +1,12 @@
 /* Batches that an earlier run has left in the directory. No node is needed for them. */
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/macros.h"
+#include "clients/c/files/directory_lock_posix.h"
 #include "clients/c/weft.h"
 #include "tests/cmocka.h"
 
@@ -310,24 +312,28 @@ static void expect_wait(struct weft_batches *batches, const char *reason)
 TEST_WITH(standby_reads_its_number_only_after_it_has_the_lock, begin, end)
 {
     struct stored stored = {.after = 0};
-    struct weft_batches *first;
+    int holder = open(directory, O_RDONLY | O_DIRECTORY);
     struct weft_batches *standby;
+    int lock_fd = -1;
 
     put(".words.2-of-3.partition", BYTES(""));
     put("words-000000000001-1", BYTES(HEAD "\1\0\0\0a"));
     put("words-000000000002-1", BYTES(HEAD "\1\0\0\0b"));
-    first = open_partition(2, 3, &stored);
-    expect_wait(first, "/nonexistent/s");
+    assert_int_equal(directory_lock(holder, holder, &lock_fd), 0);
     standby = open_partition(2, 3, &stored);
     expect_wait(standby, "waiting for the worker that is using");
-    assert_int_equal(stored.reads, 1);
+    assert_int_equal(stored.reads, 0);
 
     stored.after = 1;
-    weft_batches_close(first);
+    directory_unlock(holder, &lock_fd);
     expect_wait(standby, "/nonexistent/s"); /* Batch 2 waits until a node grants the partition. */
-    assert_int_equal(stored.reads, 2);
+    assert_int_equal(stored.reads, 1);
     assert_false(exists("words-000000000001-1"));
     assert_true(exists("words-000000000002-1"));
+    /* Without a node, the standby has given up the lock again. */
+    assert_int_equal(directory_lock(holder, holder, &lock_fd), 0);
+    directory_unlock(holder, &lock_fd);
+    assert_int_equal(close(holder), 0);
     weft_batches_close(standby);
 }
 
@@ -382,7 +388,7 @@ TEST_WITH(unused_directory_loses_its_marker_again, begin, end)
     put(".words.1.0-of-2.partition", BYTES("")); /* This marker is of the stage "words.1". */
     batches = open_partition(255, 256, NULL);
     expect_wait(batches, "/nonexistent/s");
-    assert_true(exists(".words.255-of-256.partition"));
+    assert_true(exists(".words.1.0-of-2.partition"));
     weft_batches_close(batches);
     assert_false(exists(".words.255-of-256.partition"));
 }

@@ -13,12 +13,13 @@ import time
 import weakref
 from typing import Any, Callable, Optional, Union
 
-from . import _partition, _steps
+from . import _lease, _partition, _steps
 from ._batch import Batch
 from ._blocking import run
 from ._encoded import EncodedSinkStream
 from ._files import ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, head_of
-from ._history import History
+from ._history import History, HistoryLost
+from ._lease import Lease, Probe, Verdict
 from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
                         WeftError)
@@ -139,7 +140,10 @@ class BatchSink:
 
     If `after` is a function, the thread locks the directory and then waits until the program has
     called the function and passed its result to `resume`. The thread does not call the function
-    itself, because a database connection often belongs to the thread that opened it."""
+    itself, because a database connection often belongs to the thread that opened it.
+
+    The worker of a partition hands out batches only under a lease (_lease.py). While its node is
+    gone, it unlocks the directory as soon as the program is between two batches."""
 
     def __init__(self, path: str, stage: str, directory: str,
                  after: Union[int, Callable[[], object], None], sources: int, max_bytes: int,
@@ -157,8 +161,14 @@ class BatchSink:
             raise TypeError(f"after is {after!r}, but with a partition it must be a function that "
                             "reads the stored batch number, or None if the program stores none")
         self._max_bytes = _check_number("max_bytes", max_bytes, 1)
-        # The function that the program must call now, and whose result it must pass to `resume`.
-        self.pending_after: Optional[Callable[[], object]] = None
+        self._lease = Lease()
+        self._probe = self._partition and Probe(self._call, stage, self._partition)
+        # The lease's count of gaps when the program began to read its stored number, when it last
+        # reported that number, and when it last listed the directory.
+        self._reading_gaps = self._read_gaps = self._listed_gaps = 0
+        self._was_granted = False  # The partition was granted since the directory was locked.
+        self._node = ""
+        self._attached_at = self._marked_at = 0.0
         self._full_s = 0.0  # The latest pause for a full disk. A new batch resets it to 0.
         # True while the thread handles a commit, which may be the last commit of the input.
         self._may_be_over = False
@@ -186,7 +196,7 @@ class BatchSink:
         self._refused_since: Optional[float] = None
         self._since: Optional[int] = None  # The epoch after which the run began.
         self._has_begun_run = False  # The run was begun by this sink, not by an earlier program.
-        self._has_held_partition = False
+        self._has_held_partition = self._holds_partition = False
         self._reporter = Reporter(path, stage, self._directory_path, self._partition)
         # The latest mark, and the records that its commit adds. A sink that detaches before the
         # outcome arrives counts these records when it settles their file.
@@ -207,10 +217,16 @@ class BatchSink:
         if self._is_closing:
             raise WeftError("these batches are closed")
 
+    @property
+    def pending_after(self) -> Optional[Callable[[], object]]:
+        """The function that the program must call now, and whose result it passes to `resume`."""
+        self._reading_gaps = self._lease.gaps
+        return self._read_after if self._reading_gaps != self._read_gaps else None
+
     def resume(self, after: object) -> None:
         """Accepts the result of `pending_after`, and lets the thread continue."""
-        self._taken = _check_number("the result of after()", after, 0)
-        self.pending_after = None
+        self._taken = max(self._taken, _check_number("the result of after()", after, 0))
+        self._read_gaps = self._reading_gaps
         self._wakeup.notify()
 
     def remove_previous(self) -> None:
@@ -218,6 +234,7 @@ class BatchSink:
         if self._current_files and self._directory is not None:
             self._directory.remove(self._current_files)
             self._current_files = []
+        self._lease.is_busy = False
 
     def next(self) -> Optional[Batch]:
         """Returns the next batch, or None if there is none yet or the input has ended, in which
@@ -225,7 +242,10 @@ class BatchSink:
         or a source was lost."""
         is_over = self._is_over  # Read this first, so that the thread's last batch is not missed.
         self.check()
-        batch = self._take() if self._may_deliver() else None
+        gaps = self._lease.gaps if self._read_after is None else self._read_gaps
+        if is_over and self._error is None and gaps != self._lease.gaps:
+            return None  # The program has been notified, and must read its number first.
+        batch = self._take(gaps, is_over)
         if batch is None and is_over:
             if self._error is None and self._directory is not None:
                 self._directory.end_run()
@@ -241,21 +261,37 @@ class BatchSink:
         return batch
 
     def timeout_message(self) -> str:
-        return f"timed out before the next batch: {self._waits_for}"
+        reason = self._waits_for
+        if self._lease.needs_probe:
+            reason = f"{_lease.UNCONFIRMED} {self._partition}; {reason}"
+        return f"timed out before the next batch: {reason}"
 
-    def _may_deliver(self) -> bool:
-        """A partition's directory may be an outdated copy, so its batches wait for the grant. The
-        grant precedes all records and needs no room. A complete job claims no partition."""
-        return (self._partition is None or self._has_held_partition
-                or (self._is_over and self._error is None))
+    def _admit(self, gaps: int, is_over: bool) -> bool:
+        """Returns whether the program may take a batch. A complete job claims no partition."""
+        if self._partition is None or (is_over and self._error is None):
+            return True
+        if self._lease.admit(gaps):
+            return True
+        self._wakeup.notify()
+        return False
 
-    def _take(self) -> Optional[Batch]:
+    def _take(self, gaps: int, is_over: bool) -> Optional[Batch]:
         directory, writer = self._directory, self._writer
-        if directory is None or writer is None or writer.ready <= self._taken:
+        if directory is None or writer is None or directory.fd < 0:
+            self._lease.is_wanted = False
+            return None
+        if gaps != self._listed_gaps:  # Another worker may have processed some of the batches.
+            directory.remove([file for file in directory.batches() if file.epoch <= self._taken])
+            self._known, self._listed_gaps = [], gaps
+        if writer.ready <= self._taken:
+            self._lease.is_wanted = False
+            return None
+        if not self._admit(gaps, is_over):
             return None
         if not self._known:
             self._known = directory.batches()
         if not self._known or self._known[0].epoch > writer.ready:
+            self._lease.is_busy = False
             return None
         number = self._known[0].epoch
         if number <= self._taken:
@@ -330,12 +366,19 @@ class BatchSink:
 
     def _leave_directory(self) -> None:
         self._close_sink()
+        with contextlib.suppress(OSError, _Closed):
+            self._hand_out_rest()
+        self._lease.revoke()
         with contextlib.suppress(OSError):
             self._undo_first_start()
         if self._writer is not None:
             self._writer.release()
 
     def _close_sink(self) -> None:
+        self._holds_partition = False
+        self._lease.revoke()
+        if self._probe is not None:
+            self._probe.reset()
         if self._steps is not None:
             self._steps.close()
             self._steps = None
@@ -353,10 +396,12 @@ class BatchSink:
             if not directory.lock():
                 self._wait_for_lock(directory)
             _partition.check(directory, self._partition)
+            self._was_granted = False
+            self._lease.gaps += 1
             if self._read_after is not None:
                 self._wait_for_after()
             # Programs that store no number start at 0 every time, but pass no function.
-            if self._taken > 0 or self._read_after is not None:
+            if self._read_after is not None or (self._partition is None and self._taken > 0):
                 directory.check_gap(self._taken)
             self._writer = Writer(directory, self._taken)
         except BaseException:
@@ -391,9 +436,8 @@ class BatchSink:
                             "start this program again")
 
     def _wait_for_after(self) -> None:
-        self.pending_after = self._read_after
         self.on_change()
-        while self.pending_after is not None:
+        while self._read_gaps != self._lease.gaps:
             self._pause(math.inf)
 
     def _undo_first_start(self) -> None:
@@ -422,10 +466,12 @@ class BatchSink:
         self._pause(PAUSE_S)
 
     def _ask(self, epoch: int, checkpoint: int, seconds: float) -> dict[str, Any]:
-        answer = run(_steps.call(self._path, "outcome", {"epoch": str(epoch),
-                                                         "checkpoint": str(checkpoint)}),
-                     time.monotonic() + seconds, lambda: "the node is not responding")
-        return dict(answer)
+        return self._call("outcome", {"epoch": str(epoch), "checkpoint": str(checkpoint)}, seconds)
+
+    def _call(self, command: str, fields: dict[str, Any],
+              seconds: float = ANSWER_S) -> dict[str, Any]:
+        return dict(run(_steps.call(self._path, command, fields), time.monotonic() + seconds,
+                        lambda: "the node is not responding"))
 
     def _count_records(self, checkpoint: int, state: str) -> int:
         """Reports and returns the records that this outcome has newly committed."""
@@ -445,7 +491,7 @@ class BatchSink:
         is_forgotten = state == "unknown" and epoch <= int(answer["decided"])
         return "forgotten" if is_forgotten else state
 
-    def _begin(self, directory: Directory, writer: Writer) -> bool:
+    def _begin(self) -> bool:
         """Asks the node for its id, checks the commit history, and begins a run. Returns False if
         the sink cannot attach yet."""
         try:
@@ -453,11 +499,21 @@ class BatchSink:
         except NoNodeError as error:
             self._refused_since = None
             self._waits_for = str(error)
+            self._give_up_directory(is_locked=True)
             self._pause(PAUSE_S)
             return False
         except (WeftError, TimeoutError) as error:
             self._refused(str(error))
             return False
+        directory, writer = self._directory, self._writer
+        if directory is None or writer is None:
+            self._prepare()
+            return False
+        if self._partition is not None and not directory.lock():
+            self._give_up_directory(is_locked=False)
+            self._pause(PAUSE_S)
+            return False
+        self._node = str(answer["node"])
         if self._partition is not None and not answer.get("partitions"):
             raise _Rejected(f"node {answer['node']} does not support partitions; upgrade it to "
                             "this version of Weft")
@@ -500,10 +556,11 @@ class BatchSink:
     def _attach(self) -> bool:
         """Attaches a sink and writes its records. Returns True at the end of the input, and False
         if the sink must attach again."""
+        self._lease.revoke()
+        if not self._begin():
+            return False
         directory, writer = self._directory, self._writer
         assert directory is not None and writer is not None
-        if not self._begin(directory, writer):
-            return False
         writer.settle(self._outcome)
         writer.measure()
         self.on_change()
@@ -520,6 +577,7 @@ class BatchSink:
                                    is_shared=self._can_share, ended=self._ended,
                                    partition=self._partition, on_claim=self._on_claim,
                                    interval_ms=self._wanted_interval_ms())
+        self._attached_at = _lease.now()
         self._steps = _Steps(self._path, stream)
         self._pause(0)  # Notices a call of close() that came too early to shut down the new sink.
         try:
@@ -585,7 +643,84 @@ class BatchSink:
                     writer.settle(self._outcome)
                     self.on_change()
                 status.refresh()
-                self._pause(PAUSE_S)
+                if self._renew_lease(None) in (Verdict.OUTDATED, Verdict.NO_NODE):
+                    return
+                self._pause(self._lease_pause())
+
+    # --- the lease of a partition ---
+
+    def _renew_lease(self, holder: Optional[str]) -> Verdict:
+        """Advances the probe if the program is waiting for the lease. `holder` is the sink's node,
+        or None while the sink is detached."""
+        if self._probe is None:
+            return Verdict.PENDING
+        if not self._lease.needs_probe:
+            self._probe.reset()
+            return Verdict.PENDING
+        verdict = self._probe.step(holder, self._lacks_commit)
+        if verdict is Verdict.CONFIRMED:
+            if holder is None:
+                self._lease.allow_one()
+            else:
+                self._lease.extend(_lease.now())
+            self.on_change()
+        return verdict
+
+    def _lacks_commit(self, epoch: int) -> bool:
+        """The epochs of a lost history cannot be compared with those of the cluster."""
+        assert self._directory is not None
+        return (epoch > 0 and not isinstance(self._error, HistoryLost)
+                and epoch > _partition.latest_commit(self._directory))
+
+    def _lease_pause(self) -> float:
+        return self._probe.pause if self._probe and self._lease.needs_probe else PAUSE_S
+
+    def _until_lease_check(self) -> float:
+        """The program cannot wake an attached sink, so the thread looks for a request once the
+        lease has expired. The checks become rarer while the program is busy."""
+        if self._lease.needs_probe:
+            return self._lease_pause()
+        expired_s = _lease.now() - self._lease.until
+        return max(-expired_s, min(CATCH_UP_S + expired_s / 16, PAUSE_S))
+
+    def _hand_out_rest(self) -> None:
+        """After an error, lets the program take the waiting batches while nobody else holds the
+        partition. A directory that contains a lost commit cannot obtain a grant, but its batches
+        exist nowhere else."""
+        writer = self._writer
+        is_accepted = self._has_held_partition or isinstance(self._error, HistoryLost)
+        if self._error is None or self._partition is None or writer is None or not is_accepted:
+            return
+        give_up_at = time.monotonic() + REFUSED_S
+        writer.measure()
+        while writer.middle is not None:
+            if not self._lease.needs_probe:
+                give_up_at = time.monotonic() + REFUSED_S
+            verdict = self._renew_lease(None)
+            if verdict is Verdict.OUTDATED:
+                return
+            if verdict is Verdict.NO_NODE or time.monotonic() >= give_up_at:
+                self._error = WeftError(f"{self._error}{_lease.STRANDED}")
+                return
+            self._pause(self._lease_pause())
+            if not os.path.exists(writer.middle):
+                writer.measure()
+
+    def _give_up_directory(self, is_locked: bool) -> None:
+        """Lets a standby take over, unless the program is still processing a batch."""
+        directory, writer = self._directory, self._writer
+        if self._partition is None or directory is None or writer is None or self._lease.is_busy:
+            return
+        if is_locked:
+            with contextlib.suppress(OSError):
+                self._undo_first_start()
+        self._reporter.pause()
+        self._directory = self._writer = None
+        self._has_begun_run = False
+        writer.release()
+        directory.unlock()  # The program may still be using the object, which closes itself.
+
+    # --- receiving ---
 
     def _wanted_interval_ms(self) -> int:
         """While a file is unsettled, each commit adds a waiting file. Their number is limited, so
@@ -608,9 +743,13 @@ class BatchSink:
             else:
                 stream.set_interval(self._wanted_interval_ms())
                 kept_up_at = now
+            if self._holds_partition and writer.ready > self._taken:
+                self._renew_lease(self._node)
+                wake_at = min(wake_at, time.monotonic() + self._until_lease_check())
             self._waits_for = "no batch is complete yet" if stream.is_attached else stream.waits_for
             try:
-                if not run(steps.fill(), min(wake_at, count_at), str):
+                fill = steps.fill() if self._partition is None else self._fill(steps, writer)
+                if not run(fill, min(wake_at, count_at), str):
                     return
                 for data in steps.take_rest():
                     self._write(data, writer)
@@ -623,6 +762,20 @@ class BatchSink:
                 settle_at = time.monotonic() + SETTLE_S
                 writer.settle(self._outcome)
                 self.on_change()
+
+    def _fill(self, steps: _Steps, writer: Writer) -> _steps.Steps[bool]:
+        """Like `steps.fill`, but times out after a grant or a new batch, because the program may
+        then need the lease."""
+        before = self._holds_partition, writer.ready
+        with contextlib.closing(steps.fill()) as fill:
+            while True:
+                try:
+                    link = next(fill)
+                except StopIteration as end:
+                    return bool(end.value)
+                if (self._holds_partition, writer.ready) != before:
+                    raise TimeoutError
+                yield link
 
     def _write(self, data: bytes, writer: Writer) -> None:
         if not writer.take_room(len(data), self._max_bytes):
@@ -650,7 +803,10 @@ class BatchSink:
         writer.settle(self._outcome)
         self.on_change()
         if _partition.latest_commit(directory) >= epoch:
-            self._has_held_partition = True
+            if self._was_granted:
+                self._lease.gaps += 1
+            self._has_held_partition = self._holds_partition = self._was_granted = True
+            self._lease.extend(self._attached_at)
             self._reporter.start()
             self.on_change()
         elif writer.must_settle:
@@ -661,6 +817,7 @@ class BatchSink:
     def _on_mark(self, mark: Mark) -> None:
         assert self._writer is not None
         self._writer.mark(mark)
+        self._marked_at = _lease.now()
         self._marked_checkpoint = mark.checkpoint
         self._marked_records = mark.records - self._committed_records
 
@@ -672,6 +829,8 @@ class BatchSink:
         if records > 0:
             self._committed_records += records
             self._reporter.end_full_disk(0)
+        if outcome.state == "committed":
+            self._lease.extend(self._marked_at)
         self._writer.outcome(outcome)
         self._may_be_over = False
         if self._writer.ready > ready:

@@ -105,7 +105,8 @@ class Directory:
         """Locks the directory. Returns False if another program holds the lock.
 
         NFS shares only locks on files between machines. Releases up to 0.4 lock the directory
-        itself, so this method takes both locks."""
+        itself, so this method takes both locks. The holder may call it again, to check that a file
+        server has not taken the lock away."""
         try:
             try:
                 fcntl.flock(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -113,7 +114,8 @@ class Directory:
                 raise
             except OSError:
                 pass  # Some network file systems cannot lock a directory.
-            self._lock_fd = self._open_lock_file()
+            if self._lock_fd < 0:
+                self._lock_fd = self._open_lock_file()
             fcntl.flock(self._lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
             # The previous holder may have removed the file after we opened it.
             if os.path.samestat(os.fstat(self._lock_fd), os.stat(LOCK, dir_fd=self.fd)):
@@ -143,11 +145,13 @@ class Directory:
         os.unlink(LOCK, dir_fd=self.fd)
 
     def unlock(self) -> None:
+        """Closing is not enough, because a forked child may have copies of the descriptors."""
         lock_fd, self._lock_fd = self._lock_fd, -1
+        for fd in (lock_fd, self.fd):
+            with contextlib.suppress(OSError, ValueError):
+                fcntl.flock(fd, fcntl.LOCK_UN)
         if lock_fd >= 0:
             os.close(lock_fd)
-        with contextlib.suppress(OSError):
-            fcntl.flock(self.fd, fcntl.LOCK_UN)
 
     def sync(self) -> None:
         """Also works if a signal handler closes the directory in the middle of an operation."""

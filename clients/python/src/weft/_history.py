@@ -18,6 +18,10 @@ _ADVICE = ("so it has lost its commit history; start again with a new directory,
            "program stores the last batch number, reset it")
 
 
+class HistoryLost(WeftError):
+    """The cluster lacks the directory's latest commit."""
+
+
 class History:
     """The progress of one check."""
 
@@ -28,7 +32,7 @@ class History:
 
     def check(self, directory: Directory, processed: int, decided: int, ask: Ask) -> Optional[str]:
         """Returns None if the sink may attach, and otherwise what it is waiting for. Raises
-        WeftError if the cluster is refused. `decided` is the node's latest epoch."""
+        HistoryLost if the cluster is refused. `decided` is the node's latest epoch."""
         marker = directory.marker(LATEST)
         latest = max(processed, marker.epoch)
         if decided < latest:
@@ -39,8 +43,8 @@ class History:
         self._wanted = self._answered = 0
         state = ask(marker.epoch, marker.checkpoint) if marker.epoch else "committed"
         if state == "aborted":
-            raise WeftError(f"{directory.path} has received epoch {marker.epoch}, but the cluster "
-                            f"has a different commit with that number, {_ADVICE}")
+            raise HistoryLost(f"{directory.path} has received epoch {marker.epoch}, but the "
+                              f"cluster has a different commit with that number, {_ADVICE}")
         if state == "unknown":
             return f"waiting for the node to report the outcome of epoch {marker.epoch}"
         return None
@@ -52,8 +56,8 @@ class History:
             self._answered += 1
             self._probe_at = now + PAUSE_S
         if self._answered >= PROBES:
-            raise WeftError(f"batches up to {latest} were already processed, but the cluster is "
-                            f"only at epoch {decided}, {_ADVICE}")
+            raise HistoryLost(f"batches up to {latest} were already processed, but the cluster is "
+                              f"only at epoch {decided}, {_ADVICE}")
         if now >= self._probe_at:
             self._wanted = decided + 1
             ask(self._wanted, 0)

@@ -103,7 +103,7 @@ class Reporter:
         self._report_due = 0.0
         self._sent: object = None  # The values in the latest report.
         self._stop_deadline = math.inf
-        self._is_stopped = False
+        self._is_paused = self._is_stopped = False
         self._wakeup = Wakeup()
         self._thread: Optional[threading.Thread] = None
 
@@ -111,12 +111,17 @@ class Reporter:
 
     def start(self) -> None:
         """Begins to report. Call this once the program owns the directory, because a standby must
-        not replace the reports of the active worker. Does nothing after the first call."""
+        not replace the reports of the active worker. It also ends a pause."""
+        self._is_paused = False
         if self._thread is None and not self._is_stopped:
             thread = threading.Thread(target=self._run, name="weft-reports", daemon=True)
             with contextlib.suppress(RuntimeError):  # The system has no thread to spare.
                 thread.start()
                 self._thread = thread
+
+    def pause(self) -> None:
+        """Stops reporting, because the program no longer owns the directory."""
+        self._is_paused = True
 
     def add_records(self, records: int) -> None:
         """Counts committed records."""
@@ -163,6 +168,9 @@ class Reporter:
         self._disconnect()
 
     def _report_if_due(self, is_last: bool) -> None:
+        if self._is_paused:
+            self._disconnect()
+            return
         try:
             link = self._connect()
             if link is None:
