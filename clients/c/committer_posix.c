@@ -55,6 +55,9 @@ int committer_check_history(struct committer *c, struct error *err)
 
         lifecycle_outcome_answered(l, client_now_ms(), outcome);
     }
+    if (l->has_lost_history) {
+        sink_dir_mention_attribute(dir, &l->message);
+    }
     return 0;
 }
 

@@ -146,6 +146,18 @@ class LostHistory(Directories):
         self.expect_c_error(reader, BEHIND)
         self.write_output(b"b", stage="other")  # Each stage has its own marker.
 
+    def test_refusal_of_an_emptied_directory_names_its_attribute(self):
+        self.write_output(b"a")
+        if "user.weft.out" not in os.listxattr(self.path("out")):
+            self.skipTest("needs extended attributes")
+        for name in final_names(self.path("out")):
+            os.remove(self.path(f"out/{name}"))
+        latest = self.decided()
+        self.restart(self.node, is_emptied=True)
+        self.reach(latest)
+        for flags in ([], ["--partition", "0/1"]):
+            self.expect_refusal(self.output(*flags), r"not enough, .* attribute user\.weft\.out ")
+
     def test_restored_cluster_that_has_passed_the_directory_is_refused(self):
         self.reach(1)
         self.node.kill()

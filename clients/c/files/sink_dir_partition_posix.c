@@ -114,10 +114,12 @@ int sink_dir_check_partition(const struct sink_dir *dir, struct error *err)
                 dir->path, survey.other.index, survey.other.count, stage_size, stage);
     }
     if (dir->partition.count != 0 && !survey.has_own_marker && survey.has_commits) {
-        return error_set(err, ERR_INVALID,
+        (void)error_set(err, ERR_INVALID,
                 "%.300s has received records of stage %.*s without a partition; choose a new "
                 "directory for partition %" PRIu32 "/%" PRIu32,
                 dir->path, stage_size, stage, dir->partition.index, dir->partition.count);
+        sink_dir_mention_attribute(dir, err);
+        return ERR_INVALID;
     }
     return 0;
 }

@@ -103,6 +103,21 @@ bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *mar
            commit_files_parse_suffixed(marker, dir->stage, name, EPOCH_MARKER_LATEST);
 }
 
+void sink_dir_mention_attribute(const struct sink_dir *dir, struct error *err)
+{
+    char attribute[ATTRIBUTE_BYTES];
+    struct commit_file marker;
+    struct error reason;
+
+    if (err != NULL && sink_dir_read_attribute(dir, &marker)) {
+        reason = *err;
+        (void)error_set(err, 0,
+                "%s; emptying this one is not enough, because its extended attribute %s records "
+                "its latest commit",
+                reason.text, sink_dir_name_attribute(dir, attribute));
+    }
+}
+
 /* --- opening the directory --- */
 
 void sink_dir_init(struct sink_dir *dir, const char *path, struct bytes stage, const char *suffix)

@@ -183,6 +183,10 @@ int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struc
 
 /* --- messages --- */
 
+/* Extends the reason why the directory is refused, if it has the extended attribute. The user
+ * cannot see the attribute, and does not remove it by emptying the directory. */
+void sink_dir_mention_attribute(const struct sink_dir *dir, struct error *err);
+
 /* Returns the file's location within the directory, which is ".weft/" or "". */
 const char *sink_dir_prefix(const struct sink_dir *dir, const struct sink_file *file);
 
