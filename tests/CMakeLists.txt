@@ -13,7 +13,16 @@ include(ProcessorCount)
 ProcessorCount(processors) # 0 if it is not known
 set_property(GLOBAL PROPERTY WEFT_COMPUTING_TESTS 0)
 
-function(computing_test name cost)
+# `./dev test` reads these labels, so that it builds and fetches only what the selected tests use.
+function(test_uses name)
+    cmake_parse_arguments(ARG "" "" "TARGETS;TOOLS" ${ARGN})
+    list(TRANSFORM ARG_TARGETS PREPEND target:)
+    list(TRANSFORM ARG_TOOLS PREPEND tool:)
+    set_property(TEST ${name} APPEND PROPERTY LABELS ${ARG_TARGETS} ${ARG_TOOLS})
+endfunction()
+
+function(computing_test name program cost)
+    test_uses(${name} TARGETS ${program})
     get_property(count GLOBAL PROPERTY WEFT_COMPUTING_TESTS)
     math(EXPR count "${count} + 1")
     set_property(GLOBAL PROPERTY WEFT_COMPUTING_TESTS ${count})
@@ -24,6 +33,10 @@ function(computing_test name cost)
     set_tests_properties(${name} PROPERTIES
         TIMEOUT 900 COST ${cost} RESOURCE_LOCK processor${lock})
 endfunction()
+
+# `./dev check` runs the tests with the label `quick`, which are the unit tests and simulations
+# except for these. Each of them needs more than a few seconds.
+set(SLOW_TESTS commits_progress_test)
 
 function(weft_tests program)
     cmake_parse_arguments(ARG "" "FOLDER;COST" "SOURCES;LIBRARIES" ${ARGN})
@@ -38,8 +51,11 @@ function(weft_tests program)
             COMPILE_OPTIONS "-Wno-missing-prototypes;-Wno-unused-parameter")
         add_test(NAME ${name} COMMAND ${program} ${name}
             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-        computing_test(${name} ${ARG_COST})
-        set_tests_properties(${name} PROPERTIES LABELS ${ARG_FOLDER})
+        computing_test(${name} ${program} ${ARG_COST})
+        set_property(TEST ${name} APPEND PROPERTY LABELS ${ARG_FOLDER})
+        if(NOT name IN_LIST SLOW_TESTS)
+            set_property(TEST ${name} APPEND PROPERTY LABELS quick)
+        endif()
     endforeach()
     file(CONFIGURE OUTPUT ${program}.inc CONTENT "${names}")
 
@@ -74,7 +90,7 @@ target_sources(sim_tests PRIVATE ${commits})
 foreach(name gossip_stories_test checkpoint_stories_test)
     add_test(NAME ${name}_encrypted COMMAND sim_tests ${name}
         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-    computing_test(${name}_encrypted 4000)
+    computing_test(${name}_encrypted sim_tests 4000)
     set_tests_properties(${name}_encrypted PROPERTIES ENVIRONMENT WEFT_KEY=1)
 endforeach()
 
@@ -88,7 +104,7 @@ target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_clients)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 add_test(NAME sim_experiments COMMAND weft-sim --small --seed 1)
-computing_test(sim_experiments 5000)
+computing_test(sim_experiments weft-sim 5000)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.
@@ -116,7 +132,7 @@ foreach(source ${fuzz_targets})
     add_dependencies(fuzz ${name})
     add_test(NAME ${name} COMMAND ${name} ${all_of}
         ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${corpus})
-    computing_test(${name} 3000)
+    computing_test(${name} ${name} 3000)
 endforeach()
 
 foreach(name node_checkpoint node_core shuffle_cluster)
@@ -193,120 +209,15 @@ add_dependencies(bench counts_bench)
 
 add_subdirectory(interop)
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-
-# Whole processes, mostly waiting for each other. Each class of tests has clusters of its
-# own, and is a test here, so that many run side by side. The longest start first.
-set(LONGEST AlertsOf.*|Asleep|MixedUpOperator|SimTest|Upgrade|OfConnections|OfKilledPeers|Addresses|Seeds)
-string(APPEND LONGEST "|SlowClients|VanishedClients")
-set(LONG Cables|Packets|UnderLoad|BrokenConnections|EndsOfNodes|EndsOfPrograms|Connections)
-string(APPEND LONG "|OnTerminal|OfPackets|OfChance|OfLinks|OfNodes|Hostile|Storm|Kept|LocalSocket")
-if(TARGET weft)
-    # What is found may be a script that looks for Python each time, as pyenv's does.
-    execute_process(COMMAND ${Python3_EXECUTABLE} -c "import sys; print(sys.executable)"
-        OUTPUT_VARIABLE python OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
-    set(WEFT_TESTED $<TARGET_FILE:weft> CACHE STRING
-        "The program of the end-to-end tests: a file called weft, as the static executable")
-    add_library(suspended MODULE e2e/support/suspended.c) # loaded ahead of sanitizers
-    target_compile_options(suspended PRIVATE -Wall -Wextra -Wconversion -Wshadow)
-    set(client)
-    if(TARGET libweft)
-        add_executable(client e2e/client.c)
-        set_target_properties(client PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
-        target_compile_definitions(client PRIVATE _POSIX_C_SOURCE=200809L)
-        target_include_directories(client PRIVATE ${PROJECT_SOURCE_DIR}/clients/c)
-        target_link_libraries(client PRIVATE weft_flags libweft)
-        set(client "CLIENT=$<TARGET_FILE:client>")
-        pkg_check_modules(SQLITE QUIET IMPORTED_TARGET sqlite3)
-        if(SQLITE_FOUND)
-            add_executable(totals ${PROJECT_SOURCE_DIR}/docs/examples/totals.c)
-            set_target_properties(totals PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
-            target_include_directories(totals PRIVATE ${PROJECT_SOURCE_DIR}/clients/c)
-            target_link_libraries(totals PRIVATE weft_flags libweft PkgConfig::SQLITE)
-            list(APPEND client "TOTALS=$<TARGET_FILE:totals>")
-        endif()
-        if(WEFT_SANITIZE)
-            list(APPEND client "CLIENT_FLAGS=-fsanitize=address,undefined -static-libasan")
-        endif()
-    endif()
-    # Nodes gossip to the ports of dead members, which the system may have given to a node of
-    # another test by then. So each class has a network of its own, where that is permitted.
-    set(own_network unshare --net sh -c "ip link set lo up && exec \"$@\"" sh)
-    execute_process(COMMAND ${own_network} true RESULT_VARIABLE refused OUTPUT_QUIET ERROR_QUIET)
-    if(NOT refused EQUAL 0)
-        set(own_network)
-    endif()
-    file(GLOB e2e_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/e2e/*_test.py)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${e2e_tests})
-    foreach(source ${e2e_tests})
-        get_filename_component(file ${source} NAME_WE)
-        file(STRINGS ${source} lines REGEX "^class |^    def test_")
-        foreach(line ${lines})
-            if(line MATCHES "^class ([A-Za-z]+).([A-Za-z]*)")
-                set(class ${CMAKE_MATCH_1})
-                set(name e2e_${file}_${class})
-                set(base e2e_${file}_${CMAKE_MATCH_2}) # the class may inherit all its tests
-            endif()
-            if(NOT TEST ${name} AND (TEST ${base} OR line MATCHES "^    def"))
-                set(cost 1000)
-                if(class MATCHES "^(${LONGEST})$")
-                    set(cost 2000)
-                elseif(class MATCHES "^(${LONG})$")
-                    set(cost 1500)
-                endif()
-                add_test(NAME ${name} COMMAND ${own_network} ${python} -B -u ${source} ${class})
-                set_tests_properties(${name} PROPERTIES COST ${cost}
-                    TIMEOUT 600 SKIP_RETURN_CODE 77
-                    ENVIRONMENT "WEFT=${WEFT_TESTED};SUSPEND=$<TARGET_FILE:suspended>;${client}")
-                if(class STREQUAL "AlertsOfLoops") # a node has to use a whole core
-                    set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
-                endif()
-            endif()
-        endforeach()
-    endforeach()
+# `./dev check` works without Python.
+find_package(Python3 COMPONENTS Interpreter)
+if(Python3_FOUND)
+    include(python.cmake)
 endif()
-
-# The Python client must take the same steps as the C core of a committing sink.
-add_test(NAME clients_lifecycle_replay_python COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/unit/clients/lifecycle/replay_test.py)
-
-# The readers of a Python batch must return exactly the records that its files contain.
-add_test(NAME clients_batch_python COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/unit/clients/batch_test.py)
-
-# The arrows between the folders, and that the test of them can fail.
-add_test(NAME layers COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers.py ${PROJECT_SOURCE_DIR})
-add_test(NAME layers_test COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers_test.py)
-
-# Each field of a source or sink has one writer, and the test of that can fail.
-add_test(NAME owners COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/layers/owners.py ${PROJECT_SOURCE_DIR})
-add_test(NAME owners_test COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/layers/owners_test.py)
-
-# The manual's links must resolve, and the names in docs/architecture.md must exist.
-add_test(NAME docs COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
-
-# The commands on the introductory pages must print what those pages show.
-if(TARGET weft)
-    foreach(page README.md docs/tutorial.md docs/recipes.md docs/procedures.md)
-        get_filename_component(name ${page} NAME_WE)
-        string(TOLOWER docs_${name} name)
-        add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
-            ${WEFT_TESTED} ${PROJECT_SOURCE_DIR}/${page})
-        set_tests_properties(${name} PROPERTIES COST 1000 TIMEOUT 600 SKIP_RETURN_CODE 77)
-    endforeach()
-endif()
-
-# What the reference's tests assert, and that ours are where the table says.
-add_test(NAME interop_reference COMMAND Python3::Interpreter -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/interop/reference_test.py)
 
 find_program(MANDOC mandoc)
 if(MANDOC)
     add_test(NAME manual_lint
         COMMAND ${MANDOC} -T lint -W warning ${PROJECT_BINARY_DIR}/weft.1)
+    test_uses(manual_lint TARGETS manual)
 endif()

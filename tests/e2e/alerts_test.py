@@ -269,6 +269,8 @@ class AlertsOfPrograms(Alerts):
 
 
 class AlertsOfLoops(Alerts):
+    runs_alone = True  # A node has to use a whole core.
+
     def flood(self, node):
         """Clients that call without a pause. Each has few calls on the way, so that the node
         still answers others soon."""

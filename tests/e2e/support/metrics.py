@@ -12,6 +12,8 @@ import urllib.request
 
 from support import ROOT
 
+NEEDS = ["prometheus"]
+
 
 def program(name):
     """The path of a program from a package that `./dev test` unpacks."""

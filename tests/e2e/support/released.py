@@ -9,6 +9,7 @@ import tempfile
 
 from support import ROOT
 
+NEEDS = ["releases"]
 FIRST = "46fdcfd"  # 0.1
 SECOND = "1c6a257"  # 0.2, with committed files
 THIRD = "2b00565"  # 0.3, with batches, pipes and named sources
@@ -59,3 +60,9 @@ def released_weft(commit: str = FIRST) -> str:
         if not os.path.exists(program):
             build(program, commit)
     return program
+
+
+if __name__ == "__main__":
+    for release in (FIRST, SECOND, THIRD, FOURTH):
+        if has_commit(release):
+            released_weft(release)
