@@ -75,7 +75,9 @@ class Build:
         kinds = {"_".join(p.relative_to(src / "tests" / kind).with_suffix("").parts): kind
                  for kind, names in KINDS.items()
                  for p in (src / "tests" / kind).rglob(names)}
-        must(["ninja", "-C", build, "tests/all"])
+        programs = [f"{folder.name}_tests" for folder in (src / "tests/unit").iterdir()
+                    if folder.is_dir()]
+        must(["ninja", "-C", build, *programs, "sim_tests", "fuzz"])
         listed = json.loads(must(["ctest", "--test-dir", build, "--show-only=json-v1"]))
         self.tests = {t["name"]: Test(t["name"], kinds[t["name"]], t["command"])
                       for t in listed["tests"] if t["name"] in kinds}

@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """Mutation testing: changes one place of the cores at a time and runs the tests.
 
-    mutate.py [--count 300] [--seed S] [--jobs 2] [--slow SECONDS]
+    mutate.py [--count 300] [--minutes 25] [--seed S] [--jobs 2] [--slow SECONDS]
               [--at FILE[:LINE]]... [FOLDER...]
+
+A folder may be a subfolder, such as node/commit. Mutants are drawn at random, so a run
+that reaches its time limit first still yields a fair sample.
 
 A mutant (mutants.py) is detected if a unit test, a simulation or the replay of a
 fuzz corpus fails or does not end. Mutants that do not compile, or compile to the
@@ -70,11 +73,17 @@ class Order:
 
     def of(self, path):
         folder, stem = path.split("/")[0], pathlib.Path(path).stem
+        parent = pathlib.Path(path).parent
         by = self.noticed.get(path, {})
+        by_siblings = collections.Counter()
+        for other, tests in list(self.noticed.items()):
+            if pathlib.Path(other).parent == parent:
+                by_siblings.update(dict(tests))
 
         def worth(test):
             is_own = test.name in {f"{stem}_test", f"{folder}_{stem}_test"}
-            return (by.get(test.name, 0) + (1 if is_own else 0.1)) / \
+            guess = 1 if is_own or parent.name in test.name else 0.02
+            return (by.get(test.name, 0) + by_siblings[test.name] / 4 + guess) / \
                 (self.STARTING + self.seconds_of(test))
 
         return sorted((t for t in self.tests.values() if self.sees(folder, t)), key=worth,
@@ -201,13 +210,13 @@ def explained(src):
 # --- the run --------------------------------------------------------------------------
 
 
-def judge_all(options, judge, wanted, known):
-    """Mutants in their order until as many as asked for were judged."""
+def judge_all(options, judge, wanted, known, deadline):
+    """Judges mutants in their order, until there are enough or the time is up."""
     judged, running = [], set()
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
         while True:
             while len(running) < options.jobs and len(judged) + len(running) < options.count:
-                mutant = next(wanted, None)
+                mutant = next(wanted, None) if time.monotonic() < deadline else None
                 if mutant is None:
                     break
                 if mutant.key() in known:
@@ -254,6 +263,8 @@ def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--count", type=int, default=300, metavar="N",
                         help="mutants that compile to something else (300)")
+    parser.add_argument("--minutes", type=float, default=25, metavar="N",
+                        help="begin no further mutant after this time, including the build (25)")
     parser.add_argument("--seed", type=int, default=int(time.time()), metavar="S",
                         help="the same mutants again")
     parser.add_argument("--jobs", type=int, default=2, metavar="N",
@@ -263,11 +274,11 @@ def parse_arguments():
     parser.add_argument("--at", metavar="FILE[:LINE]", action="append", default=[],
                         help="all mutants of that line or file; may be repeated")
     parser.add_argument("folders", nargs="*", default=FOLDERS, metavar="FOLDER",
-                        help=", ".join(FOLDERS))
+                        help=", ".join(FOLDERS) + ", or one of their subfolders")
     options = parser.parse_args()
     for folder in options.folders:
-        if folder not in FOLDERS:
-            parser.error(f"\"{folder}\" has no cores: {', '.join(FOLDERS)}")
+        if folder.split("/")[0] not in FOLDERS or not cores([folder]):
+            parser.error(f"\"{folder}\" has no cores; choose from {', '.join(FOLDERS)}")
     for place in options.at:
         if place.split(":")[0] not in cores(FOLDERS):
             parser.error(f"\"{place}\" is in no core")
@@ -277,15 +288,15 @@ def parse_arguments():
 def main():
     options = parse_arguments()
     print(f"seed {options.seed}", flush=True)
+    start = time.monotonic()
     src = WORK / "src"
     copy_tree(ROOT, src)
     known = explained(src)
     judge = Judge(src, options.jobs, options.slow)
-    start = time.monotonic()
     wanted = candidates(options, src)
     for path in sorted({m.path.split("/")[0]: m.path for m in wanted}.values()):
         judge.control(path)
-    judged = judge_all(options, judge, iter(wanted), known)
+    judged = judge_all(options, judge, iter(wanted), known, start + 60 * options.minutes)
     judge.order.keep()
     share = print_table(judged)
     print(f"{(time.monotonic() - start) / 60:.0f} minutes")
