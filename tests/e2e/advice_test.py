@@ -106,6 +106,7 @@ ELSEWHERE = (
     "in node.data_dir is damaged; copy it from another node",  # keys_test.py
     "set the same number on all nodes",  # health_test.py
     "make sure that no other command sends its files",  # spool_test.py
+    "move it out of the directory, or add --binary",  # spool_verify_test.py
     "run the command again to resume them",  # spool_test.py
     "run the command again to send the remaining files",  # spool_test.py
     "run the command again when the cause is resolved, or use --follow",  # spool_test.py
