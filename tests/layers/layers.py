@@ -32,7 +32,7 @@ ARROWS = {
     "base/frames": ["base"],
     "base/text": ["base"],
     "base/files": ["base"],
-    "conf": ["base"],
+    "conf": ["base/text"],
     "conf/static": [],
     "clients/protocol": ["base/text", "conf", "shuffle/wire"],
     "clients/c/files": ["base/files", "clients/protocol"],
