@@ -288,6 +288,9 @@ static void run_round(struct gossip *g)
 {
     uint64_t next_ms = g->next_round_ms + g->options.interval_ms;
 
+    if (g->resumed_round_ms > g->members.now_ms) {
+        next_ms = g->resumed_round_ms;
+    }
     /* Rounds that were missed are skipped, not made up for. */
     g->next_round_ms =
             next_ms > g->members.now_ms ? next_ms : g->members.now_ms + g->options.interval_ms;
@@ -369,6 +372,7 @@ void gossip_announce(struct gossip *g, uint64_t now_ms)
     if (g->self->is_hidden) {
         g->self->is_hidden = false;
         gossip_reach_start(&g->reach, now_ms);
+        g->resumed_round_ms = g->next_round_ms;
         g->next_round_ms = now_ms;
     }
 }

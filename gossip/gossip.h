@@ -176,6 +176,8 @@ struct gossip {
 
     uint64_t started_ms; /* When this node started to use its current identity. */
     uint64_t next_round_ms;
+    /* When the regular round is due that gossip_announce has put an extra round before. */
+    uint64_t resumed_round_ms;
     uint64_t next_removed_addr_ms;
     uint64_t next_collection_ms;
 };
@@ -217,7 +219,9 @@ bool gossip_next(struct gossip *g, struct gossip_action *action);
  * member's process runs. */
 void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
-/* Ends passive mode, and makes a round due immediately. */
+/* Ends passive mode, and makes an extra round due immediately. The regular rounds keep their times.
+ * Nodes that join together announce themselves at the same moment, and if their rounds stayed in
+ * step, a write could travel only one hop in each interval. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
 /* Changes this node's generation or address, keeps its KV entries, and makes a round due

@@ -154,3 +154,26 @@ TEST(member_is_live_with_its_own_third_heartbeat_but_not_with_a_relayed_one)
     assert_true(g->members.list[1]->is_live);
     world_close(&w);
 }
+
+TEST(announcement_adds_a_round_and_keeps_the_regular_schedule)
+{
+    struct world w = {.is_cut = true};
+    struct gossip_options o = gossip_options_default(INTERVAL_MS);
+    struct gossip *g;
+    uint64_t regular_ms;
+
+    o.cluster = bytes_text("weft");
+    o.is_passive = true;
+    g = world_add(&w, 1, o);
+    tick(&w, g, w.now_ms);
+    regular_ms = g->next_round_ms;
+    w.now_ms += 123;
+    gossip_announce(g, w.now_ms);
+    tick(&w, g, w.now_ms);
+    assert_int_equal(g->counters.rounds, 2);
+    assert_int_equal(g->next_round_ms, regular_ms);
+    w.now_ms = regular_ms;
+    tick(&w, g, w.now_ms);
+    assert_int_equal(g->next_round_ms, regular_ms + INTERVAL_MS);
+    world_close(&w);
+}
