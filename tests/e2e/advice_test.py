@@ -114,6 +114,8 @@ ELSEWHERE = (
     "start it with >/dev/null",  # pipe_processes_test.py
     "move its files elsewhere, or raise the limit",  # pipe_failures_test.py
     "correct the records, send them to %s again",  # pipe_failures_test.py
+    "repeat the flags of the first send",  # pipe_replay_test.py
+    "use the current directory, or accept duplicates",  # pipe_copies_test.py
     "open the source with a name",  # library_positions_test.py
     "use another --name, or run: weft forget source",  # name_table_test.py
     "cannot remove names; upgrade it first",  # name_table_test.py
