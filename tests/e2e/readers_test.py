@@ -4,6 +4,7 @@ The calls are taken from the manual's tables. They read the batches and the comm
 inputs that are saved in the ways of common programs, and of mixtures of those inputs."""
 
 import csv
+import importlib
 import io
 import json
 import os
@@ -20,18 +21,8 @@ from support.programs import Program, Stories
 sys.path[:0] = [os.path.join(ROOT, "clients/python/src"), os.path.join(ROOT, "build/readers")]
 import weft  # noqa: E402
 
-try:
-    import duckdb
-    import fsspec  # noqa: F401 (DuckDB needs it for files in memory.)
-    import pandas
-    import polars
-    import pyarrow.csv
-    import pyarrow.json
-except ImportError as error:
-    print(f"skipped: {error}; `./dev test` installs the libraries in build/readers")
-    sys.exit(77)
-
-LIBRARIES = {"duckdb": duckdb, "pandas": pandas, "polars": polars, "pyarrow": pyarrow}
+NEEDS = ["readers"]
+LIBRARIES = dict.fromkeys(("duckdb", "pandas", "polars", "pyarrow"))  # filled by setUpModule
 CSV, JSON = 0, 1  # The columns of the manual's tables.
 BOM = "\ufeff"
 COLUMNS = ["id", "name", "note"]
@@ -39,25 +30,32 @@ ROWS = [["a1", "'t Hooft", "Zürich"], ["a2", "Jones'", ""], ["#3", "Smith, J.",
         ["a4", "two\nlines", "c:\\"], ["a5", "two\r\nlines", "x;y|z"], ["a6", "plain", "end"]]
 
 
+def setUpModule():
+    """The libraries are imported only now, because the tests are listed before they are fetched."""
+    for name in (*LIBRARIES, "pyarrow.csv", "pyarrow.json"):
+        importlib.import_module(name)
+    LIBRARIES.update({name: sys.modules[name] for name in LIBRARIES})
+
+
 def section(page, title):
     text = pathlib.Path(ROOT, page).read_text(encoding="utf-8")
     return text.split(f"### {title}\n")[1].split("\n#")[0]
 
 
-BATCHES = section("clients/python/README.md", "Reading a batch")
-FILES = section("docs/files.md", "Reading committed files")
+BATCHES = ("clients/python/README.md", "Reading a batch")
+FILES = ("docs/files.md", "Reading committed files")
 
 
-def calls(text, column):
+def calls(place, column):
     """Returns the call of each library in a table of the manual."""
-    rows = re.findall(r"(?m)^\| [^|`]*(?:`fsspec` )?\| `(.*)` \| `(.*)` \|$", text)
+    rows = re.findall(r"(?m)^\| [^|`]*(?:`fsspec` )?\| `(.*)` \| `(.*)` \|$", section(*place))
     found = {row[column].split(".")[0]: row[column] for row in rows}
     assert found.keys() == LIBRARIES.keys(), found
     return found
 
 
 def as_text(value):
-    if value is None or pandas.isna(value):
+    if value is None or LIBRARIES["pandas"].isna(value):
         return ""
     return f"{value:g}" if isinstance(value, float) else str(value)
 
@@ -65,13 +63,14 @@ def as_text(value):
 def read(call, **names):
     """Evaluates a call. Returns the names of the columns, and the rows that are not blank."""
     table = eval(call, {**LIBRARIES, "io": io, **names})
-    if isinstance(table, pandas.DataFrame):
+    if isinstance(table, LIBRARIES["pandas"].DataFrame):
         columns, rows = table.columns, table.values.tolist()
-    elif isinstance(table, pyarrow.Table):
+    elif isinstance(table, LIBRARIES["pyarrow"].Table):
         columns, rows = table.column_names, [row.values() for row in table.to_pylist()]
     else:
         columns = table.columns
-        rows = table.rows() if isinstance(table, polars.DataFrame) else table.fetchall()
+        is_polars = isinstance(table, LIBRARIES["polars"].DataFrame)
+        rows = table.rows() if is_polars else table.fetchall()
     return list(columns), list(filter(any, ([as_text(value) for value in row] for row in rows)))
 
 
@@ -142,7 +141,8 @@ class Readers(ClusterTest, Stories):
         self.end_well(sink)
         os.makedirs(f"{directory}/.weft", exist_ok=True)  # A running sink has this directory.
         names = {"pathlib": pathlib}
-        exec(re.search(r"(?s)```python\n(.*?)```", FILES)[1].replace("DIR", directory), names)
+        listing = re.search(r"(?s)```python\n(.*?)```", section(*FILES))[1]
+        exec(listing.replace("DIR", directory), names)
         for library in libraries:
             call = calls(FILES, kind)[library].replace(*edit).replace("DIR", directory)
             with self.subTest(call):

@@ -14,6 +14,7 @@ from support import released
 from support.cluster import REPEAT, WEFT, seeded, wait_until
 from support.programs import DONE, NO, Program, joined, lines_of
 
+NEEDS = ["strace"]
 KILLS = 6 * REPEAT
 LINES = 50000  # of each file
 
