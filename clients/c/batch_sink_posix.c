@@ -1,9 +1,5 @@
 #include "clients/c/batch_sink_posix.h"
 
-#include <assert.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -12,6 +8,7 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "clients/c/batch_sink_internal_posix.h"
 #include "clients/protocol/fields.h"
 #include "clients/c/outcome_posix.h"
 #include "clients/c/sink_posix.h"
@@ -21,9 +18,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    PAUSE_MS = 100, /* The pause between two checks of the directory's lock or free space. */
     ANSWER_MS = 2000, /* The timeout for the node's answers, and for sending the last frames. */
-    LOCK_MS = 5000, /* how long to wait for an exiting program to unlock the directory */
     FULL_MS = 1000, /* the first pause for a full disk */
     FULL_MAX_MS = 30000,
     /* A sink that attaches again reports a full disk for this long, unless it commits records. */
@@ -33,88 +28,12 @@ enum {
     INTERVAL_MS = 7,
 };
 
-/* A function of the thread returns 0, this value, or a negative code with a message in `error`. */
-enum {
-    CLOSED = 1, /* The program has closed the sink. */
-};
-
-static const char READING[] = "reading the batch directory";
-
-/* --- progress reports for the program --- */
-
-static void notify_eventfd(int fd)
-{
-    const uint64_t one = 1;
-
-    while (write(fd, &one, sizeof(one)) < 0 && errno == EINTR) {
-    }
-}
-
-void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress)
-{
-    uint64_t count;
-
-    while (read(s->progress_fd, &count, sizeof(count)) < 0 && errno == EINTR) {
-    }
-    (void)pthread_mutex_lock(&s->mutex);
-    *progress = s->progress;
-    (void)pthread_mutex_unlock(&s->mutex);
-}
-
-static void set_reason(struct batch_sink *s, const char *reason)
-{
-    (void)pthread_mutex_lock(&s->mutex);
-    (void)error_set(&s->progress.reason, 0, "%s", reason);
-    (void)pthread_mutex_unlock(&s->mutex);
-}
-
-static void set_state(struct batch_sink *s, enum batch_sink_state state)
-{
-    (void)pthread_mutex_lock(&s->mutex);
-    s->progress.state = state;
-    (void)pthread_mutex_unlock(&s->mutex);
-    notify_eventfd(s->progress_fd);
-}
-
-static void add_loss(struct batch_sink *s, const char *text)
-{
-    (void)pthread_mutex_lock(&s->mutex);
-    if (s->progress.lost++ == 0) {
-        (void)error_set(&s->progress.loss, 0, "%s", text);
-    }
-    (void)pthread_mutex_unlock(&s->mutex);
-}
-
-/* Publishes the highest epoch that the program may read, which precedes the first unsettled
- * file. */
-static void update_ready(struct batch_sink *s)
-{
-    const uint64_t published[] = {
-            s->files.files.published, s->committer.earlier_files.files.published};
-    uint64_t before = s->files.files.earliest - 1;
-    uint64_t ready;
-
-    for (size_t i = 0; i < 2; i++) {
-        s->highest_epoch = published[i] > s->highest_epoch ? published[i] : s->highest_epoch;
-    }
-    ready = s->highest_epoch < before ? s->highest_epoch : before;
-    if (ready > s->committer.lifecycle.settle.readable) {
-        s->previous_ready = s->committer.lifecycle.settle.readable;
-        s->committer.lifecycle.settle.readable = ready;
-        s->full_disk_pause_ms = 0;
-        (void)pthread_mutex_lock(&s->mutex);
-        s->progress.ready = ready;
-        (void)pthread_mutex_unlock(&s->mutex);
-        notify_eventfd(s->progress_fd);
-    }
-}
-
 /* --- the commit interval --- */
 
 void batch_sink_note_taken(struct batch_sink *s, uint64_t number)
 {
     atomic_store(&s->taken, number);
-    notify_eventfd(s->resume_fd);
+    batch_sink_notify(s->resume_fd);
 }
 
 /* Returns the commit interval that the sink requests from its node. It is at least one second while
@@ -126,210 +45,6 @@ static uint32_t wanted_interval_ms(const struct batch_sink *s)
     uint32_t interval_ms = settle_interval_ms(&s->committer.lifecycle.settle, s->interval_ms);
 
     return is_behind && interval_ms < SHUFFLE_COMMIT_MS ? SHUFFLE_COMMIT_MS : interval_ms;
-}
-
-/* --- waiting --- */
-
-/* Sleeps until `until_ms`, or until the sink's socket is ready or the program needs the thread.
- * Returns true if the program has closed the sink. */
-static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
-{
-    struct weft_poll node = weft_sink_poll(s->sink);
-    struct pollfd fds[] = {
-            {s->close_fd, POLLIN, 0},
-            {node.fd, node.events, 0},
-            {s->resume_fd, POLLIN, 0},
-    };
-    eventfd_t count;
-
-    (void)poll(fds, COUNT_OF(fds), client_remaining_ms(until_ms));
-    if (fds[2].revents != 0) {
-        (void)eventfd_read(s->resume_fd, &count);
-    }
-    return fds[0].revents != 0;
-}
-
-/* --- the directory --- */
-
-/* Waits for the lock, because the previous program may still be exiting. The worker of a partition
- * is a standby, and waits without a limit. */
-static int lock_directory(struct batch_sink *s)
-{
-    bool is_standby = s->dir.partition.count != 0;
-    uint64_t deadline_ms = client_now_ms() + LOCK_MS;
-    struct error why;
-    int rc;
-
-    (void)error_set(&why, 0, SINK_DIR_AWAITED, s->path);
-    while ((rc = sink_dir_claim(&s->dir, &s->error)) == SINK_HELD) {
-        if (is_standby) {
-            set_reason(s, why.text);
-        } else if (client_remaining_ms(deadline_ms) == 0) {
-            return error_set(&s->error, ERR_DENIED,
-                    "another program is reading the batches in %.300s; each program needs its own "
-                    "directory",
-                    s->path);
-        }
-        if (pause_thread(s, client_now_ms() + PAUSE_MS)) {
-            return CLOSED;
-        }
-    }
-    return rc == SINK_LOCKED ? 0 : rc;
-}
-
-/* Waits until the program has set `after` with batch_sink_resume. */
-static int wait_for_program(struct batch_sink *s)
-{
-    bool is_waiting = true;
-
-    set_state(s, BATCH_SINK_LOCKED);
-    while (is_waiting) {
-        if (pause_thread(s, UINT64_MAX)) {
-            return CLOSED;
-        }
-        /* Taking the mutex also makes `after` visible to this thread. */
-        (void)pthread_mutex_lock(&s->mutex);
-        is_waiting = s->progress.state == BATCH_SINK_LOCKED;
-        (void)pthread_mutex_unlock(&s->mutex);
-    }
-    set_reason(s, READING);
-    return 0;
-}
-
-void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored)
-{
-    (void)pthread_mutex_lock(&s->mutex);
-    assert(s->progress.state == BATCH_SINK_LOCKED);
-    s->after = after;
-    s->is_after_stored = is_stored;
-    s->progress.ready = after;
-    s->progress.state = BATCH_SINK_RUNNING;
-    (void)pthread_mutex_unlock(&s->mutex);
-    notify_eventfd(s->resume_fd);
-}
-
-/* Removes the batches that were already processed, and finds the batches that are ready. */
-static int remove_processed_batches(struct batch_sink *s)
-{
-    struct commit_files *files = &s->files.files;
-    struct batch_files found;
-    int rc = batch_files_open(&found, s->path, s->stage, &s->error);
-
-    /* Programs that store no number start at 0 every time, but pass no function. */
-    if (rc == 0 && (s->is_after_stored || (s->dir.partition.count == 0 && s->after != 0))) {
-        rc = batch_files_check_gap(&found, s->after, &s->error);
-    }
-    if (rc == 0) {
-        rc = batch_files_list(&found, &s->error);
-    }
-    if (rc == 0) {
-        rc = batch_files_remove(&found, s->after, &s->error);
-    }
-    if (rc == 0 && fsync(found.fd) != 0 && errno != EINVAL) {
-        rc = sink_dir_fail(&s->dir, "sync", "", &s->error);
-    }
-    if (rc == 0) {
-        rc = batch_files_scan(&found, &files->published, &files->earliest, &s->error);
-    }
-    batch_files_close(&found);
-    s->committer.lifecycle.settle.readable = s->after;
-    if (rc == 0) {
-        update_ready(s);
-    }
-    return rc;
-}
-
-static int prepare(struct batch_sink *s)
-{
-    int rc = sink_dir_open(&s->dir, &s->error);
-
-    if (rc == 0) {
-        rc = lock_directory(s);
-    }
-    if (rc == 0 && s->dir.partition.count != 0) {
-        rc = wait_for_program(s);
-    }
-    if (rc == 0) {
-        rc = remove_processed_batches(s);
-    }
-    if (rc == 0 && s->dir.partition.count == 0) {
-        status_reporter_start(&s->reporter);
-    }
-    return rc;
-}
-
-/* Lets a standby take over, unless the program is still processing a batch. */
-static void give_up_directory(struct batch_sink *s)
-{
-    if (s->dir.partition.count == 0 || s->is_pipe || s->dir.fd < 0 || lease_is_busy(&s->lease)) {
-        return;
-    }
-    (void)pthread_mutex_lock(&s->mutex);
-    s->progress.ready = 0;
-    (void)pthread_mutex_unlock(&s->mutex);
-    committer_give_up_directory(&s->committer);
-    s->was_granted = false;
-    s->highest_epoch = 0;
-    s->committer.earlier_files.files.published = 0;
-}
-
-/* --- the lease of a partition --- */
-
-bool batch_sink_admit(struct batch_sink *s, uint64_t gaps)
-{
-    bool is_admitted = lease_admit(&s->lease, gaps);
-
-    if (!is_admitted) {
-        notify_eventfd(s->resume_fd);
-    }
-    return is_admitted;
-}
-
-static void announce_lease(struct batch_sink *s)
-{
-    (void)pthread_mutex_lock(&s->mutex);
-    s->progress.is_accepted = true;
-    (void)pthread_mutex_unlock(&s->mutex);
-    notify_eventfd(s->progress_fd);
-}
-
-/* Advances the probe if the program is waiting for the lease. */
-static enum lease_verdict renew_lease(struct batch_sink *s)
-{
-    const struct lifecycle *l = &s->committer.lifecycle;
-    struct lease_question question = {.socket = s->socket,
-            .stage = s->dir.stage,
-            .partition = s->dir.partition,
-            .holder = s->holds_partition ? l->node.id : 0,
-            /* The epochs of a lost history cannot be compared with those of the cluster. */
-            .latest = l->has_lost_history ? UINT64_MAX : s->dir.latest.epoch};
-    enum lease_verdict verdict;
-
-    if (!lease_needs_probe(&s->lease)) {
-        s->probe = (struct lease_probe){.epoch = 0};
-        return LEASE_PENDING;
-    }
-    verdict = lease_probe_step(&s->probe, &question);
-    if (verdict != LEASE_CONFIRMED) {
-        return verdict;
-    }
-    if (s->holds_partition) {
-        lease_extend(&s->lease, lease_now_ms());
-    } else {
-        lease_allow_one(&s->lease);
-    }
-    announce_lease(s);
-    return verdict;
-}
-
-/* Returns the time of the probe's next step if that is earlier than `until_ms`. */
-static uint64_t probe_due_ms(struct batch_sink *s, uint64_t until_ms)
-{
-    uint64_t due_ms = lease_needs_probe(&s->lease)
-                              ? client_now_ms() + lease_probe_pause_ms(&s->probe)
-                              : UINT64_MAX;
-
-    return due_ms < until_ms ? due_ms : until_ms;
 }
 
 /* --- records --- */
@@ -432,7 +147,7 @@ static int settle_sink(struct batch_sink *s, const struct weft_event *event)
         lease_extend(&s->lease, s->marked_ms);
     }
     if (rc == 0) {
-        update_ready(s);
+        batch_sink_update_ready(s);
     }
     if (event->type == WEFT_COMMITTED) {
         /* Do not detach for a full disk now. This commit may have ended the input, and a new sink
@@ -448,10 +163,10 @@ static void explain_attached(struct batch_sink *s)
                                        "the sink was detached, the sink will not notice";
 
     if (s->was_detached && s->sources > 0) {
-        set_reason(s, after_detach);
+        batch_sink_set_reason(s, after_detach);
         status_report(&s->status, s->socket, s->stage, after_detach);
     } else {
-        set_reason(s, "waiting for a source");
+        batch_sink_set_reason(s, "waiting for a source");
     }
 }
 
@@ -469,8 +184,8 @@ static int on_granted(struct batch_sink *s, uint64_t epoch)
     s->was_granted = true;
     s->holds_partition = true;
     lease_extend(&s->lease, s->attached_ms);
-    update_ready(s);
-    announce_lease(s);
+    batch_sink_update_ready(s);
+    batch_sink_announce_lease(s);
     return 0;
 }
 
@@ -481,17 +196,17 @@ static int on_batch_event(void *context, const struct weft_event *event)
     lifecycle_accepted(&s->committer.lifecycle);
     switch (event->type) {
     case WEFT_WAITING:
-        set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
+        batch_sink_set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
         return 0;
     case WEFT_ATTACHED:
         explain_attached(s);
         return 0;
     case WEFT_STARTED:
         status_close(&s->status);
-        set_reason(s, "no batch is complete yet");
+        batch_sink_set_reason(s, "no batch is complete yet");
         return 0;
     case WEFT_SOURCE_LOST:
-        add_loss(s, event->text);
+        batch_sink_add_loss(s, event->text);
         return 0;
     case WEFT_HEADER:
         return on_header(s, event->text);
@@ -519,7 +234,7 @@ static int on_end(struct batch_sink *s)
     }
     while (weft_sink_flush(s->sink),
             weft_sink_poll(s->sink).fd >= 0 && client_remaining_ms(deadline_ms) > 0) {
-        if (pause_thread(s, deadline_ms)) {
+        if (batch_sink_pause(s, deadline_ms)) {
             return CLOSED;
         }
     }
@@ -533,7 +248,7 @@ static int settle_if_due(struct batch_sink *s)
 
     /* A pass that has failed does not know the first unsettled file. */
     if (rc == 0) {
-        update_ready(s);
+        batch_sink_update_ready(s);
     }
     return rc;
 }
@@ -592,12 +307,6 @@ static uint64_t next_attempt_ms(struct batch_sink *s)
     return client_now_ms() + s->full_disk_pause_ms;
 }
 
-/* True once the program has removed half of the batches, which it removes in order. */
-static bool has_made_room(const struct batch_sink *s)
-{
-    return s->usage.middle[0] != '\0' && faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
-}
-
 /* Waits until the program has made room. The first pass removes the sink's current file. If the
  * node restarts, the status is sent again. */
 static int wait_for_room(struct batch_sink *s, const char *why)
@@ -607,9 +316,9 @@ static int wait_for_room(struct batch_sink *s, const char *why)
 
     commit_files_init(&s->files.files, bytes_text(s->stage), 0, 0);
     settle_request_pass(&s->committer.lifecycle.settle);
-    while (rc == 0 && (rc = settle_if_due(s)) == 0 && !has_made_room(s) &&
+    while (rc == 0 && (rc = settle_if_due(s)) == 0 && !batch_sink_has_made_room(s) &&
             client_remaining_ms(until_ms) != 0) {
-        enum lease_verdict verdict = renew_lease(s);
+        enum lease_verdict verdict = batch_sink_renew_lease(s);
 
         if (verdict == LEASE_OUTDATED || verdict == LEASE_NO_NODE) {
             break;
@@ -617,7 +326,8 @@ static int wait_for_room(struct batch_sink *s, const char *why)
         if (s->status.fd < 0 || client_receive(&s->status, NULL) != 0 || s->status.ended) {
             status_report(&s->status, s->socket, s->stage, why);
         }
-        rc = pause_thread(s, probe_due_ms(s, client_now_ms() + PAUSE_MS)) ? CLOSED : 0;
+        rc = batch_sink_pause(s, batch_sink_probe_due_ms(s, client_now_ms() + PAUSE_MS)) ? CLOSED
+                                                                                         : 0;
     }
     lease_revoke(&s->lease);
     return rc;
@@ -632,7 +342,7 @@ static int on_no_room(struct batch_sink *s)
         committer_report_full_disk(&s->committer);
     }
     explain_detached(s, &why);
-    set_reason(s, why.text);
+    batch_sink_set_reason(s, why.text);
     status_report(&s->status, s->socket, s->stage, why.text);
     count_ended(s);
     detach_batch_sink(s);
@@ -707,10 +417,10 @@ static int receive(struct batch_sink *s)
         sink_set_interval(s->sink, wanted_interval_ms(s));
         weft_sink_flush(s->sink);
         if (s->holds_partition) {
-            (void)renew_lease(s);
+            (void)batch_sink_renew_lease(s);
         }
-        if (pause_thread(
-                    s, s->holds_partition ? probe_due_ms(s, settle->due_ms) : settle->due_ms)) {
+        if (batch_sink_pause(s, s->holds_partition ? batch_sink_probe_due_ms(s, settle->due_ms)
+                                                   : settle->due_ms)) {
             return CLOSED;
         }
     }
@@ -730,7 +440,7 @@ static bool connect_node(struct batch_sink *s, struct client *client)
         lifecycle_refused(&s->committer.lifecycle, client_now_ms(), err.text);
     }
     if (rc == ERR_NOT_FOUND) {
-        give_up_directory(s);
+        batch_sink_give_up_directory(s);
     }
     return rc == 0;
 }
@@ -740,19 +450,9 @@ static int begin_run(struct batch_sink *s, struct client *client)
     int rc = committer_begin_run(&s->committer, client, &s->error);
 
     if (s->committer.run.end == RUN_ENDED_WITH_LOSS) {
-        add_loss(s, RUN_FILE_LOSS);
+        batch_sink_add_loss(s, RUN_FILE_LOSS);
     }
     return rc;
-}
-
-/* Locks a directory again that the worker has given up, or whose lock it has lost. */
-static int regain_directory(struct batch_sink *s)
-{
-    give_up_directory(s);
-    if (s->dir.fd < 0) {
-        return prepare(s);
-    }
-    return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
 }
 
 /* Performs LIFECYCLE_ASK_NODE, and then the steps up to LIFECYCLE_BEGIN_RUN, which needs the same
@@ -770,7 +470,7 @@ static int ask_node(struct batch_sink *s)
     if (s->dir.fd < 0 ||
             (s->dir.partition.count != 0 && !s->is_pipe && !sink_dir_keeps_lock(&s->dir))) {
         client_close(&client);
-        return regain_directory(s);
+        return batch_sink_regain_directory(s);
     }
     if (outcome_request(&client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
                 NULL) != 0) {
@@ -825,7 +525,7 @@ static int attach_batch_sink(struct batch_sink *s)
     s->bytes = 0;
     (void)clear_header(s);
     if (s->dir.partition.count != 0) {
-        set_reason(s, "waiting for the cluster to grant the partition");
+        batch_sink_set_reason(s, "waiting for the cluster to grant the partition");
     }
     s->attached_ms = lease_now_ms();
     s->node_fd = client_release(&client);
@@ -842,8 +542,8 @@ static int wait_for_node(struct batch_sink *s)
 {
     struct lifecycle *l = &s->committer.lifecycle;
 
-    set_reason(s, l->message.text);
-    if (pause_thread(s, l->wake_ms)) {
+    batch_sink_set_reason(s, l->message.text);
+    if (batch_sink_pause(s, l->wake_ms)) {
         return CLOSED;
     }
     lifecycle_woken(l);
@@ -864,7 +564,7 @@ static int perform_step(struct batch_sink *s)
     case LIFECYCLE_WAIT:
         return wait_for_node(s);
     case LIFECYCLE_SETTLE_LAST:
-        return pause_thread(s, l->wake_ms) ? CLOSED : settle_step(s);
+        return batch_sink_pause(s, l->wake_ms) ? CLOSED : settle_step(s);
     case LIFECYCLE_FAILED:
         return error_set(&s->error, ERR_DENIED, "%s", l->message.text);
     case LIFECYCLE_READ_DIRECTORY:
@@ -881,60 +581,10 @@ static int perform_step(struct batch_sink *s)
     abort();
 }
 
-/* After an error, lets the program take the waiting batches while nobody else holds the partition.
- * A directory that contains a lost commit cannot obtain a grant, but its batches exist nowhere
- * else. Returns false if the program must be started again to receive them. */
-static bool hand_out_rest(struct batch_sink *s)
-{
-    uint64_t ready = s->committer.lifecycle.settle.readable;
-    uint64_t give_up_ms = client_now_ms() + LIFECYCLE_REFUSED_MS;
-
-    s->usage.middle[0] = '\0';
-    (void)batch_files_measure(s->path, s->stage, ready, &s->usage, NULL);
-    /* A pipe may have output to send even if it has no batches. */
-    while (s->usage.middle[0] != '\0' || (s->is_pipe && !s->progress.is_accepted)) {
-        enum lease_verdict verdict;
-
-        if (!lease_needs_probe(&s->lease)) {
-            give_up_ms = client_now_ms() + LIFECYCLE_REFUSED_MS;
-        }
-        verdict = renew_lease(s);
-        if (verdict == LEASE_NO_NODE || client_now_ms() >= give_up_ms) {
-            return false;
-        }
-        if (verdict == LEASE_OUTDATED ||
-                pause_thread(s, probe_due_ms(s, client_now_ms() + PAUSE_MS))) {
-            break;
-        }
-        if (has_made_room(s)) {
-            (void)batch_files_measure(s->path, s->stage, ready, &s->usage, NULL);
-        }
-    }
-    return true;
-}
-
-static void report_failure(struct batch_sink *s)
-{
-    const struct lifecycle *l = &s->committer.lifecycle;
-    struct error reason = s->error;
-
-    if (status_is_disk_full(&s->error)) {
-        committer_report_full_disk(&s->committer);
-    }
-    if (s->dir.is_claimed && (l->has_held_partition || l->has_lost_history) && !hand_out_rest(s)) {
-        (void)error_set(&reason, 0,
-                "%.340s; batches remain in the directory: to receive them, start this program "
-                "again while its node is up and no other worker holds the partition",
-                s->error.text);
-    }
-    lease_revoke(&s->lease);
-    set_reason(s, reason.text);
-}
-
 static void *run_sink_thread(void *context)
 {
     struct batch_sink *s = context;
-    int rc = prepare(s);
+    int rc = batch_sink_prepare(s);
 
     while (rc == 0 && s->committer.lifecycle.step != LIFECYCLE_ENDED) {
         rc = perform_step(s);
@@ -942,11 +592,11 @@ static void *run_sink_thread(void *context)
     commit_files_release(&s->files);
     committer_abandon_claim(&s->committer);
     if (rc < 0) {
-        report_failure(s);
+        batch_sink_report_failure(s);
     } else if (rc == 0) {
         status_reporter_start(&s->reporter); /* A complete job claims no partition. */
     }
-    set_state(s, rc < 0 ? BATCH_SINK_FAILED : BATCH_SINK_ENDED);
+    batch_sink_set_state(s, rc < 0 ? BATCH_SINK_FAILED : BATCH_SINK_ENDED);
     return NULL;
 }
 
@@ -1047,7 +697,7 @@ void batch_sink_close(struct batch_sink *s, bool is_child)
         close_files(s);
         return;
     }
-    notify_eventfd(s->close_fd);
+    batch_sink_notify(s->close_fd);
     (void)pthread_join(s->thread, NULL);
     status_reporter_stop(&s->reporter, false);
     (void)pthread_mutex_destroy(&s->mutex);

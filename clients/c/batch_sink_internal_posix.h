@@ -1,0 +1,60 @@
+/* Functions that the three parts of batch_sink_posix.h share. Calls go in one direction:
+ *
+ *     batch_sink_posix.c ──► batch_sink_owner_posix.c ──► batch_sink_progress_posix.c */
+#pragma once
+
+#include "clients/c/batch_sink_posix.h"
+
+#define READING "reading the batch directory"
+
+enum {
+    PAUSE_MS = 100, /* The pause between two checks of the directory's lock or free space. */
+};
+
+/* A function of the thread returns 0, this value, or a negative code with a message in `error`. */
+enum {
+    CLOSED = 1, /* The program has closed the sink. */
+};
+
+/* --- progress and waiting --- */
+
+/* Makes an eventfd readable. */
+void batch_sink_notify(int fd);
+
+void batch_sink_set_reason(struct batch_sink *s, const char *reason);
+void batch_sink_set_state(struct batch_sink *s, enum batch_sink_state state);
+void batch_sink_add_loss(struct batch_sink *s, const char *text);
+
+/* Publishes the highest epoch that the program may read, which precedes the first unsettled
+ * file. */
+void batch_sink_update_ready(struct batch_sink *s);
+
+/* Sleeps until `until_ms`, or until the sink's socket is ready or the program needs the thread.
+ * Returns true if the program has closed the sink. */
+bool batch_sink_pause(struct batch_sink *s, uint64_t until_ms);
+
+/* True once the program has removed half of the batches, which it removes in order. */
+bool batch_sink_has_made_room(const struct batch_sink *s);
+
+/* --- owning the directory and the partition --- */
+
+/* Opens and locks the directory, waits for `after`, and removes the batches up to it. */
+int batch_sink_prepare(struct batch_sink *s);
+
+/* Lets a standby take over, unless the program is still processing a batch. */
+void batch_sink_give_up_directory(struct batch_sink *s);
+
+/* Locks a directory again that the worker has given up, or whose lock it has lost. */
+int batch_sink_regain_directory(struct batch_sink *s);
+
+/* Tells the program that its directory is accepted, and that it may ask for the lease again. */
+void batch_sink_announce_lease(struct batch_sink *s);
+
+/* Advances the probe if the program is waiting for the lease. */
+enum lease_verdict batch_sink_renew_lease(struct batch_sink *s);
+
+/* Returns the time of the probe's next step if that is earlier than `until_ms`. */
+uint64_t batch_sink_probe_due_ms(struct batch_sink *s, uint64_t until_ms);
+
+/* Hands out the batches that may still be delivered, and then publishes `error`. */
+void batch_sink_report_failure(struct batch_sink *s);

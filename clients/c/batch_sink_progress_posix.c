@@ -1,0 +1,100 @@
+/* How the thread of batches reports to the program, and waits for it. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "base/macros.h"
+#include "clients/c/batch_sink_internal_posix.h"
+
+/* --- progress reports for the program --- */
+
+void batch_sink_notify(int fd)
+{
+    const uint64_t one = 1;
+
+    while (write(fd, &one, sizeof(one)) < 0 && errno == EINTR) {
+    }
+}
+
+void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress)
+{
+    uint64_t count;
+
+    while (read(s->progress_fd, &count, sizeof(count)) < 0 && errno == EINTR) {
+    }
+    (void)pthread_mutex_lock(&s->mutex);
+    *progress = s->progress;
+    (void)pthread_mutex_unlock(&s->mutex);
+}
+
+void batch_sink_set_reason(struct batch_sink *s, const char *reason)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    (void)error_set(&s->progress.reason, 0, "%s", reason);
+    (void)pthread_mutex_unlock(&s->mutex);
+}
+
+void batch_sink_set_state(struct batch_sink *s, enum batch_sink_state state)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    s->progress.state = state;
+    (void)pthread_mutex_unlock(&s->mutex);
+    batch_sink_notify(s->progress_fd);
+}
+
+void batch_sink_add_loss(struct batch_sink *s, const char *text)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    if (s->progress.lost++ == 0) {
+        (void)error_set(&s->progress.loss, 0, "%s", text);
+    }
+    (void)pthread_mutex_unlock(&s->mutex);
+}
+
+void batch_sink_update_ready(struct batch_sink *s)
+{
+    const uint64_t published[] = {
+            s->files.files.published, s->committer.earlier_files.files.published};
+    uint64_t before = s->files.files.earliest - 1;
+    uint64_t ready;
+
+    for (size_t i = 0; i < 2; i++) {
+        s->highest_epoch = published[i] > s->highest_epoch ? published[i] : s->highest_epoch;
+    }
+    ready = s->highest_epoch < before ? s->highest_epoch : before;
+    if (ready > s->committer.lifecycle.settle.readable) {
+        s->previous_ready = s->committer.lifecycle.settle.readable;
+        s->committer.lifecycle.settle.readable = ready;
+        s->full_disk_pause_ms = 0;
+        (void)pthread_mutex_lock(&s->mutex);
+        s->progress.ready = ready;
+        (void)pthread_mutex_unlock(&s->mutex);
+        batch_sink_notify(s->progress_fd);
+    }
+}
+
+/* --- waiting --- */
+
+bool batch_sink_pause(struct batch_sink *s, uint64_t until_ms)
+{
+    struct weft_poll node = weft_sink_poll(s->sink);
+    struct pollfd fds[] = {
+            {s->close_fd, POLLIN, 0},
+            {node.fd, node.events, 0},
+            {s->resume_fd, POLLIN, 0},
+    };
+    eventfd_t count;
+
+    (void)poll(fds, COUNT_OF(fds), client_remaining_ms(until_ms));
+    if (fds[2].revents != 0) {
+        (void)eventfd_read(s->resume_fd, &count);
+    }
+    return fds[0].revents != 0;
+}
+
+bool batch_sink_has_made_room(const struct batch_sink *s)
+{
+    return s->usage.middle[0] != '\0' && faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
+}
