@@ -170,7 +170,7 @@ class Node:
         With `partition=(2, 3)`, the program always receives the same third of the keys, and the
         stage waits while the program is away. A second program with the same directory waits as a
         standby. With a partition, `after` must therefore be a function, or None if the program
-        stores no number.
+        stores no number. It is called again whenever another program may have had the partition.
 
         The batches are stored in `directory`, which belongs to this stage and to one program at a
         time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for
