@@ -57,6 +57,9 @@ SETTINGS = (
 
 # Advice whose words are put together from parts, or that other tests follow.
 ELSEWHERE = (
+    "upgrade the node, which then stops the newer source",  # columns_test.py
+    "use another stage, or send again when that source has finished",  # columns_test.py
+    "unset the variable to use the node of that file",  # dev_test.py
     "open another one after the fork",  # client.c of c_test.py
     "start the worker with that partition, or choose another directory",  # partitions_test.py
     "choose a new directory for partition",  # partitions_test.py

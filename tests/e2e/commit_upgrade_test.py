@@ -8,7 +8,7 @@ from commit_files_test import Files, final_names, lines_in
 from support import ROOT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import FIRST, SECOND, THIRD, has_commit, released_weft
+from support.released import FIRST, FOURTH, SECOND, THIRD, has_commit, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
@@ -66,6 +66,18 @@ class RollingUpgrade(Files):
 
 class RollingUpgradeWithExpect(RollingUpgrade):
     settings = {**Files.settings, **EXPECT}
+
+
+class RollingUpgradeFromFourth(RollingUpgrade):
+    release = FOURTH
+
+    def test_no_record_is_lost_or_doubled_and_the_cluster_ends_with_voters(self):
+        """Both releases are voters, and each opens the state that the other has stored."""
+        old = released_weft(self.release)
+        self.replace_under_load(3, [(2, WEFT), (1, WEFT), (1, old)])
+        voters_are(self.nodes, 1, 2, 3)
+        self.replace_under_load(2, [(3, WEFT), (1, WEFT)])
+        voters_are(self.nodes, 1, 2, 3)
 
 
 class RollingUpgradeFromSecond(RollingUpgrade):
@@ -129,7 +141,8 @@ class StoredState(Releases):
         self.kill(nodes)
         nodes = self.start_all(WEFT)
         voters_are(nodes, 1, 2, 3)
-        self.assertGreater(int(commits_of(nodes[1])["epoch"]), epoch)
+        # An epoch introduces the voters, unless the release had them already.
+        self.assertGreaterEqual(int(commits_of(nodes[1])["epoch"]), epoch + (release != FOURTH))
         return nodes
 
     def test_state_of_the_second_release_keeps_its_epochs(self):
@@ -139,6 +152,11 @@ class StoredState(Releases):
 
     def test_state_of_the_third_release_keeps_its_named_sources(self):
         nodes = self.upgrade_after_job(THIRD, "--name", "import")
+        self.run_job(nodes[1], words(20), "--name", "import")
+        self.assertCountEqual(lines_in(self.files), words(20))
+
+    def test_state_of_the_fourth_release_keeps_its_named_sources(self):
+        nodes = self.upgrade_after_job(FOURTH, "--name", "import")
         self.run_job(nodes[1], words(20), "--name", "import")
         self.assertCountEqual(lines_in(self.files), words(20))
 
