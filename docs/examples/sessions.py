@@ -16,6 +16,7 @@ i, n = map(int, sys.argv[1].split("/"))
 home = f"{i}-of-{n}"  # The database and the batches belong together.
 os.makedirs(home, exist_ok=True)
 db = sqlite3.connect(f"{home}/sessions.db")
+db.execute("PRAGMA synchronous = EXTRA")  # Transactions must survive a power cut.
 db.executescript("""
     CREATE TABLE IF NOT EXISTS sessions (client TEXT, started INT, ended INT, requests INT);
     CREATE INDEX IF NOT EXISTS by_client ON sessions (client, ended);

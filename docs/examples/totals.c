@@ -7,7 +7,9 @@
 #include <string.h>
 #include <weft.h>
 
-static const char TABLES[] = "CREATE TABLE IF NOT EXISTS totals (customer TEXT "
+/* With SQLite's default setting, a power cut can undo the last transaction. */
+static const char TABLES[] = "PRAGMA synchronous = EXTRA;"
+                             "CREATE TABLE IF NOT EXISTS totals (customer TEXT "
                              "PRIMARY KEY, cents INT);"
                              "CREATE TABLE IF NOT EXISTS done (batch INT)";
 

@@ -9,6 +9,7 @@ ADD = """INSERT INTO totals VALUES (?, ?)
     ON CONFLICT (customer) DO UPDATE SET cents = cents + excluded.cents"""
 
 db = sqlite3.connect("totals.db")
+db.execute("PRAGMA synchronous = EXTRA")  # Transactions must survive a power cut.
 with db:
     db.execute("CREATE TABLE IF NOT EXISTS totals (customer TEXT PRIMARY KEY, cents INT)")
     db.execute("CREATE TABLE IF NOT EXISTS done (batch INT)")

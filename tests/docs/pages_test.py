@@ -69,6 +69,14 @@ class Pages(unittest.TestCase):
         self.assertIn(example.partition("\n\n")[2],
                       (ROOT / "docs/recipes.md").read_text(encoding="utf-8"))
 
+    def test_every_sqlite_example_makes_its_transactions_durable(self) -> None:
+        paths = [ROOT / "README.md", *ROOT.glob("docs/**/*.*"), *ROOT.glob("clients/*/*.md")]
+        texts = [path.read_text(encoding="utf-8") for path in paths
+                 if path.suffix in (".md", ".py", ".c")]
+        opened = [len(re.findall(r"db = sqlite3\.connect|sqlite3_open", text)) for text in texts]
+        self.assertGreater(sum(opened), 6)
+        self.assertEqual([text.count('"PRAGMA synchronous = EXTRA') for text in texts], opened)
+
     def test_the_architecture_page_names_what_exists(self) -> None:
         page = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
         self.assertEqual(wrong_names(page, declared_names(ROOT), ROOT), [])

@@ -13,6 +13,7 @@ ADD = """INSERT INTO totals VALUES (:customer, 1, :cents)
 signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # Process 1 has no default handler.
 i, n = map(int, sys.argv[1].split("/"))
 db = sqlite3.connect("totals.db")
+db.execute("PRAGMA synchronous = EXTRA")  # Transactions must survive a power cut.
 db.executescript("""
     PRAGMA journal_mode = WAL; -- so that queries do not block the worker
     CREATE TABLE IF NOT EXISTS totals (customer TEXT PRIMARY KEY, orders INT, cents INT);
