@@ -275,12 +275,17 @@ class _Stream:
     def _timeout_message(self) -> str:
         return f"timed out: {self._attached.waits_for}"
 
-    def _do(self, steps: Callable[[], Steps[_Result]], deadline: float) -> _Result:
+    def _do(self, steps: Callable[[], Optional[Steps[_Result]]],
+            deadline: float) -> Optional[_Result]:
         # Check for a fork first, because no thread would release the lock in a child.
         self._attached.check()
+
+        def run(_: None) -> Optional[_Result]:
+            waiting = steps()
+            return None if waiting is None else _run(waiting, deadline, self._timeout_message)
+
         try:
-            return self._lock.call(lambda _: _run(steps(), deadline, self._timeout_message), None,
-                                   deadline)
+            return self._lock.call(run, None, deadline)
         except _Locked:
             raise TimeoutError(self._timeout_message()) from None
 

@@ -261,20 +261,20 @@ def _data_head(size: int, first: int) -> bytes:
     return _HEAD.pack(1 + _DATA.size + size, DATA) + _DATA.pack(0, first)
 
 
-def _data_frames(parts: list[bytes], first: int) -> list[Union[bytes, memoryview]]:
+def _data_frames(parts: list[bytes], first: int, estimate: int) -> list[bytes]:
     """Encodes records, each given as its head and its body, as DATA frames of up to FRAME_BYTES. A
-    longer record has a frame of its own. `first` is the number of earlier records. Returns pieces,
-    because joining them would copy long records once more."""
-    data = b"".join(parts)
-    if len(data) <= FRAME_BYTES:
+    longer record has a frame of its own. `first` is the number of earlier records, and `estimate`
+    is the probable size of `parts`. Returns pieces, because joining them would be another copy."""
+    if len(parts) == 2 and estimate > FRAME_BYTES:
+        return [_data_head(len(parts[0]) + len(parts[1]), first) + parts[0], parts[1]]
+    if estimate <= FRAME_BYTES and len(data := b"".join(parts)) <= FRAME_BYTES:
         return [_data_head(len(data), first) + data]
     starts = list(itertools.accumulate(map(len, parts), initial=0))[::2]
-    frames: list[Union[bytes, memoryview]] = []
+    frames: list[bytes] = []
     at = 0
     while at < len(starts) - 1:
         end = max(at + 1, bisect.bisect_right(starts, starts[at] + FRAME_BYTES, at) - 1)
-        records = memoryview(data)[starts[at]:starts[end]]
-        frames += _data_head(len(records), first + at), records
+        frames += _data_head(starts[end] - starts[at], first + at), b"".join(parts[2 * at:2 * end])
         at = end
     return frames
 
@@ -453,7 +453,7 @@ class SourceStream(Stream):
         sent = first + len(parts) // 2
         changes: list[partial[Any]] = [partial(self._packed.__delitem__, slice(len(parts))),
                                        partial(setattr, self, "sent", sent)]
-        frames = _data_frames(parts, first) if parts else []
+        frames = _data_frames(parts, first, self._packed_bytes) if parts else []
         if position is not None and self.is_attached:
             frames.append(frame(POSITION, _POSITION.pack(position[0]) + position[1]))
             changes.append(partial(setattr, self, "_unsent_position", None))

@@ -187,7 +187,7 @@ class Attached:
         return self._send(self._link)
 
     def _send(self, link: Link) -> Link:
-        """Does what `open` does once there is a link, without the cost of a generator."""
+        """Does what `open` does once there is a link."""
         self.check()
         if link.is_closed and not self._stream.is_over:
             raise self._stream.fail(f"the {self.role} is closed")
@@ -258,7 +258,7 @@ class SourceSteps(Attached):
 
     def _until(self, is_done: Callable[[], bool]) -> Steps[None]:
         while True:
-            link = self._send(self._link) if self._link else (yield from self.open())
+            link = yield from self.open()
             if is_done() or self.stream.is_over:
                 return self.check()
             if not self.receive(link):
@@ -272,19 +272,19 @@ class SourceSteps(Attached):
     def attach(self) -> Steps[None]:
         return self._until(lambda: self.stream.is_attached)
 
-    def prepare(self) -> Steps[None]:
-        """Waits until there is room for a record."""
-        if not self.stream.is_attached:
-            yield from self.attach()
-        assert self._link is not None
-        link = self._send(self._link)
-        self.receive(link)
+    def prepare(self) -> Optional[Steps[None]]:
+        """Returns the steps that wait until there is room for a record, or None if there is room.
+        A program may need this for each record, so the usual case avoids the cost of steps."""
+        link = self._link
+        if link is not None and self.stream.is_attached:
+            self.receive(self._send(link))
+            if self._has_room():
+                return None
+        return self._until(self._has_room)
 
-        def has_room() -> bool:
-            return len(self.stream.output) < QUEUE_BYTES and not link.is_send_closed
-
-        if not has_room():
-            yield from self._until(has_room)
+    def _has_room(self) -> bool:
+        return (self.stream.is_attached and len(self.stream.output) < QUEUE_BYTES
+                and self._link is not None and not self._link.is_send_closed)
 
     def send_frames(self) -> None:
         """Sends what the socket accepts now. The next record must be preceded by `prepare`."""
@@ -301,8 +301,11 @@ class SourceSteps(Attached):
         self._link.wake()
         return False
 
-    def flush(self) -> Steps[None]:
+    def flush(self) -> Optional[Steps[None]]:
+        """Returns the steps that wait until all records are sent, or None if they are."""
         self.stream.flush()
+        if self._link is not None and not self._send(self._link).output:
+            return None
         return self._until(lambda: not self.stream.output)
 
     def finish(self) -> Steps[None]:

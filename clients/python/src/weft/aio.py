@@ -290,8 +290,9 @@ class Source:
     def _deadline(self, timeout: Optional[float]) -> float:
         return _deadline(self.timeout if timeout is None else timeout)
 
-    async def _do(self, steps: Steps[_Result], deadline: float) -> _Result:
-        return await _run(steps, deadline, self._timeout_message)
+    async def _do(self, steps: Optional[Steps[None]], deadline: float) -> None:
+        if steps is not None:
+            await _run(steps, deadline, self._timeout_message)
 
     async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
