@@ -18,7 +18,7 @@
 
 enum cli_exit {
     CLI_EXIT_DONE = 0, /* success, or the answer is "yes" */
-    CLI_EXIT_NO = 1, /* the node answered with "no", or with an error */
+    CLI_EXIT_FAILURE = 1, /* the node answered with "no", or with an error */
     CLI_EXIT_USAGE = 2,
     CLI_EXIT_NO_NODE = 3,
     CLI_EXIT_TIMED_OUT = 5,

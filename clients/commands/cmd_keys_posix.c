@@ -37,7 +37,7 @@ int cmd_keys_gen(const struct cli *cli)
     key[KEYRING_KEY_TEXT_BYTES] = '\0';
     if (fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) && (out.st_mode & S_IRWXO) != 0 &&
             fchmod(STDOUT_FILENO, S_IRUSR | S_IWUSR) != 0) {
-        return cmd_fail(CLI_EXIT_NO, "cannot set the mode of the key file");
+        return cmd_fail(CLI_EXIT_FAILURE, "cannot set the mode of the key file");
     }
     (void)fputs(key, stdout);
     keyring_wipe(key, sizeof(key));
@@ -92,7 +92,7 @@ static int add_key_file(struct change *c, const char *path)
     if (keyring_init(&ring, bytes_of(NULL, 0), &err) != 0 ||
             key_file_read(AT_FDCWD, path, &ring, &err) != 0) {
         keyring_close(&ring);
-        return cmd_fail(CLI_EXIT_NO, "\"%s\" %s", path, err.text);
+        return cmd_fail(CLI_EXIT_FAILURE, "\"%s\" %s", path, err.text);
     }
     (void)keyring_format(&ring, text);
     for (size_t i = 0; i < ring.count && code == CLI_EXIT_DONE; i++) {

@@ -255,5 +255,5 @@ int cmd_finish(int exit)
     if ((fflush(stdout) == 0 && ferror(stdout) == 0) || errno == EPIPE) {
         return exit;
     }
-    return cmd_fail(CLI_EXIT_NO, "cannot write to standard output: %s", strerror(errno));
+    return cmd_fail(CLI_EXIT_FAILURE, "cannot write to standard output: %s", strerror(errno));
 }

@@ -127,9 +127,9 @@ static int fail_call(const struct cli *cli, int rc, const struct error *err)
         return cmd_timed_out(cli);
     }
     if (cli->verb == CLI_LEAVE) {
-        return cmd_fail(CLI_EXIT_NO, "%s, so it may not have shut down cleanly", err->text);
+        return cmd_fail(CLI_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
     }
-    return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_NO : CLI_EXIT_NO_NODE, "%s", err->text);
+    return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_FAILURE : CLI_EXIT_NO_NODE, "%s", err->text);
 }
 
 int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
@@ -320,12 +320,12 @@ int cmd_kv_set(const struct cli *cli)
         r.value = read_value(input);
     }
     if (ferror(stdin) != 0) {
-        code = cmd_fail(CLI_EXIT_NO, "cannot read standard input: %s", strerror(errno));
+        code = cmd_fail(CLI_EXIT_FAILURE, "cannot read standard input: %s", strerror(errno));
     } else if (r.value.size > VALUE_MAX) {
         code = cmd_fail(
-                CLI_EXIT_NO, "the value is larger than the limit of %d KiB", VALUE_MAX >> 10);
+                CLI_EXIT_FAILURE, "the value is larger than the limit of %d KiB", VALUE_MAX >> 10);
     } else if (!bytes_is_utf8(r.value)) {
-        code = cmd_fail(CLI_EXIT_NO,
+        code = cmd_fail(CLI_EXIT_FAILURE,
                 "the value is not valid UTF-8; encode it first, for instance with base64");
     } else {
         code = request(cli, &r);
@@ -355,7 +355,7 @@ static int watch(const struct cli *cli, struct client *client, uint64_t deadline
             break;
         }
         if (rc != 0) {
-            return cmd_fail(CLI_EXIT_NO, "%s",
+            return cmd_fail(CLI_EXIT_FAILURE, "%s",
                     printed > 0 && rc == ERR_IO && client->ended
                             ? "the watch was closed, because the node stopped or because the "
                               "changes were read too slowly"

@@ -50,7 +50,7 @@ static int fail_with(struct driver *d, const struct error *err)
     if (status_is_disk_full(err)) {
         committer_report_full_disk(&d->committer);
     }
-    return cmd_fail(CLI_EXIT_NO, "%s", err->text);
+    return cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
 }
 
 /* Restarts the deadlines, because --timeout applies to each attach separately. */
@@ -96,8 +96,9 @@ static int on_node_answer(
     int rc;
 
     if (answer->exit == CLI_EXIT_USAGE) {
-        return cmd_fail(CLI_EXIT_NO, "the running node is too old for --commit-to; restart the "
-                                     "node with this version of Weft");
+        return cmd_fail(CLI_EXIT_FAILURE,
+                "the running node is too old for --commit-to; restart the "
+                "node with this version of Weft");
     }
     if (!committer_accept_node(c, answer)) {
         return cmd_fail_answer(answer);
@@ -256,7 +257,7 @@ static int leave_directory(struct sink_dir *dir, int code)
     struct error err;
 
     if (sink_dir_must_follow(dir) && sink_dir_follow(dir, &err) != 0) {
-        code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
+        code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     }
     if (dir->rotation.text[0] != '\0') {
         cmd_notice("%s", dir->rotation.text);

@@ -86,5 +86,5 @@ int files_check(const struct files_options *options)
                                    strerror(reason));
     }
     rows_close(&rows);
-    return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_NO;
+    return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_FAILURE;
 }

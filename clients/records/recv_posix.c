@@ -65,7 +65,7 @@ static void defer_error(struct recv *r, struct bytes text)
         r->messages[r->messages_count] = copy;
     }
     r->messages_count++;
-    r->exit = CLI_EXIT_NO;
+    r->exit = CLI_EXIT_FAILURE;
 }
 
 /* Keeps an error message, and writes the remaining records. */
@@ -87,7 +87,7 @@ static void report_loss(struct recv *r, const char *text)
 {
     if (r->options->sources == 0) {
         progress_clear(&r->progress);
-        r->exit = cmd_fail(CLI_EXIT_NO, "%s", text);
+        r->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", text);
     } else {
         defer_error(r, bytes_text(text));
     }

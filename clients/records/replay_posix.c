@@ -33,14 +33,14 @@ static int check_path(const struct keys_options *keys, const char *path, bool is
         return CLI_EXIT_DONE;
     }
     if (!reads_header && has_marker(directory, REPLAY_HAS_HEADER)) {
-        return cmd_fail(CLI_EXIT_NO,
+        return cmd_fail(CLI_EXIT_FAILURE,
                 "%s holds input that a pipe has set aside, and its CSV header would be sent as a "
                 "record; repeat the flags of the first send, such as --csv --key-field NAME, or "
                 "move it elsewhere to send it as it is",
                 path);
     }
     if (keys_are_whole(keys) && has_marker(directory, REPLAY_HAS_KEYS)) {
-        return cmd_fail(CLI_EXIT_NO,
+        return cmd_fail(CLI_EXIT_FAILURE,
                 "%s holds input that a pipe has set aside, and its records would lose their keys "
                 "and reach other partitions; repeat the flags of the first send, such as "
                 "--key-field or --json, or move it elsewhere to send it as it is",

@@ -116,7 +116,7 @@ static void skip_committed(struct send *s)
     }
     rc = files_skip_committed(&s->files, committed, &s->failure);
     if (rc < 0 || (rc == 1 && weft_source_has_ended(s->source))) {
-        s->exit = rc < 0 ? CLI_EXIT_NO : CLI_EXIT_DONE;
+        s->exit = rc < 0 ? CLI_EXIT_FAILURE : CLI_EXIT_DONE;
         s->state = ENDED;
     }
 }
@@ -126,7 +126,7 @@ static void send_files(struct send *s)
     int rc = files_send(&s->files, &s->failure);
 
     if (rc < 0) {
-        give_up(s, CLI_EXIT_NO);
+        give_up(s, CLI_EXIT_FAILURE);
     } else if (rc == 1) {
         (void)weft_source_finish(s->source);
         s->state = DRAINING;
@@ -214,7 +214,7 @@ static void on_report(struct send *s, const char *json)
         s->summary = xcalloc(1, strlen(json) + 1);
         (void)strcpy(s->summary, json);
     } else if (s->failure.text[0] == '\0') {
-        s->exit = CLI_EXIT_NO;
+        s->exit = CLI_EXIT_FAILURE;
         (void)error_set(&s->failure, ERR_INVALID, "cannot parse the node's report of the sinks");
     }
 }
@@ -275,10 +275,10 @@ static void end_failed(struct send *s)
     char count[FORMAT_TEXT_BYTES];
 
     if (s->is_confirmed || s->committed_records == 0) {
-        end_with_error(s, CLI_EXIT_NO, "%s", reason);
+        end_with_error(s, CLI_EXIT_FAILURE, "%s", reason);
         return;
     }
-    end_with_error(s, CLI_EXIT_NO, "%s (at least %s %s committed)", reason,
+    end_with_error(s, CLI_EXIT_FAILURE, "%s (at least %s %s committed)", reason,
             format_count(s->committed_records, count), s->committed_records == 1 ? "was" : "were");
 }
 
@@ -288,7 +288,7 @@ static void advance(struct send *s)
 
     if (rc == WEFT_END) {
         if (files_committed(&s->files, s->files.records, &s->failure) != 0) {
-            s->exit = CLI_EXIT_NO;
+            s->exit = CLI_EXIT_FAILURE;
         }
         s->state = ENDED;
     } else if (rc == WEFT_ERROR && s->state == GIVING_UP) {
@@ -297,7 +297,7 @@ static void advance(struct send *s)
         end_failed(s);
     } else if (s->has_event_error) {
         s->has_event_error = false;
-        give_up(s, CLI_EXIT_NO);
+        give_up(s, CLI_EXIT_FAILURE);
     }
 }
 
@@ -380,7 +380,7 @@ static void wait_and_act(struct send *s)
         spool_clear_wake(s->options->files.spool);
     } else if ((fds[1].revents != 0 || has_pending_input(s)) && wants_input(s) &&
                files_read(&s->files, &s->failure) != 0) {
-        give_up(s, CLI_EXIT_NO);
+        give_up(s, CLI_EXIT_FAILURE);
     }
     if (s->state != ENDED && client_remaining_ms(s->deadline_ms) == 0) {
         on_deadline(s);
@@ -716,7 +716,7 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     int code;
 
     if (spool_open(&spool, cli->flag[CLI_FROM].text, options.files.name, &err) != 0) {
-        return cmd_fail(CLI_EXIT_NO, "%s", err.text);
+        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     }
     if (spool.was_created && options.shows_progress) {
         cmd_notice("created the directory %s, which did not exist", spool.path);
@@ -729,7 +729,7 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     if (code == CLI_EXIT_DONE) {
         spool_end_source(&spool);
         if (spool_check_all_sent(&spool, &err) != 0) {
-            code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
+            code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
         }
     }
     spool_close(&spool);

@@ -118,7 +118,7 @@ static _Noreturn void exec_node(const struct dev *d, unsigned node, pid_t superv
 
     (void)setpgid(0, 0);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) {
-        _exit(CLI_EXIT_NO);
+        _exit(CLI_EXIT_FAILURE);
     }
     (void)dup2(log_fd, STDOUT_FILENO);
     (void)dup2(log_fd, STDERR_FILENO);
@@ -133,7 +133,7 @@ static _Noreturn void exec_node(const struct dev *d, unsigned node, pid_t superv
         (void)execl(program, "weft", "run", "-c",
                 dev_cluster_file(&d->cluster, node, ".ini", config), (char *)NULL);
     }
-    _exit(cmd_fail(CLI_EXIT_NO, "cannot execute /proc/self/exe: %s", strerror(errno)));
+    _exit(cmd_fail(CLI_EXIT_FAILURE, "cannot execute /proc/self/exe: %s", strerror(errno)));
 }
 
 static int start_node(struct dev *d, unsigned node, struct error *err)
@@ -390,7 +390,7 @@ static int stop_cluster(struct dev *d)
     }
     signal_nodes(d, SIGKILL);
     (void)wait_for_nodes(d);
-    return cmd_fail(CLI_EXIT_NO,
+    return cmd_fail(CLI_EXIT_FAILURE,
             "killed the nodes that had not stopped yet; committed records are not affected");
 }
 
@@ -404,7 +404,7 @@ static int run_cluster(struct dev *d)
     if (started < 0) {
         (void)cmd_fail(0, "%s", err.text);
         (void)stop_cluster(d);
-        return CLI_EXIT_NO;
+        return CLI_EXIT_FAILURE;
     }
     if (started == 0) {
         warn_of_variables();
@@ -427,8 +427,9 @@ int cmd_dev(const struct cli *cli)
     int code;
 
     block_stop_signals(&d);
-    code = dev_cluster_open(&d.cluster, cli, &err) == 0 ? run_cluster(&d)
-                                                        : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    code = dev_cluster_open(&d.cluster, cli, &err) == 0
+                   ? run_cluster(&d)
+                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     dev_cluster_close(&d.cluster);
     return cmd_finish(code);
 }

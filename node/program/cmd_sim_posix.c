@@ -64,7 +64,7 @@ static int choose_seed(struct sim *sim)
         s->seed = flag->number;
     } else if (s->lines[SCENARIO_SEED] == 0) {
         if (getrandom(&s->seed, sizeof(s->seed), 0) != (ssize_t)sizeof(s->seed)) {
-            return cmd_fail(CLI_EXIT_NO,
+            return cmd_fail(CLI_EXIT_FAILURE,
                     "cannot get a random seed from the system; specify one with --seed N");
         }
         s->seed %= SEED_MAX;
@@ -131,7 +131,7 @@ static int start_worker(struct sim *sim, size_t number)
 
     if (pipe(ends) != 0 || (worker->results = fdopen(ends[0], "rb")) == NULL ||
             (worker->pid = fork()) < 0) {
-        return cmd_fail(CLI_EXIT_NO, "cannot start a simulation run: %s", strerror(errno));
+        return cmd_fail(CLI_EXIT_FAILURE, "cannot start a simulation run: %s", strerror(errno));
     }
     if (worker->pid == 0) {
         FILE *out = fdopen(ends[1], "wb");
@@ -196,12 +196,12 @@ static int report_failure(const struct sim *sim, const struct worker *worker)
     (void)waitpid(worker->pid, &status, 0);
     write_replay(sim, sim->scenario.seed + number, replay);
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT) {
-        return cmd_fail(CLI_EXIT_NO,
+        return cmd_fail(CLI_EXIT_FAILURE,
                 "run %zu violated an invariant, which is a bug in Weft and not in the scenario; to "
                 "reproduce it: %s",
                 number + 1, replay);
     }
-    return cmd_fail(CLI_EXIT_NO, "run %zu was terminated by signal %d; to reproduce it: %s",
+    return cmd_fail(CLI_EXIT_FAILURE, "run %zu was terminated by signal %d; to reproduce it: %s",
             number + 1, WIFSIGNALED(status) ? WTERMSIG(status) : 0, replay);
 }
 

@@ -70,7 +70,7 @@ int main(int argc, char **argv)
         return cmd_fail(CLI_EXIT_USAGE, "%s", err.text);
     }
     if (signal(SIGPIPE, SIG_IGN) == SIG_ERR) {
-        return cmd_fail(CLI_EXIT_NO, "cannot ignore SIGPIPE");
+        return cmd_fail(CLI_EXIT_FAILURE, "cannot ignore SIGPIPE");
     }
     if (cli.flag[CLI_HELP].given) {
         cli_help(&cli, stdout);

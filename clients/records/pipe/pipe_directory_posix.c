@@ -30,7 +30,8 @@ static const char ENDED[] = "ended";
 
 static int fail_in_directory(const struct pipe_directory *d, const char *action, const char *name)
 {
-    return cmd_fail(CLI_EXIT_NO, "cannot %s %s/%s: %s", action, d->path, name, strerror(errno));
+    return cmd_fail(
+            CLI_EXIT_FAILURE, "cannot %s %s/%s: %s", action, d->path, name, strerror(errno));
 }
 
 int pipe_directory_check_fence(const struct pipe_directory *d)
@@ -38,7 +39,7 @@ int pipe_directory_check_fence(const struct pipe_directory *d)
     struct error err;
 
     return fence_check(&d->fence, &err) == 0 ? CLI_EXIT_DONE
-                                             : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+                                             : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 /* --- runs --- */
@@ -73,14 +74,14 @@ static int commit_run(const struct pipe_directory *d, struct weft_batches *batch
         const char *name, uint64_t epoch)
 {
     if (pipe_directory_check_fence(d) != CLI_EXIT_DONE) {
-        return CLI_EXIT_NO;
+        return CLI_EXIT_FAILURE;
     }
     if (renameat(d->fd, d->fence.output, d->fd, name) != 0 || fsync(d->fd) != 0) {
         return fail_in_directory(d, "complete", name);
     }
     return weft_batches_remove(batches, epoch) == WEFT_OK
                    ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(batches));
+                   : cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(batches));
 }
 
 int pipe_directory_commit_output(
@@ -132,7 +133,7 @@ static int remove_batches(const struct pipe_directory *d, uint64_t epoch)
         rc = rc == 0 ? batch_files_remove(&files, epoch, &err) : rc;
         batch_files_close(&files);
     }
-    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 int pipe_directory_recover(struct pipe_directory *d)
@@ -170,7 +171,7 @@ int pipe_directory_end_input(const struct pipe_directory *d)
     char path[RUN_BYTES];
 
     if (pipe_directory_check_fence(d) != CLI_EXIT_DONE) {
-        return CLI_EXIT_NO;
+        return CLI_EXIT_FAILURE;
     }
     return !find_run(d, path) || (renameat(AT_FDCWD, path, d->fd, ENDED) == 0 && fsync(d->fd) == 0)
                    ? CLI_EXIT_DONE
@@ -180,7 +181,7 @@ int pipe_directory_end_input(const struct pipe_directory *d)
 int pipe_directory_finish_job(const struct pipe_directory *d)
 {
     if (pipe_directory_check_fence(d) != CLI_EXIT_DONE) {
-        return CLI_EXIT_NO;
+        return CLI_EXIT_FAILURE;
     }
     return (unlinkat(d->fd, ENDED, 0) == 0 ? fsync(d->fd) == 0 : errno == ENOENT)
                    ? CLI_EXIT_DONE
@@ -204,7 +205,7 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
         cmd_notice(RUN_FILE_RESUMING "%s", d->path, path);
     }
     if (d->has_ended && ended.st_size == RUN_ENDED_WITH_LOSS) {
-        *exit = cmd_fail(CLI_EXIT_NO, RUN_FILE_LOSS);
+        *exit = cmd_fail(CLI_EXIT_FAILURE, RUN_FILE_LOSS);
     }
     return CLI_EXIT_DONE;
 }
@@ -226,7 +227,7 @@ static int check_partition(const struct pipe_directory *d)
         rc = sink_dir_check_partition(&dir, &err);
     }
     sink_dir_close(&dir);
-    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 static bool is_directory_at_its_path(const struct pipe_directory *d)
@@ -250,8 +251,8 @@ static int lock_directory(struct pipe_directory *d)
             return fail_in_directory(d, "lock", DIRECTORY_LOCK_FILE);
         }
         if (!d->cli->flag[CLI_PARTITION].given) {
-            return cmd_fail(CLI_EXIT_NO, "another pipe is using %s; each pipe needs its own --dir",
-                    d->path);
+            return cmd_fail(CLI_EXIT_FAILURE,
+                    "another pipe is using %s; each pipe needs its own --dir", d->path);
         }
         if (!standby_pause(&standby)) {
             return CLI_EXIT_TIMED_OUT;
@@ -259,13 +260,13 @@ static int lock_directory(struct pipe_directory *d)
     }
     standby_end(&standby);
     if (!is_directory_at_its_path(d)) {
-        return cmd_fail(CLI_EXIT_NO,
+        return cmd_fail(CLI_EXIT_FAILURE,
                 "%s was moved or replaced while this pipe waited for its lock; start it again",
                 d->path);
     }
     return fence_raise(&d->fence, d->path, d->fd, &err) == 0
                    ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 /* Rejects a directory with batches of another stage, because they would never be processed. */
@@ -281,7 +282,7 @@ static int check_stage(const struct pipe_directory *d)
     }
     while (code == CLI_EXIT_DONE && (entry = readdir(list)) != NULL) {
         if (pipe_names_is_foreign_batch(stage, entry->d_name)) {
-            code = cmd_fail(CLI_EXIT_NO,
+            code = cmd_fail(CLI_EXIT_FAILURE,
                     "%s/%s is a batch of another stage; each pipe needs its own --dir", d->in,
                     entry->d_name);
         }
@@ -320,8 +321,9 @@ int pipe_directory_open(struct pipe_directory *d, const struct cli *cli)
         return code;
     }
     d->set_aside = (struct set_aside){.path = d->path, .fd = d->fd, .stage = d->cli->arguments[0]};
-    return spool_open(&d->spool, d->out, NULL, &err) == 0 ? check_stage(d)
-                                                          : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    return spool_open(&d->spool, d->out, NULL, &err) == 0
+                   ? check_stage(d)
+                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 void pipe_directory_close(struct pipe_directory *d)

@@ -102,7 +102,7 @@ static void *run_batches(void *context)
         rc = process_batches(p, epoch) ? WEFT_OK : WEFT_AGAIN;
     }
     if (rc == WEFT_ERROR) {
-        p->exit = cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+        p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->batches));
     }
     /* An error of the batches, such as a lost history, may recur at every start. */
     if (rc == WEFT_ERROR && !batches_are_over(p->batches)) {
@@ -175,7 +175,7 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
     int rc = outdated_check(&p->outdated, client, client_now_ms() + ANSWER_MS, reason);
 
     if (rc != 0) {
-        *code = rc == ERR_DENIED ? cmd_fail(CLI_EXIT_NO, "%s", reason->text) : NODE_ABSENT;
+        *code = rc == ERR_DENIED ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : NODE_ABSENT;
         return rc != CLIENT_TIMED_OUT;
     }
     if (p->batches == NULL) {
@@ -186,7 +186,7 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
     if (rc == WEFT_OK && outdated_defer(&p->outdated, reason) != 0) {
         rc = WEFT_ERROR;
     }
-    *code = rc == WEFT_ERROR ? cmd_fail(CLI_EXIT_NO, "%s", reason->text) : CLI_EXIT_DONE;
+    *code = rc == WEFT_ERROR ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : CLI_EXIT_DONE;
     return rc != WEFT_AGAIN;
 }
 
@@ -222,7 +222,7 @@ static int start_thread(struct pipe *p)
     p->runner = runner_of(p);
     return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run_batches, p) == 0
                    ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_NO,
+                   : cmd_fail(CLI_EXIT_FAILURE,
                              "cannot start a thread: out of threads or file descriptors");
 }
 
@@ -306,7 +306,7 @@ static int send_output(struct pipe *p)
     }
     spool_end_source(&p->dir.spool);
     p->is_finished = true;
-    return set_aside_report(&p->dir.set_aside) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_NO;
+    return set_aside_report(&p->dir.set_aside) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_FAILURE;
 }
 
 static char **command_of(const struct cli *cli)
@@ -332,7 +332,7 @@ static int prepare_program(struct pipe *p)
 
     return filter_check(p->command[0], &err) == 0 && supervisor_open(&p->supervisor, &err) == 0
                    ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 static int survey_backlog(struct pipe *p)
@@ -344,7 +344,7 @@ static int survey_backlog(struct pipe *p)
             .stage = p->cli->arguments[0],
             .partition = standby_partition(p->cli)};
     return outdated_survey(&p->outdated, &err) == 0 ? CLI_EXIT_DONE
-                                                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+                                                    : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 /* Runs the pipe from locking its directory to unlocking it. Returns an exit code or NODE_ABSENT. */

@@ -131,7 +131,7 @@ int set_aside_publish(struct set_aside *a, const char *name)
     int reason = move_to_failed(a, name, published);
 
     if (reason != 0) {
-        return cmd_fail(CLI_EXIT_NO, "cannot move %s/%s into %s/" SET_ASIDE_DIRECTORY ": %s",
+        return cmd_fail(CLI_EXIT_FAILURE, "cannot move %s/%s into %s/" SET_ASIDE_DIRECTORY ": %s",
                 a->path, name, a->path, strerror(reason));
     }
     a->records += records;
@@ -148,7 +148,7 @@ int set_aside_report(const struct set_aside *a)
     char count[FORMAT_TEXT_BYTES];
 
     if (files > 0) {
-        return cmd_fail(CLI_EXIT_NO,
+        return cmd_fail(CLI_EXIT_FAILURE,
                 "%s/" SET_ASIDE_DIRECTORY
                 " holds %s file%s of records that were set aside; correct the records, send them "
                 "to %s again with the flags of their first send, and remove the file%s",
@@ -156,7 +156,7 @@ int set_aside_report(const struct set_aside *a)
                 files == 1 ? "" : "s");
     }
     if (a->records > 0) {
-        return cmd_fail(CLI_EXIT_NO, "the output is incomplete, because %s record%s set aside",
+        return cmd_fail(CLI_EXIT_FAILURE, "the output is incomplete, because %s record%s set aside",
                 format_count(a->records, count), a->records == 1 ? " was" : "s were");
     }
     return CLI_EXIT_DONE;

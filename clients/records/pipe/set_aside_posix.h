@@ -53,6 +53,6 @@ uint64_t set_aside_epoch(const char *name);
  * the exit code after a message. */
 int set_aside_publish(struct set_aside *a, const char *name);
 
-/* Reports the input that has been set aside, also by earlier pipes. Returns CLI_EXIT_NO if there
+/* Reports the input that has been set aside, also by earlier pipes. Returns CLI_EXIT_FAILURE if there
  * is any, and 0 otherwise. */
 int set_aside_report(const struct set_aside *a);

@@ -349,7 +349,7 @@ TEST(a_watch_fails_when_its_node_ends)
     watch(&f);
     answer_part(&f, 0, false, "{\"key\":\"p:a\"}");
     (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    expect_end(&f, CLI_EXIT_NO,
+    expect_end(&f, CLI_EXIT_FAILURE,
             "weft: the watch was closed, because the node stopped or because "
             "the changes were read too slowly\n");
 }
@@ -360,7 +360,7 @@ TEST(a_watch_without_an_answer_reports_that)
 
     watch(&f);
     (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    expect_end(&f, CLI_EXIT_NO, "weft: the node closed the connection before answering\n");
+    expect_end(&f, CLI_EXIT_FAILURE, "weft: the node closed the connection before answering\n");
 }
 
 TEST(a_watch_with_closed_output_ends_with_success)
@@ -396,8 +396,8 @@ TEST(closed_output_does_not_change_the_exit_code)
 
     ask_unread(&f, "barrier -o json");
     expect_call(&f, "{\"cmd\":\"barrier\"}");
-    answer(&f, CLI_EXIT_NO, "{\"outcome\":\"aborted\"}");
-    expect_end(&f, CLI_EXIT_NO, "");
+    answer(&f, CLI_EXIT_FAILURE, "{\"outcome\":\"aborted\"}");
+    expect_end(&f, CLI_EXIT_FAILURE, "");
 }
 
 /* After the answer, the command waits until the node closes the connection. */
@@ -419,7 +419,7 @@ TEST(a_value_that_is_not_utf8_is_rejected)
 
     open_fake(&f);
     start(&f, "kv set a -", "\xff\n");
-    expect_error(&f, CLI_EXIT_NO, "UTF-8");
+    expect_error(&f, CLI_EXIT_FAILURE, "UTF-8");
 }
 
 int main(void)

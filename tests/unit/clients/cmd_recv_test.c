@@ -468,7 +468,7 @@ TEST(a_sink_that_was_left_out_attaches_again)
     send_record(&s, "c");
     commit(&s, 9);
     peer_send_drain(s.p);
-    peer_expect_error(s.p, CLI_EXIT_NO, "weft: node 2 is lost\n");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "weft: node 2 is lost\n");
     assert_non_null(strstr(s.p->errors, "weft: epoch 8 excluded node 3; reattaching\n"));
     expect_names(&s, "words-000000000007-3 words-000000000009-3 ");
     end_story(&s);
@@ -514,7 +514,7 @@ TEST(uncommitted_files_stay_when_the_node_ends)
     send_record(&s, "a");
     mark(&s, 7);
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_end(s.p, CLI_EXIT_NO,
+    peer_expect_end(s.p, CLI_EXIT_FAILURE,
             "weft: the node closed the connection before the end of the "
             "input\n");
     expect_names(&s, ".weft/.words-000000000007-3.70 ");
@@ -524,7 +524,7 @@ TEST(uncommitted_files_stay_when_the_node_ends)
     attach(&s);
     send_record(&s, "b");
     peer_send_drain(s.p);
-    peer_expect_error(s.p, CLI_EXIT_NO, "before the last records were committed");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "before the last records were committed");
     end_story(&s);
 }
 
@@ -596,7 +596,7 @@ TEST(a_file_of_a_forgotten_epoch_is_reported)
     attach(&s);
     peer_send_drain(s.p);
     peer_expect_error(
-            s.p, CLI_EXIT_NO, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
+            s.p, CLI_EXIT_FAILURE, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
     expect_names(&s, ".weft/.words-000000000007-3.70 words-000000000008-3 ");
 
     start_recv(&s, "--follow");
@@ -604,7 +604,7 @@ TEST(a_file_of_a_forgotten_epoch_is_reported)
     attach(&s);
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
     peer_expect_error(
-            s.p, CLI_EXIT_NO, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
+            s.p, CLI_EXIT_FAILURE, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
     end_story(&s);
 }
 
@@ -623,7 +623,7 @@ TEST(an_outcome_that_stays_unknown_is_an_error)
     settle(&s, 7, 70, "unknown");
     (void)close(s.fake.listener);
     s.fake.listener = -1;
-    peer_expect_error(s.p, CLI_EXIT_NO,
+    peer_expect_error(s.p, CLI_EXIT_FAILURE,
             "/files/.weft/.words-000000000007-3.70 is still unfinished: the "
             "node does not know whether its epoch");
     expect_file(&s, ".weft/.words-000000000007-3.70", "kept");
@@ -640,7 +640,7 @@ TEST(an_older_node_is_reported)
     start(&s.fake, line, "");
     expect_call(&s.fake, "{\"cmd\":\"outcome\"}");
     answer(&s.fake, 2, "{\"error\":\"there is no command \\\"outcome\\\"\"}");
-    peer_expect_error(s.p, CLI_EXIT_NO, "too old for --commit-to");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "too old for --commit-to");
     end_story(&s);
 }
 
@@ -657,7 +657,7 @@ TEST(only_committed_files_have_the_suffix)
     mark(&s, 8);
     expect_names(&s, ".weft/.words-000000000008-3.80 words-000000000007-3.csv ");
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(s.p, CLI_EXIT_NO, "the node closed the connection");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "the node closed the connection");
 
     start_recv(&s, "--suffix .v2.txt");
     settle(&s, 8, 80, "committed");
@@ -679,7 +679,7 @@ TEST(epoch_that_exists_with_another_suffix_is_not_published_again)
         put_file(&s, ".weft/.words-000000000007-3.70", "a\n");
         run(&s, FLAGS[i]);
         settle(&s, 7, 70, "committed");
-        peer_expect_error(s.p, CLI_EXIT_NO,
+        peer_expect_error(s.p, CLI_EXIT_FAILURE,
                 "words-000000000007-3.csv, which another cluster may have "
                 "written");
         end_story(&s);
@@ -738,7 +738,7 @@ TEST(legacy_files_are_settled_in_order_with_the_others)
                     ".words-000000000003-3.9.since ");
     expect_file(&s, "words-000000000008-3.csv", "old");
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(s.p, CLI_EXIT_NO, "/.weft/.words-000000000004-3.7.since");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "/.weft/.words-000000000004-3.7.since");
     (void)close(locked[0]);
     (void)close(locked[1]);
     end_story(&s);
@@ -900,7 +900,7 @@ TEST(unusable_replacement_is_an_error_with_advice_that_works)
     assert_int_equal(symlink("nowhere", s.files), 0);
     end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
     assert_int_equal(kill(s.p->pid, SIGCONT), 0);
-    peer_expect_error(s.p, CLI_EXIT_NO, "/old/.weft to .weft in the new directory");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "/old/.weft to .weft in the new directory");
 
     assert_int_equal(unlink(s.files), 0);
     assert_int_equal(mkdir(s.files, 0700), 0);
@@ -926,7 +926,7 @@ static void expect_error(const char *line, const char *sentence)
     print_message("  %s\n", line);
     open_fake(&f);
     start(&f, line, "");
-    peer_expect_end(&f.p, CLI_EXIT_NO, sentence);
+    peer_expect_end(&f.p, CLI_EXIT_FAILURE, sentence);
     close_fake(&f);
 }
 
@@ -953,7 +953,7 @@ TEST(a_final_name_is_never_overwritten)
     send_record(&s, "a");
     peer_send_mark(s.p, s.p->sent, 70, 7);
     peer_expect_error(
-            s.p, CLI_EXIT_NO, "words-000000000007-3, which another cluster may have written");
+            s.p, CLI_EXIT_FAILURE, "words-000000000007-3, which another cluster may have written");
     expect_file(&s, "words-000000000007-3", "final");
     end_story(&s);
 }
@@ -981,7 +981,7 @@ TEST(a_full_disk_ends_the_command_with_its_cause)
     answer_latest(&s);
     attach(&s);
     send_record(&s, "too long");
-    peer_expect_error(s.p, CLI_EXIT_NO, "cannot write to ");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "cannot write to ");
     assert_non_null(strstr(s.p->errors, "/files/.weft/.words-000000000000-3."));
     assert_non_null(strstr(s.p->errors, ": File too large\n"));
     end_story(&s);

@@ -191,7 +191,8 @@ TEST(a_sink_attaches_with_its_stage_and_format)
     assert_int_equal(attach.want, 0);
     assert_true(bytes_equal_text(attach.stage, "words"));
     peer_send_state(&p, SHUFFLE_STATE_REFUSED, "the stage words has a sink on this node already");
-    peer_expect_end(&p, CLI_EXIT_NO, "weft: the stage words has a sink on this node already\n");
+    peer_expect_end(
+            &p, CLI_EXIT_FAILURE, "weft: the stage words has a sink on this node already\n");
 }
 
 TEST(each_record_is_a_line)
@@ -445,7 +446,7 @@ TEST(output_that_is_open_for_reading_is_an_error)
 
     peer_start(&p, program_to_its_input, &USUAL);
     peer_expect_end(
-            &p, CLI_EXIT_NO, "weft: cannot write to standard output: Bad file descriptor\n");
+            &p, CLI_EXIT_FAILURE, "weft: cannot write to standard output: Bad file descriptor\n");
 }
 
 TEST(a_lost_source_is_reported_after_all_output)
@@ -457,7 +458,8 @@ TEST(a_lost_source_is_reported_after_all_output)
             &s.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "source 3 of node 7 was lost after 1,041 records");
     peer_send_records(&s.p, "a", "b");
     finish(&s);
-    peer_expect_end(&s.p, CLI_EXIT_NO, "weft: source 3 of node 7 was lost after 1,041 records\n");
+    peer_expect_end(
+            &s.p, CLI_EXIT_FAILURE, "weft: source 3 of node 7 was lost after 1,041 records\n");
     assert_string_equal(s.p.output, "a\nb\n");
 }
 
@@ -475,7 +477,7 @@ TEST(with_follow_a_lost_source_is_reported_at_once)
     (void)peer_read(s.p.err, text, strlen(sentence));
     assert_string_equal(text, sentence);
     peer_send_fail(&s.p, SHUFFLE_FAIL_DRAINING, 0, "the node leaves");
-    peer_expect_end(&s.p, CLI_EXIT_NO, "weft: the node leaves\n");
+    peer_expect_end(&s.p, CLI_EXIT_FAILURE, "weft: the node leaves\n");
 }
 
 static void expect_mark(struct sink *s, uint64_t checkpoint)
@@ -586,7 +588,7 @@ TEST(the_end_of_the_node_is_reported_after_its_records)
     start(&s, &USUAL);
     peer_send_records(&s.p, "a");
     (void)shutdown(s.p.node.fd, SHUT_RDWR);
-    peer_expect_error(&s.p, CLI_EXIT_NO, "the node closed the connection before");
+    peer_expect_error(&s.p, CLI_EXIT_FAILURE, "the node closed the connection before");
     assert_string_equal(s.p.output, "a\n");
 }
 
@@ -607,7 +609,7 @@ TEST(a_slow_reader_gets_all_records_after_the_node_ends)
     (void)poll(NULL, 0, 100); /* so that it sees the end while it waits */
     read_output(&s, s.p.out);
     check_output(&s, 100);
-    peer_expect_error(&s.p, CLI_EXIT_NO, "the node closed the connection before");
+    peer_expect_error(&s.p, CLI_EXIT_FAILURE, "the node closed the connection before");
 }
 
 TEST(a_failure_other_than_a_lost_source_is_final)
@@ -617,7 +619,7 @@ TEST(a_failure_other_than_a_lost_source_is_final)
     start(&s, &USUAL);
     peer_send_records(&s.p, "a");
     peer_send_fail(&s.p, SHUFFLE_FAIL_DRAINING, 1, "the node is shutting down");
-    peer_expect_end(&s.p, CLI_EXIT_NO, "weft: the node is shutting down\n");
+    peer_expect_end(&s.p, CLI_EXIT_FAILURE, "weft: the node is shutting down\n");
     assert_string_equal(s.p.output, "a\n");
 }
 
@@ -680,7 +682,7 @@ TEST(truncated_records_are_an_error)
     writer_u32le(&w, 10);
     writer_put(&w, bytes_text("short"));
     peer_send_payload(&s.p, SHUFFLE_TAG_DATA, &w);
-    peer_expect_error(&s.p, CLI_EXIT_NO, "truncated record");
+    peer_expect_error(&s.p, CLI_EXIT_FAILURE, "truncated record");
 }
 
 int main(void)

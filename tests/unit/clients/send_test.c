@@ -122,7 +122,7 @@ TEST(a_source_attaches_with_its_stage_and_format)
     assert_int_equal(frame.want, 2);
     assert_true(bytes_equal_text(frame.stage, "words"));
     peer_send_state(&p, SHUFFLE_STATE_REFUSED, "the node is shutting down");
-    peer_expect_end(&p, CLI_EXIT_NO, "weft: the node is shutting down\n");
+    peer_expect_end(&p, CLI_EXIT_FAILURE, "weft: the node is shutting down\n");
 }
 
 TEST(first_record_of_a_name_is_followed_by_its_position)
@@ -247,7 +247,7 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
     } rows[] = {
             {&FIELD, "a,b\na,\n", CLI_EXIT_DONE, ""},
             {&FIELD, "a,b\na\n\n", CLI_EXIT_DONE, "2 of 3 lines have no field 2"},
-            {&FIELD, "a;b\na;c\n", CLI_EXIT_NO, "no line contains the key field 2"},
+            {&FIELD, "a;b\na;c\n", CLI_EXIT_FAILURE, "no line contains the key field 2"},
             {&FIELD, "", CLI_EXIT_DONE, ""},
             {&FIELD, "a\xFC,Z\xC3\xBCrich\n", CLI_EXIT_DONE, ""},
             {&FIELD, "a,b\nc,Z\xFCrich\nd,\xFC\n", CLI_EXIT_DONE,
@@ -256,20 +256,20 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
                     "line 2 of standard input contains decomposed accents"},
             {&LINE, "a\nZ\xFCrich\n\xFC\n", CLI_EXIT_DONE, "line 2 of standard input is not UTF-8"},
             {&FIRST, "a,b\na\n\n", CLI_EXIT_DONE, "2 of 3 lines have no field 1"},
-            {&FIRST, "a;b\n", CLI_EXIT_NO, "no line contains the key field 1"},
+            {&FIRST, "a;b\n", CLI_EXIT_FAILURE, "no line contains the key field 1"},
             {&NAME, "id,city\n1,a\n", CLI_EXIT_DONE, ""},
             {&NAME, "id,city\n1,a\n2\n", CLI_EXIT_DONE, "1 of 2 lines have no field \"city\""},
             {&NAME, "id,city\n", CLI_EXIT_DONE, ""},
-            {&NAME, "id,city\n1\n", CLI_EXIT_NO, "no line contains the key field \"city\""},
-            {&NAME, "id,town\n1,a\n", CLI_EXIT_NO,
+            {&NAME, "id,city\n1\n", CLI_EXIT_FAILURE, "no line contains the key field \"city\""},
+            {&NAME, "id,town\n1,a\n", CLI_EXIT_FAILURE,
                     "standard input has no column \"city\"; its columns are "
                     "\"id\", \"town\""},
-            {&NAME, "id,city\n1,a\n2,\"b\n", CLI_EXIT_NO,
+            {&NAME, "id,city\n1,a\n2,\"b\n", CLI_EXIT_FAILURE,
                     "the quote in line 3 of standard input is never closed"},
             {&JSON, "{\"k\":1}\n\n{\"k\":null}", CLI_EXIT_DONE, "2 of 3 lines have no field \"k\""},
-            {&JSON, "{\"k\":1}\n{\"k\":1\n", CLI_EXIT_NO,
+            {&JSON, "{\"k\":1}\n{\"k\":1\n", CLI_EXIT_FAILURE,
                     "line 2 of standard input has invalid JSON at column 7"},
-            {&JSON, "{\"k\":1}\n\n{\"k\":[]}\n", CLI_EXIT_NO,
+            {&JSON, "{\"k\":1}\n\n{\"k\":[]}\n", CLI_EXIT_FAILURE,
                     "line 3 of standard input has an array or an object"},
     };
 
@@ -405,7 +405,7 @@ TEST(a_too_long_line_is_reported_with_its_number)
     peer_expect(&p, SHUFFLE_TAG_FAIL, &failed);
     assert_int_equal(failed.code, SHUFFLE_FAIL_SOURCE_LOST);
     peer_send_fail(&p, SHUFFLE_FAIL_SOURCE_LOST, 0, "the source gave up");
-    peer_expect_error(&p, CLI_EXIT_NO, "line 1 of");
+    peer_expect_error(&p, CLI_EXIT_FAILURE, "line 1 of");
     assert_non_null(strstr(p.errors, path));
     assert_int_equal(LONGEST_LINE, 262140);
     assert_non_null(strstr(p.errors, "the limit of 262,140 bytes"));
@@ -584,7 +584,7 @@ TEST(a_failure_from_the_node_ends_the_source)
     peer_write(&p, "a\nb\n", 4);
     peer_send_fail(&p, SHUFFLE_FAIL_SINK_LEFT, 1,
             "the sink of words on node 2 exited: 1 of 2 records not confirmed");
-    peer_expect_end(&p, CLI_EXIT_NO,
+    peer_expect_end(&p, CLI_EXIT_FAILURE,
             "weft: the sink of words on node 2 exited: 1 of 2 records not "
             "confirmed\n");
 }
@@ -596,7 +596,7 @@ TEST(the_end_of_the_node_is_an_error)
     start_attached(&p, &USUAL);
     peer_write(&p, "a\n", 2);
     (void)shutdown(p.node.fd, SHUT_RDWR);
-    peer_expect_error(&p, CLI_EXIT_NO, "the node closed the connection");
+    peer_expect_error(&p, CLI_EXIT_FAILURE, "the node closed the connection");
 }
 
 TEST(unacknowledged_records_are_an_error)
@@ -607,7 +607,7 @@ TEST(unacknowledged_records_are_an_error)
     peer_input(&p, "a\nb\n");
     expect_records(&p, 2);
     peer_send_done(&p, 1);
-    peer_expect_error(&p, CLI_EXIT_NO, "only 1 of 2");
+    peer_expect_error(&p, CLI_EXIT_FAILURE, "only 1 of 2");
 }
 
 /* Sends `input` and prints a report on standard output. */
@@ -650,7 +650,8 @@ TEST(an_unreadable_report_of_sinks_is_an_error)
         start_report(&p, "");
         send_sinks(&p, reports[i]);
         peer_send_done(&p, 0);
-        peer_expect_end(&p, CLI_EXIT_NO, "weft: cannot parse the node's report of the sinks\n");
+        peer_expect_end(
+                &p, CLI_EXIT_FAILURE, "weft: cannot parse the node's report of the sinks\n");
         assert_non_null(strstr(p.output, "\"sinks\":[]}"));
     }
 }
@@ -824,7 +825,7 @@ TEST(a_raw_record_that_is_cut_is_an_error)
     start_raw(&p, input, sizeof(input));
     peer_expect(&p, SHUFFLE_TAG_FAIL, &failed);
     (void)shutdown(p.node.fd, SHUT_RDWR);
-    peer_expect_error(&p, CLI_EXIT_NO, "ends in the middle of record 1");
+    peer_expect_error(&p, CLI_EXIT_FAILURE, "ends in the middle of record 1");
 }
 
 int main(void)
