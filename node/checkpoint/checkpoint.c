@@ -72,7 +72,7 @@ void checkpoint_set_generation(struct checkpoint *c, uint64_t now_us, uint64_t g
 void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *decision)
 {
     const struct control_announcement outcome = {.epoch = decision->epoch,
-            .phase = decision->is_committed ? CONTROL_COMMIT : CONTROL_ABORT,
+            .phase = decision->is_committed ? CHECKPOINT_COMMIT : CHECKPOINT_ABORT,
             .leader = decision->leader,
             .generation = decision->generation};
 
@@ -128,7 +128,7 @@ void checkpoint_report_epoch_floor(
 void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *announcement)
 {
-    bool may_raise_partly = announcement->phase == CONTROL_PREPARE && from == c->leader;
+    bool may_raise_partly = announcement->phase == CHECKPOINT_PREPARE && from == c->leader;
 
     if (checkpoint_note_epoch(c, announcement->epoch, from, may_raise_partly) &&
             from != c->options.id) {

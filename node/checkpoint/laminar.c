@@ -39,7 +39,7 @@ static void end_laminar_attempt(
         struct checkpoint *c, uint64_t now_us, const struct control_announcement *announcement)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
-    bool is_commit = announcement->phase == CONTROL_COMMIT;
+    bool is_commit = announcement->phase == CHECKPOINT_COMMIT;
     enum shuffle_outcome_code code =
             is_commit ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
     struct control_announcement outcome = {.epoch = announcement->epoch,
@@ -66,10 +66,10 @@ void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_
     }
     is_same_leader =
             !last->is_weft && last->leader == from && last->generation == peer->facts.generation;
-    if (announcement->phase == CONTROL_COMMIT) {
+    if (announcement->phase == CHECKPOINT_COMMIT) {
         checkpoint_raise_watermark(c, &announcement->min_watermark);
     }
-    if (announcement->phase != CONTROL_PREPARE) {
+    if (announcement->phase != CHECKPOINT_PREPARE) {
         if (is_same_leader && last->epoch == announcement->epoch && version > last->attempt) {
             end_laminar_attempt(c, now_us, announcement);
         }

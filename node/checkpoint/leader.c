@@ -53,7 +53,7 @@ static struct control_announcement draft_prepare(
             .epoch = c->epoch + 1,
             .checkpoint_id =
                     checkpoint_attempt_id(c->options.id, c->options.generation, c->epoch + 1),
-            .phase = CONTROL_PREPARE,
+            .phase = CHECKPOINT_PREPARE,
             .is_weft = true,
             .leader = c->options.id,
             .generation = c->options.generation,
@@ -276,7 +276,7 @@ static struct shuffle_cut_placement *build_placements(
 /* --- outcome --- */
 
 static struct control_announcement record_of(
-        const struct control_announcement *attempt, enum control_phase phase)
+        const struct control_announcement *attempt, enum checkpoint_phase phase)
 {
     struct control_announcement record = *attempt;
 
@@ -295,7 +295,7 @@ static void announce_outcome(struct checkpoint *c, const struct control_announce
 static struct control_announcement commit_record(
         const struct checkpoint_lead *lead, size_t stages_max)
 {
-    struct control_announcement record = record_of(&lead->attempt, CONTROL_COMMIT);
+    struct control_announcement record = record_of(&lead->attempt, CHECKPOINT_COMMIT);
 
     record.min_watermark = lead->watermark;
     record.placements = build_placements(lead, stages_max, &record.placements_count);
@@ -431,7 +431,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
         size_t failed_count, const char *format, ...)
 {
     struct checkpoint_lead *lead = &c->lead;
-    struct control_announcement record = record_of(&lead->attempt, CONTROL_ABORT);
+    struct control_announcement record = record_of(&lead->attempt, CHECKPOINT_ABORT);
     char reason[CHECKPOINT_REASON_BYTES] = "";
     va_list args;
 
@@ -619,7 +619,7 @@ static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
 
     if (error != NULL) {
         free_placements(&record);
-        record = record_of(&c->lead.attempt, CONTROL_ABORT);
+        record = record_of(&c->lead.attempt, CHECKPOINT_ABORT);
         record.reason = bytes_text("the decision could not be stored on disk");
     }
     announce_outcome(c, &record);

@@ -13,7 +13,8 @@ enum {
 
 static enum shuffle_outcome_code outcome_code(const struct control_announcement *outcome)
 {
-    return outcome->phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
+    return outcome->phase == CHECKPOINT_COMMIT ? SHUFFLE_OUTCOME_COMMITTED
+                                               : SHUFFLE_OUTCOME_ABORTED;
 }
 
 /* --- outcomes from other nodes --- */
@@ -73,7 +74,7 @@ static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoin
 static bool is_forwarded_without_placements(
         const struct checkpoint *c, uint64_t from, const struct control_announcement *outcome)
 {
-    return outcome->phase == CONTROL_COMMIT && outcome->placements_count == 0 &&
+    return outcome->phase == CHECKPOINT_COMMIT && outcome->placements_count == 0 &&
            from != outcome->leader && c->participant.attempt.rotate_count > 0 &&
            c->participant.state == PARTICIPANT_ACKED;
 }
@@ -91,7 +92,7 @@ static bool is_invalid_outcome(
             return true;
         }
     }
-    return is_running && outcome->phase == CONTROL_COMMIT &&
+    return is_running && outcome->phase == CHECKPOINT_COMMIT &&
            (state == PARTICIPANT_CUTTING || state == PARTICIPANT_READY ||
                    state == PARTICIPANT_REFUSED);
 }
@@ -205,7 +206,7 @@ void checkpoint_answer_outcome_request(
             .epoch = request->epoch,
             .checkpoint_id =
                     checkpoint_attempt_id(request->leader, request->generation, request->epoch),
-            .phase = CONTROL_ABORT,
+            .phase = CHECKPOINT_ABORT,
             .reason = bytes_text("its leader restarted before committing it"),
             .is_weft = true,
             .leader = request->leader,
@@ -224,7 +225,7 @@ void checkpoint_answer_outcome_request(
     }
     if (is_decided) {
         outcome.phase =
-                entry->outcome == SHUFFLE_OUTCOME_COMMITTED ? CONTROL_COMMIT : CONTROL_ABORT;
+                entry->outcome == SHUFFLE_OUTCOME_COMMITTED ? CHECKPOINT_COMMIT : CHECKPOINT_ABORT;
         outcome.reason = bytes_text(entry->reason);
     }
     checkpoint_encode_announcement(c, &outcome);
@@ -426,10 +427,10 @@ void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, ui
 {
     if (!announcement->is_weft) {
         checkpoint_laminar_announced(c, now_us, from, version, announcement);
-    } else if (announcement->phase == CONTROL_PREPARE) {
+    } else if (announcement->phase == CHECKPOINT_PREPARE) {
         receive_prepare(c, now_us, from, version, announcement);
     } else {
-        if (announcement->phase == CONTROL_COMMIT && from == announcement->leader) {
+        if (announcement->phase == CHECKPOINT_COMMIT && from == announcement->leader) {
             checkpoint_raise_watermark(c, &announcement->min_watermark);
         }
         receive_outcome(c, now_us, from, announcement);

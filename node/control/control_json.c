@@ -19,9 +19,9 @@ enum {
     FIELDS_MAX = 37,
     /* This exceeds the length of every field name and every entry of WORDS. */
     WORD_BYTES = 32,
-    PREPARE = 1 << CONTROL_PREPARE,
-    COMMIT = 1 << CONTROL_COMMIT,
-    ABORT = 1 << CONTROL_ABORT,
+    PREPARE = 1 << CHECKPOINT_PREPARE,
+    COMMIT = 1 << CHECKPOINT_COMMIT,
+    ABORT = 1 << CHECKPOINT_ABORT,
     ALL = PREPARE | COMMIT | ABORT,
 
     /* These are sets of steps of the commit protocol (see struct control_commit). */
@@ -919,9 +919,10 @@ static bool has_owners(const struct shuffle_cut_placement *placements, size_t co
 static bool is_consistent(const struct control_announcement *a)
 {
     return a->checkpoint_id != 0 && !has_owners(a->placements, a->placements_count) &&
-           (a->phase != CONTROL_PREPARE || (share_id(&a->leader, 1, a->members, a->members_count) &&
-                                                   !share_id(a->left_out, a->left_out_count,
-                                                           a->members, a->members_count)));
+           (a->phase != CHECKPOINT_PREPARE ||
+                   (share_id(&a->leader, 1, a->members, a->members_count) &&
+                           !share_id(
+                                   a->left_out, a->left_out_count, a->members, a->members_count)));
 }
 
 /* Reads LaminarDB's fields, and finds the values of the others. */

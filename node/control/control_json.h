@@ -71,10 +71,10 @@ enum {
     CONTROL_LISTS_MAX = 8,
 };
 
-enum control_phase {
-    CONTROL_PREPARE,
-    CONTROL_COMMIT,
-    CONTROL_ABORT,
+enum checkpoint_phase {
+    CHECKPOINT_PREPARE,
+    CHECKPOINT_COMMIT,
+    CHECKPOINT_ABORT,
 };
 
 /* States that an attempt serves the requests of `node` up to the serial number `token`. */
@@ -93,7 +93,7 @@ struct control_watermark {
 struct control_announcement {
     uint64_t epoch;
     uint64_t checkpoint_id;
-    enum control_phase phase;
+    enum checkpoint_phase phase;
     uint64_t flags;
     struct control_watermark min_watermark;
 

@@ -222,11 +222,11 @@ static void read_announcement(struct world *w, const struct world_node *n, struc
         world_fail(w, n->number, "publishes a malformed announcement: %.*s", (int)text.size,
                 (const char *)text.data);
     }
-    if (a.phase == CONTROL_PREPARE) {
+    if (a.phase == CHECKPOINT_PREPARE) {
         on_prepare(w, n, &a);
     } else {
         on_outcome(w, find_or_add(w, a.checkpoint_id, a.leader, a.epoch),
-                a.phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED,
+                a.phase == CHECKPOINT_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED,
                 "an announcement", n->number);
     }
 }

@@ -90,7 +90,7 @@ static void some_place(struct fuzz *f, struct control_announcement *a)
 
 static struct control_announcement made_up_announcement(struct fuzz *f, const struct checkpoint *to)
 {
-    struct control_announcement a = {.phase = (enum control_phase)fuzz_below(&f->r, 3),
+    struct control_announcement a = {.phase = (enum checkpoint_phase)fuzz_below(&f->r, 3),
             .epoch = near(f, to->epoch),
             .is_weft = fuzz_below(&f->r, 4) != 0,
             .leader = any_id(f),

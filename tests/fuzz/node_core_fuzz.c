@@ -174,7 +174,7 @@ static const char *announcement(struct fuzz *f)
     struct shuffle_sink_id sink = {STRANGER, GENERATION, 1};
     struct shuffle_cut_placement place = {.stage = words};
     struct control_asked asked = {any_id(f), near(f, 0)};
-    struct control_announcement a = {.phase = (enum control_phase)fuzz_below(&f->r, 3),
+    struct control_announcement a = {.phase = (enum checkpoint_phase)fuzz_below(&f->r, 3),
             .epoch = near(f, c->epoch),
             .is_weft = fuzz_below(&f->r, 8) != 7,
             .leader = any_id(f),

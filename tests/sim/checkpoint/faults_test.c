@@ -183,7 +183,7 @@ static void contradict(struct flow *f, uint64_t id)
     const struct bytes stage = bytes_text("lines");
     const struct control_announcement other = {.epoch = a->epoch,
             .checkpoint_id = a->checkpoint_id,
-            .phase = CONTROL_PREPARE,
+            .phase = CHECKPOINT_PREPARE,
             .is_weft = true,
             .leader = a->leader,
             .generation = a->generation,

@@ -214,7 +214,7 @@ static void check_checkpoints(struct parts *p)
 
     ASSERT_ROUND_TRIP(p, request, &request);
     ASSERT_ROUND_TRIP(p, ack, &ack);
-    for (enum control_phase phase = CONTROL_PREPARE; phase <= CONTROL_ABORT; phase++) {
+    for (enum checkpoint_phase phase = CHECKPOINT_PREPARE; phase <= CHECKPOINT_ABORT; phase++) {
         announcement.phase = phase;
         ASSERT_ROUND_TRIP(p, announcement, &announcement);
     }

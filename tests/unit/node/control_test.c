@@ -234,7 +234,7 @@ FIXTURE_TEST(announcements_are_accepted_and_refused_as_laminar_does)
                 read_announcement(*state, row->text, strlen(row->text), &a), row->is_accepted);
         if (row->is_accepted) {
             assert_true(a.epoch == 5 && a.checkpoint_id == 42);
-            assert_true(a.phase == CONTROL_PREPARE && a.flags == 0);
+            assert_true(a.phase == CHECKPOINT_PREPARE && a.flags == 0);
             assert_false(a.min_watermark.is_set || a.is_weft);
         }
     }
@@ -630,8 +630,11 @@ FIXTURE_TEST(long_lists_fit_into_memory)
     enum {
         COUNT = 9999,
     };
-    struct control_announcement a = {
-            .checkpoint_id = 1, .is_weft = true, .phase = CONTROL_ABORT, .leader = 1, .attempt = 1};
+    struct control_announcement a = {.checkpoint_id = 1,
+            .is_weft = true,
+            .phase = CHECKPOINT_ABORT,
+            .leader = 1,
+            .attempt = 1};
     struct control_announcement read;
     uint64_t *ids = malloc(COUNT * sizeof(*ids));
     char *text = malloc(2 * TEXT_BYTES);
@@ -855,7 +858,7 @@ static struct control_announcement random_announcement(struct chance *c)
 {
     struct control_announcement a = {.epoch = number(c),
             .checkpoint_id = number(c),
-            .phase = (enum control_phase)prng_below(&c->prng, 3),
+            .phase = (enum checkpoint_phase)prng_below(&c->prng, 3),
             .flags = number(c),
             .min_watermark = watermark_of(c),
             .is_weft = prng_below(&c->prng, 8) > 0};
@@ -868,7 +871,7 @@ static struct control_announcement random_announcement(struct chance *c)
     a.generation = number(c);
     a.attempt = number(c) / 2 + 1;
     switch (a.phase) {
-    case CONTROL_PREPARE:
+    case CHECKPOINT_PREPARE:
         a.asked_count = fill_ids(c, c->ids);
         for (size_t i = 0; i < a.asked_count; i++) {
             c->asked[i] = (struct control_asked){c->ids[i], number(c)};
@@ -890,11 +893,11 @@ static struct control_announcement random_announcement(struct chance *c)
         a.left_out_count = fill_left_out(c, &a);
         a.left_out = c->left_out;
         break;
-    case CONTROL_COMMIT:
+    case CHECKPOINT_COMMIT:
         a.placements_count = fill_placements(c);
         a.placements = c->placements;
         break;
-    case CONTROL_ABORT:
+    case CHECKPOINT_ABORT:
         a.reason = fill_sentence(c);
         a.missing_count = fill_ids(c, c->ids);
         a.missing = c->ids;

@@ -259,7 +259,7 @@ static inline void f_make_prepare(
     prepare->generations[1 - ours] = 1000 + leader;
     prepare->a = (struct control_announcement){.epoch = epoch,
             .checkpoint_id = checkpoint_attempt_id(leader, 1000 + leader, epoch),
-            .phase = CONTROL_PREPARE,
+            .phase = CHECKPOINT_PREPARE,
             .is_weft = true,
             .leader = leader,
             .generation = 1000 + leader,
@@ -271,13 +271,13 @@ static inline void f_make_prepare(
 }
 
 static inline struct control_announcement f_outcome_of(
-        const struct f_made_prepare *prepare, enum control_phase phase)
+        const struct f_made_prepare *prepare, enum checkpoint_phase phase)
 {
     struct control_announcement a = prepare->a;
 
     a.phase = phase;
     a.members_count = 0;
-    a.reason = bytes_text(phase == CONTROL_ABORT ? "it was not to be" : "");
+    a.reason = bytes_text(phase == CHECKPOINT_ABORT ? "it was not to be" : "");
     return a;
 }
 
@@ -291,7 +291,7 @@ static inline void f_prepare(
 
 /* The outcome follows, from the same leader. */
 static inline void f_decide(
-        struct fixture *f, const struct f_made_prepare *prepare, enum control_phase phase)
+        struct fixture *f, const struct f_made_prepare *prepare, enum checkpoint_phase phase)
 {
     f_announce(f, prepare->a.leader, 0, f_outcome_of(prepare, phase));
 }

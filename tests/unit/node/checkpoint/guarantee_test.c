@@ -14,7 +14,7 @@ F_TEST(an_epoch_is_never_acked_for_two_leaders)
     f_prepare(f, 8, 7, &first);
     f_run(f, 1);
     assert_contains(f->seen.ack, "\"ok\":true");
-    f_decide(f, &first, CONTROL_COMMIT);
+    f_decide(f, &first, CHECKPOINT_COMMIT);
     f_prepare(f, 9, 7, &second);
     assert_int_equal(f->seen.cuts, 1);
     assert_contains(f->seen.last_sent, "node 1 has already acknowledged epoch 7 of leader 8");
@@ -41,7 +41,7 @@ F_TEST(a_prepare_in_a_key_waits_for_the_previous_outcome)
     f_announce(f, 9, 3, second.a);
     assert_int_equal(f->seen.unknowns, 0);
     assert_int_equal(f->seen.cuts, 1);
-    f_decide(f, &first, CONTROL_COMMIT);
+    f_decide(f, &first, CHECKPOINT_COMMIT);
     assert_int_equal(f_latest(f)->outcome, SHUFFLE_OUTCOME_COMMITTED);
     f_announce(f, 9, 0, second.a);
     assert_int_equal(f->seen.cuts, 2);
@@ -84,7 +84,7 @@ F_TEST(a_repeated_prepare_repeats_the_ack)
     f_announce(f, 9, 3, prepare.a);
     assert_int_equal(f->seen.sent, 2);
     assert_string_equal(f->seen.last_sent, f->seen.ack);
-    f_decide(f, &prepare, CONTROL_ABORT);
+    f_decide(f, &prepare, CHECKPOINT_ABORT);
     sent = f->seen.sent;
     f_announce(f, 9, 3, prepare.a); /* it has ended */
     assert_int_equal(f->seen.sent, sent);
@@ -99,8 +99,8 @@ F_TEST(a_contradicting_outcome_is_counted_and_ignored)
     f_start_beside(f, 1, f_member(9));
     f_prepare(f, 9, 7, &prepare);
     f_run(f, 1);
-    f_decide(f, &prepare, CONTROL_COMMIT);
-    f_announce(f, 9, 5, f_outcome_of(&prepare, CONTROL_ABORT));
+    f_decide(f, &prepare, CHECKPOINT_COMMIT);
+    f_announce(f, 9, 5, f_outcome_of(&prepare, CHECKPOINT_ABORT));
     assert_int_equal(f->seen.commits, 1);
     assert_int_equal(f->seen.aborts, 0);
     assert_int_equal(f->cp.contradictions, 1);
@@ -113,7 +113,7 @@ F_TEST(other_nodes_cannot_decide_our_attempt)
     struct fixture *f = *state;
     struct control_announcement a = {.epoch = 1,
             .checkpoint_id = 5,
-            .phase = CONTROL_ABORT,
+            .phase = CHECKPOINT_ABORT,
             .is_weft = true,
             .leader = 1,
             .generation = 1001,
@@ -147,7 +147,7 @@ F_TEST(other_nodes_cannot_decide_what_we_are_storing)
     f_make_prepare(f, 2, 1, &prepare);
     prepare.a.leader = 1;
     prepare.a.generation = 1001;
-    f_decide(f, &prepare, CONTROL_ABORT);
+    f_decide(f, &prepare, CHECKPOINT_ABORT);
     f_run(f, 30);
     assert_int_equal(f->seen.aborts, 0);
     assert_int_equal(f->seen.commits, 1);
@@ -161,7 +161,7 @@ F_TEST(other_nodes_may_report_outcomes_of_our_earlier_generations)
     f_start_beside(f, 1, f_member(2));
     f_make_prepare(f, 1, 7, &prepare);
     f_rejoin(f);
-    f_announce(f, 2, 0, f_outcome_of(&prepare, CONTROL_COMMIT));
+    f_announce(f, 2, 0, f_outcome_of(&prepare, CHECKPOINT_COMMIT));
     assert_true(
             checkpoint_entry_is_decided(checkpoint_history_find(&f->cp.history, 1, 1001, 7, 0)));
 }
@@ -251,7 +251,7 @@ F_TEST(an_invalid_epoch_is_ignored)
     for (size_t i = 0; i < 2; i++) {
         f_make_prepare(f, 2, NUMBERS[i], &prepare);
         f_announce(f, 2, 0, prepare.a);
-        f_decide(f, &prepare, CONTROL_COMMIT);
+        f_decide(f, &prepare, CHECKPOINT_COMMIT);
         f_ack(f, 2, 0, (struct control_ack){.epoch = NUMBERS[i], .has_error = true});
         checkpoint_report_epoch_floor(&f->cp, f->now_us, 2, NUMBERS[i]);
     }

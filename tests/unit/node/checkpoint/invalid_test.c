@@ -30,10 +30,10 @@ F_TEST(a_commit_without_our_ack_is_ignored)
 
     start(f);
     f_prepare(f, 9, 50, &prepare);
-    f_decide(f, &prepare, CONTROL_COMMIT);
+    f_decide(f, &prepare, CHECKPOINT_COMMIT);
     assert_int_equal(f->cp.contradictions, 1);
     assert_int_equal(f->seen.commits, 0);
-    f_decide(f, &prepare, CONTROL_ABORT);
+    f_decide(f, &prepare, CHECKPOINT_ABORT);
     assert_int_equal(f->seen.aborts, 1);
 }
 
@@ -49,7 +49,7 @@ F_TEST(a_placement_of_a_future_epoch_is_ignored)
     f->is_stuck = false;
     f_prepare(f, 9, 50, &prepare);
     f_run(f, 1);
-    commit = f_outcome_of(&prepare, CONTROL_COMMIT);
+    commit = f_outcome_of(&prepare, CHECKPOINT_COMMIT);
     commit.placements = &place;
     commit.placements_count = 1;
     f_announce(f, 9, 0, commit);

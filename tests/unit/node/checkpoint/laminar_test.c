@@ -2,13 +2,13 @@
 #include "tests/unit/node/checkpoint/fixture.h"
 
 static void receive_from(struct fixture *f, uint64_t from, uint64_t epoch, uint64_t version,
-        enum control_phase phase)
+        enum checkpoint_phase phase)
 {
     f_announce(f, from, version,
             (struct control_announcement){.epoch = epoch, .checkpoint_id = 42, .phase = phase});
 }
 
-static void receive(struct fixture *f, uint64_t version, enum control_phase phase)
+static void receive(struct fixture *f, uint64_t version, enum checkpoint_phase phase)
 {
     receive_from(f, 1, 5, version, phase);
     f_run(f, 1);
@@ -19,12 +19,12 @@ F_TEST(the_ack_is_deleted_after_an_abort)
     struct fixture *f = *state;
 
     f_start_beside(f, 5, f_laminar(1));
-    receive(f, 10, CONTROL_PREPARE);
+    receive(f, 10, CHECKPOINT_PREPARE);
     assert_contains(f->seen.ack, "\"ok\":true");
-    receive(f, 11, CONTROL_ABORT);
+    receive(f, 11, CHECKPOINT_ABORT);
     assert_string_equal(f->seen.ack, "");
     f->is_stuck = true;
-    receive(f, 12, CONTROL_PREPARE);
+    receive(f, 12, CHECKPOINT_PREPARE);
     assert_string_equal(f->seen.ack, "");
 }
 
@@ -35,10 +35,10 @@ F_TEST(a_refusal_is_deleted_after_an_abort)
 
     f_start_beside(f, 5, f_laminar(1));
     f->is_stuck = true;
-    receive(f, 10, CONTROL_PREPARE);
+    receive(f, 10, CHECKPOINT_PREPARE);
     f_run(f, F_ALIGN_MS);
     assert_contains(f->seen.ack, "\"ok\":false");
-    receive(f, 11, CONTROL_ABORT);
+    receive(f, 11, CHECKPOINT_ABORT);
     assert_string_equal(f->seen.ack, "");
 }
 
@@ -48,15 +48,15 @@ F_TEST(the_ack_is_deleted_after_a_commit_or_unknown_outcome)
     struct fixture *f = *state;
 
     f_start_beside(f, 5, f_laminar(1));
-    receive(f, 10, CONTROL_PREPARE);
-    receive(f, 11, CONTROL_COMMIT);
+    receive(f, 10, CHECKPOINT_PREPARE);
+    receive(f, 11, CHECKPOINT_COMMIT);
     assert_string_equal(f->seen.ack, "");
-    receive(f, 12, CONTROL_PREPARE);
+    receive(f, 12, CHECKPOINT_PREPARE);
     assert_contains(f->seen.ack, "\"ok\":true");
     f_run(f, CHECKPOINT_LAMINAR_MS + CHECKPOINT_OUTCOME_MS);
     assert_int_equal(f->seen.unknowns, 1);
     assert_string_equal(f->seen.ack, "");
-    receive(f, 13, CONTROL_COMMIT);
+    receive(f, 13, CHECKPOINT_COMMIT);
     assert_int_equal(f->seen.commits, 2);
     assert_string_equal(f->seen.ack, "");
 }
@@ -78,7 +78,7 @@ F_TEST(the_ack_to_a_weft_leader_is_deleted_when_laminar_leads)
     struct f_made_prepare prepare;
 
     ack_weft_leader(f, &prepare);
-    f_decide(f, &prepare, CONTROL_COMMIT);
+    f_decide(f, &prepare, CHECKPOINT_COMMIT);
     assert_contains(f->seen.ack, "\"ok\":true");
     leader.live = false;
     f_member_changed(f, leader);
@@ -94,7 +94,7 @@ F_TEST(acks_to_a_weft_leader_are_not_published_while_laminar_leads)
     struct f_made_prepare prepare;
 
     ack_weft_leader(f, &prepare);
-    f_decide(f, &prepare, CONTROL_ABORT);
+    f_decide(f, &prepare, CHECKPOINT_ABORT);
     assert_contains(f->seen.ack, "\"ok\":true");
     f->cut_us = 10 * F_MS;
     f_prepare(f, 3, 8, &prepare);
@@ -105,7 +105,7 @@ F_TEST(acks_to_a_weft_leader_are_not_published_while_laminar_leads)
     f_run(f, 20);
     assert_int_equal(f->cp.participant.state, PARTICIPANT_ACKED);
     assert_string_equal(f->seen.ack, "");
-    f_decide(f, &prepare, CONTROL_COMMIT);
+    f_decide(f, &prepare, CHECKPOINT_COMMIT);
     assert_int_equal(f->seen.commits, 1);
     assert_string_equal(f->seen.ack, "");
 }
@@ -117,7 +117,7 @@ F_TEST(a_laminar_leader_may_reuse_an_epoch)
 
     f_start_beside(f, 5, f_laminar(1));
     f_member_changed(f, f_member(7));
-    receive(f, 10, CONTROL_PREPARE);
+    receive(f, 10, CHECKPOINT_PREPARE);
     cut = f->seen.order.cut_id;
     assert_int_equal(f->seen.order.announced, 42);
     assert_int_equal(f->seen.order.members_count, 2);
@@ -125,13 +125,13 @@ F_TEST(a_laminar_leader_may_reuse_an_epoch)
     assert_int_equal(cut, checkpoint_attempt_cut_id(1, 1001, 5, 10));
     assert_string_equal(f->seen.ack, "{\"epoch\":5,\"ok\":true,\"error\":null,"
                                      "\"local_watermark_ms\":null}");
-    receive_from(f, 1, 5, 10, CONTROL_PREPARE); /* the same version */
-    receive_from(f, 1, 5, 11, CONTROL_ABORT);
+    receive_from(f, 1, 5, 10, CHECKPOINT_PREPARE); /* the same version */
+    receive_from(f, 1, 5, 11, CHECKPOINT_ABORT);
     assert_int_equal(f->seen.aborts, 1);
-    receive(f, 12, CONTROL_PREPARE);
+    receive(f, 12, CHECKPOINT_PREPARE);
     assert_int_equal(f->seen.cuts, 2);
     assert_int_not_equal(f->seen.order.cut_id, cut);
-    receive_from(f, 1, 5, 13, CONTROL_COMMIT);
+    receive_from(f, 1, 5, 13, CHECKPOINT_COMMIT);
     assert_int_equal(f->seen.commits, 1);
     assert_int_equal(f->cp.contradictions, 0);
 }
@@ -141,13 +141,13 @@ F_TEST(an_outcome_that_laminar_overwrote_is_unknown)
     struct fixture *f = *state;
 
     f_start_beside(f, 5, f_laminar(1));
-    receive(f, 10, CONTROL_PREPARE);
-    receive_from(f, 1, 6, 12, CONTROL_PREPARE); /* version 11 was never seen */
+    receive(f, 10, CHECKPOINT_PREPARE);
+    receive_from(f, 1, 6, 12, CHECKPOINT_PREPARE); /* version 11 was never seen */
     assert_int_equal(f->seen.unknowns, 1);
     assert_int_equal(f->seen.cuts, 2);
     f_run(f, 40000); /* a LaminarDB leader may take 30 s */
     assert_int_equal(f->seen.unknowns, 2);
-    receive_from(f, 1, 6, 13, CONTROL_COMMIT);
+    receive_from(f, 1, 6, 13, CHECKPOINT_COMMIT);
     assert_int_equal(f->seen.commits, 1);
 }
 
@@ -157,9 +157,9 @@ F_TEST(laminar_records_of_other_nodes_are_ignored)
 
     f_start_beside(f, 1, f_laminar(9));
     f_member_changed(f, f_member(7));
-    receive_from(f, 9, 5, 10, CONTROL_PREPARE); /* not the leader */
+    receive_from(f, 9, 5, 10, CHECKPOINT_PREPARE); /* not the leader */
     /* a Weft node, invalid fields */
-    receive_from(f, 7, 6, 10, CONTROL_PREPARE);
+    receive_from(f, 7, 6, 10, CHECKPOINT_PREPARE);
     assert_int_equal(f->seen.cuts, 0);
 }
 

@@ -13,7 +13,7 @@ F_TEST(the_outcome_is_unknown_two_seconds_after_the_deadline)
     f_run(f, 2);
     assert_int_equal(f->seen.unknowns, 1);
     assert_contains(f->seen.last_sent, "\"outcome\"");
-    f_decide(f, &prepare, CONTROL_COMMIT);
+    f_decide(f, &prepare, CHECKPOINT_COMMIT);
     assert_int_equal(f->seen.commits, 1);
     assert_int_equal(f_latest(f)->outcome, SHUFFLE_OUTCOME_COMMITTED);
 }
@@ -65,7 +65,7 @@ F_TEST(a_commit_without_placements_waits_for_the_leader)
     prepare.a.rotate_count = 1;
     f_announce(f, 9, 0, prepare.a);
     f_run(f, 1);
-    commit = f_outcome_of(&prepare, CONTROL_COMMIT);
+    commit = f_outcome_of(&prepare, CHECKPOINT_COMMIT);
     f_announce(f, 8, 0, commit);
     assert_int_equal(f->seen.commits, 0);
     f_run(f, 4000); /* without the leader's record the outcome is unknown first */

@@ -82,7 +82,7 @@ F_TEST(a_lone_node_announces_and_commits)
     assert_int_equal(f_request(f, 100)->epoch, 1);
     assert_int_equal(f->seen.answers[0].outcome, SHUFFLE_OUTCOME_COMMITTED);
     assert_true(control_read_announcement(&f->memory, bytes_text(f->seen.barrier), &a));
-    assert_int_equal(a.phase, CONTROL_COMMIT);
+    assert_int_equal(a.phase, CHECKPOINT_COMMIT);
     assert_int_equal(a.epoch, 1);
     assert_int_equal(f_latest(f)->step_us[CHECKPOINT_WRITTEN], f->cut_us);
     assert_int_equal(f_latest(f)->parked_bytes, 4096);
@@ -191,7 +191,7 @@ F_TEST(the_lowest_watermark_counts_and_none_is_ignored)
     f_ack(f, 3, 0, f_make_ack(f));
     f_ack(f, 4, 0, with_watermark(f, 50));
     assert_true(control_read_announcement(&f->memory, bytes_text(f->seen.barrier), &a));
-    assert_int_equal(a.phase, CONTROL_COMMIT);
+    assert_int_equal(a.phase, CHECKPOINT_COMMIT);
     assert_true(a.min_watermark.is_set);
     assert_int_equal(a.min_watermark.ms, 50);
     assert_int_equal(checkpoint_cluster_watermark(&f->cp).ms, 50);
@@ -280,7 +280,7 @@ F_TEST(the_lowest_active_leads)
 /* --- watermark --- */
 
 static struct control_announcement announcement_with(
-        enum control_phase phase, uint64_t epoch, int64_t ms)
+        enum checkpoint_phase phase, uint64_t epoch, int64_t ms)
 {
     return (struct control_announcement){.epoch = epoch,
             .checkpoint_id = 1,
@@ -296,21 +296,21 @@ F_TEST(the_clusters_watermark_only_grows)
 {
     struct fixture *f = *state;
     static const struct {
-        enum control_phase phase;
+        enum checkpoint_phase phase;
         int64_t ms;
         bool is_set;
         int64_t then;
     } rows[] = {
-            {CONTROL_PREPARE, 7, false, 0},
-            {CONTROL_ABORT, 7, false, 0},
-            {CONTROL_COMMIT, -5, true, -5},
-            {CONTROL_COMMIT, 100, true, 100},
-            {CONTROL_COMMIT, 250, true, 250},
-            {CONTROL_COMMIT, 42, true, 250},
-            {CONTROL_COMMIT, 250, true, 250},
-            {CONTROL_COMMIT, 12345, true, 12345},
-            {CONTROL_COMMIT, 100, true, 12345},
-            {CONTROL_PREPARE, 99999, true, 12345},
+            {CHECKPOINT_PREPARE, 7, false, 0},
+            {CHECKPOINT_ABORT, 7, false, 0},
+            {CHECKPOINT_COMMIT, -5, true, -5},
+            {CHECKPOINT_COMMIT, 100, true, 100},
+            {CHECKPOINT_COMMIT, 250, true, 250},
+            {CHECKPOINT_COMMIT, 42, true, 250},
+            {CHECKPOINT_COMMIT, 250, true, 250},
+            {CHECKPOINT_COMMIT, 12345, true, 12345},
+            {CHECKPOINT_COMMIT, 100, true, 12345},
+            {CHECKPOINT_PREPARE, 99999, true, 12345},
     };
 
     f_start_beside(f, 2, f_member(1));
@@ -409,14 +409,14 @@ F_TEST(an_outcome_that_comes_before_its_prepare_stands)
 
     f_start_beside(f, 1, f_member(9));
     f_make_prepare(f, 9, 5, &prepare);
-    f_decide(f, &prepare, CONTROL_ABORT);
+    f_decide(f, &prepare, CHECKPOINT_ABORT);
     f_announce(f, 9, 3, prepare.a);
     assert_int_equal(f->seen.cuts, 0);
     f_prepare(f, 9, 6, &prepare);
     f_run(f, 1);
-    f_decide(f, &prepare, CONTROL_COMMIT);
+    f_decide(f, &prepare, CHECKPOINT_COMMIT);
     f_announce(f, 9, 4, prepare.a); /* a late key */
-    f_announce(f, 9, 5, f_outcome_of(&prepare, CONTROL_COMMIT));
+    f_announce(f, 9, 5, f_outcome_of(&prepare, CHECKPOINT_COMMIT));
     assert_int_equal(f->seen.cuts, 1);
     assert_int_equal(f->seen.commits, 1);
     assert_contains(f->seen.ack, "\"ok\":true");

@@ -155,7 +155,7 @@ F_TEST(requests_are_refused_after_the_last_epoch)
 F_TEST(the_next_epoch_is_above_every_named_one)
 {
     struct fixture *f = *state;
-    struct control_announcement a = {.epoch = 41, .phase = CONTROL_ABORT};
+    struct control_announcement a = {.epoch = 41, .phase = CHECKPOINT_ABORT};
 
     f_start(f, 1);
     f_member_changed(f, (struct checkpoint_member){.id = 9, .generation = 1});
