@@ -11,12 +11,12 @@
 
 void rows_init(struct rows *r, const struct rows_options *options, size_t record_max)
 {
-    const struct keys_options *keys = &options->keys;
+    const struct record_key_options *keys = &options->keys;
 
     *r = (struct rows){.options = options};
     if (options->is_raw) {
         input_init(&r->input, 0);
-    } else if (keys->kind == KEYS_CSV) {
+    } else if (keys->kind == RECORD_KEY_CSV) {
         input_init_csv(&r->input, record_max, keys->format);
     } else {
         input_init(&r->input, record_max);
@@ -24,13 +24,13 @@ void rows_init(struct rows *r, const struct rows_options *options, size_t record
     if (options->ends_with_nul) {
         r->input.terminator = '\0';
     }
-    keys_init(&r->keys, keys);
+    record_key_init(&r->keys, keys);
 }
 
 void rows_close(struct rows *r)
 {
     input_close(&r->input);
-    keys_close(&r->keys);
+    record_key_close(&r->keys);
 }
 
 void rows_begin(struct rows *r, const char *name)
@@ -105,33 +105,34 @@ __attribute__((noinline)) static int refuse_input(
 }
 
 /* Explains why the record has no usable key. */
-__attribute__((noinline)) static int refuse_key(const struct rows *r, enum keys_status status,
+__attribute__((noinline)) static int refuse_key(const struct rows *r, enum record_key_status status,
         const struct input_record *record, struct error *err)
 {
-    const struct keys *k = &r->keys;
+    const struct record_key_finder *k = &r->keys;
     unsigned long long line = (unsigned long long)input_last_line(&r->input);
 
-    if (status == KEYS_SHIFTED) {
+    if (status == RECORD_KEY_SHIFTED) {
         return error_set(err, ERR_INVALID, "line %llu of %s has %llu fields, but %s %llu; %s", line,
                 r->name, (unsigned long long)record->fields,
-                keys_has_header(k) ? "the header has" : "the earlier lines have",
+                record_key_has_header(k) ? "the header has" : "the earlier lines have",
                 (unsigned long long)k->columns, advice(r, record->body));
     }
-    if (status == KEYS_NOT_OBJECT) {
+    if (status == RECORD_KEY_NOT_OBJECT) {
         (void)json_error_explain(bytes_line(record->body), err);
         return error_prefix(err, ERR_INVALID, "line %llu of %s ", line, r->name);
     }
     return error_set(err, ERR_INVALID,
-            status == KEYS_NOT_SCALAR ? "line %llu of %s has an array or an object in its field "
-                                        "\"%s\"; a key must be a string, a number, true or false"
-                                      : "line %llu of %s has an unpaired surrogate (\\uD800 to "
-                                        "\\uDFFF) in its field \"%s\"; a key must be valid Unicode",
+            status == RECORD_KEY_NOT_SCALAR
+                    ? "line %llu of %s has an array or an object in its field "
+                      "\"%s\"; a key must be a string, a number, true or false"
+                    : "line %llu of %s has an unpaired surrogate (\\uD800 to "
+                      "\\uDFFF) in its field \"%s\"; a key must be valid Unicode",
             line, r->name, k->options.name);
 }
 
 const char *rows_field(const struct rows *r, char text[static ROWS_FIELD_BYTES])
 {
-    const struct keys_options *keys = &r->keys.options;
+    const struct record_key_options *keys = &r->keys.options;
 
     if (keys->numbers != NULL) {
         (void)snprintf(text, ROWS_FIELD_BYTES, "%.64s", keys->numbers);
@@ -151,7 +152,7 @@ int rows_check_end(const struct rows *r, uint64_t records, struct error *err)
         return 0;
     }
     return error_set(err, ERR_INVALID, "no line contains the key field %s%s", rows_field(r, field),
-            r->keys.options.kind == KEYS_JSON
+            r->keys.options.kind == RECORD_KEY_JSON
                     ? ""
                     : "; if fields are separated by another character, set --delimiter");
 }
@@ -164,7 +165,7 @@ static enum input_status next_record(struct rows *r, struct input_record *record
     enum input_status status = input_next(&r->input, record);
 
     while (status == INPUT_TOO_LONG && r->options->skips_long &&
-            (r->input.count > 0 || !keys_has_header(&r->keys))) {
+            (r->input.count > 0 || !record_key_has_header(&r->keys))) {
         input_skip(&r->input);
         r->skipped++;
         status = input_next(&r->input, record);
@@ -177,15 +178,15 @@ static enum input_status next_record(struct rows *r, struct input_record *record
 /* Returns true if the line would be a valid header, because it contains the key's columns. */
 static bool is_header(const struct rows *r, struct bytes line, struct csv_format format)
 {
-    struct keys_options options = r->keys.options;
-    struct keys keys;
+    struct record_key_options options = r->keys.options;
+    struct record_key_finder keys;
     bool is_first;
     bool is_right;
 
     options.format = format;
-    keys_init(&keys, &options);
-    is_right = keys_take_header(&keys, line, &is_first, NULL) == 0 && keys.columns > 1;
-    keys_close(&keys);
+    record_key_init(&keys, &options);
+    is_right = record_key_take_header(&keys, line, &is_first, NULL) == 0 && keys.columns > 1;
+    record_key_close(&keys);
     return is_right;
 }
 
@@ -260,7 +261,7 @@ static int take_header(struct rows *r, const struct row *row, bool *is_first, st
 {
     struct error why;
 
-    if (keys_take_header(&r->keys, row->record.body, is_first, &why) != 0) {
+    if (record_key_take_header(&r->keys, row->record.body, is_first, &why) != 0) {
         return refuse_header(r, row->record.body, why.text, err);
     }
     return 0;
@@ -344,7 +345,7 @@ void rows_filled(struct rows *r, size_t size)
 
     r->checks_encoding = (r->checks_encoding && in->start < in->end) ||
                          (!is_ascii(text) && !is_plain_utf8(in->data, in->end, in->end + size));
-    r->checks_quotes = r->keys.options.kind == KEYS_FIELD && r->quoted.count == 0 &&
+    r->checks_quotes = r->keys.options.kind == RECORD_KEY_FIELD && r->quoted.count == 0 &&
                        ((r->checks_quotes && has_quote(input_unread(in))) || has_quote(text));
     input_filled(in, size);
 }
@@ -431,7 +432,7 @@ __attribute__((noinline)) static int take_first(
     if (reject_excel_sep_line(r, row->record.body, err) != 0) {
         return ERR_INVALID;
     }
-    if (!keys_has_header(&r->keys)) {
+    if (!record_key_has_header(&r->keys)) {
         check_column_order(r, row->record.body);
         return ROWS_RECORD;
     }
@@ -454,7 +455,7 @@ static bool skip_leading_lines(struct rows *r)
 static void drop_bom(const struct rows *r, struct bytes *record)
 {
     if (record->size > 0 && record->data[0] == 0xEF && bytes_has_bom(*record) &&
-            (r->keys.options.kind == KEYS_CSV || r->keys.options.kind == KEYS_JSON)) {
+            (r->keys.options.kind == RECORD_KEY_CSV || r->keys.options.kind == RECORD_KEY_JSON)) {
         *record = bytes_skip(*record, BYTES_BOM_SIZE);
     }
 }
@@ -462,7 +463,7 @@ static void drop_bom(const struct rows *r, struct bytes *record)
 int rows_next(struct rows *r, struct row *row, struct error *err)
 {
     enum input_status status;
-    enum keys_status found;
+    enum record_key_status found;
 
     if (r->lines_to_skip > 0 && skip_leading_lines(r)) {
         return ROWS_MORE;
@@ -479,21 +480,22 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
         }
     }
     drop_bom(r, &row->record.body);
-    if (keys_are_whole(&r->keys.options)) {
+    if (record_key_is_whole(&r->keys.options)) {
         rows_check_key(r, row->record.body);
         return ROWS_RECORD;
     }
-    found = keys_find(&r->keys, row->record.body, row->record.fields, &row->key);
-    if (found > KEYS_MISSING) {
+    found = record_key_find(&r->keys, row->record.body, row->record.fields, &row->key);
+    if (found > RECORD_KEY_MISSING) {
         return refuse_key(r, found, &row->record, err);
     }
     rows_check_key(r, row->key);
-    if (found == KEYS_MISSING) {
+    if (found == RECORD_KEY_MISSING) {
         note_warning(r, &r->keyless);
     } else if (r->checks_quotes) {
         check_quotes(r, row);
     }
-    if (found == KEYS_UNEVEN || (r->input.kind == INPUT_CSV && row->record.has_irregular_quotes)) {
+    if (found == RECORD_KEY_UNEVEN ||
+            (r->input.kind == INPUT_CSV && row->record.has_irregular_quotes)) {
         note_warning(r, &r->irregular);
     }
     return ROWS_RECORD;

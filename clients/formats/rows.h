@@ -6,12 +6,12 @@
  *     while (rows_next(&rows, &row, &err) == ROWS_RECORD) …
  *
  * It combines the record splitter (clients/formats/input.h) with key extraction
- * (clients/formats/keys.h), and performs no I/O. */
+ * (clients/formats/record_key.h), and performs no I/O. */
 #pragma once
 
 #include "base/error.h"
 #include "clients/formats/input.h"
-#include "clients/formats/keys.h"
+#include "clients/formats/record_key.h"
 
 enum {
     ROWS_NAME_BYTES = 512, /* The size of a file's name in a message. */
@@ -19,7 +19,7 @@ enum {
 };
 
 struct rows_options {
-    struct keys_options keys;
+    struct record_key_options keys;
     bool is_raw; /* LaminarDB's records instead of lines */
     bool ends_with_nul; /* lines end with NUL instead of a line feed */
     bool is_unchecked; /* do not reject a file whose first bytes look like another format */
@@ -38,7 +38,7 @@ struct rows_warning {
 struct rows {
     const struct rows_options *options;
     struct input input;
-    struct keys keys;
+    struct record_key_finder keys;
     const char *name; /* the file's name for messages; borrowed */
     uint64_t lines_to_skip; /* lines that remain to be skipped in this file */
     struct rows_warning keyless; /* records without the key's field */

@@ -29,10 +29,10 @@ enum weft_format files_format(const struct files_options *options)
 {
     const struct rows_options *rows = &options->rows;
 
-    return rows->is_raw                       ? WEFT_LAMINAR
-           : keys_are_whole(&rows->keys)      ? WEFT_WHOLE
-           : keys_are_substrings(&rows->keys) ? WEFT_KEYED
-                                              : WEFT_HASHED;
+    return rows->is_raw                           ? WEFT_LAMINAR
+           : record_key_is_whole(&rows->keys)     ? WEFT_WHOLE
+           : record_key_is_substring(&rows->keys) ? WEFT_KEYED
+                                                  : WEFT_HASHED;
 }
 
 bool files_are_decompressed(const struct files_options *options)
@@ -48,10 +48,10 @@ bool files_are_checked(const struct files_options *options)
 enum magic_status files_find_magic(struct bytes begin, bool is_all,
         const struct files_options *options, const struct magic **magic)
 {
-    const struct keys_options *keys = &options->rows.keys;
-    enum magic_status status = magic_find(begin, is_all, keys->kind == KEYS_JSON, magic);
+    const struct record_key_options *keys = &options->rows.keys;
+    enum magic_status status = magic_find(begin, is_all, keys->kind == RECORD_KEY_JSON, magic);
 
-    if (status != MAGIC_NONE || keys->kind != KEYS_CSV) {
+    if (status != MAGIC_NONE || keys->kind != RECORD_KEY_CSV) {
         return status;
     }
     *magic = magic_find_in_csv(begin, keys->format.delimiter);

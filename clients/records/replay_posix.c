@@ -17,9 +17,9 @@ static bool has_marker(const char *directory, const char *marker)
     return access(path, F_OK) == 0;
 }
 
-static int check_path(const struct keys_options *keys, const char *path, bool is_directory)
+static int check_path(const struct record_key_options *keys, const char *path, bool is_directory)
 {
-    bool reads_header = keys->kind == KEYS_CSV && (keys->name != NULL || keys->has_header);
+    bool reads_header = keys->kind == RECORD_KEY_CSV && (keys->name != NULL || keys->has_header);
     char resolved[PATH_MAX];
     const char *directory;
     const char *name;
@@ -39,7 +39,7 @@ static int check_path(const struct keys_options *keys, const char *path, bool is
                 "move it elsewhere to send it as it is",
                 path);
     }
-    if (keys_are_whole(keys) && has_marker(directory, REPLAY_HAS_KEYS)) {
+    if (record_key_is_whole(keys) && has_marker(directory, REPLAY_HAS_KEYS)) {
         return cmd_fail(CLI_EXIT_FAILURE,
                 "%s holds input that a pipe has set aside, and its records would lose their keys "
                 "and reach other partitions; repeat the flags of the first send, such as "
@@ -51,7 +51,7 @@ static int check_path(const struct keys_options *keys, const char *path, bool is
 
 int replay_check(const struct files_options *options, const char *spool_path)
 {
-    const struct keys_options *keys = &options->rows.keys;
+    const struct record_key_options *keys = &options->rows.keys;
     int code = spool_path != NULL ? check_path(keys, spool_path, true) : CLI_EXIT_DONE;
 
     for (size_t i = 0; code == CLI_EXIT_DONE && i < options->paths_count; i++) {

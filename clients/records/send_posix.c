@@ -537,7 +537,8 @@ static void print_remedy(const struct send *s)
     const struct files_options *files = &s->options->files;
 
     if (files->spool != NULL && files->spool->is_pipe_output) {
-        bool needs_header = files->rows.keys.kind != KEYS_JSON && files->rows.keys.name != NULL;
+        bool needs_header =
+                files->rows.keys.kind != RECORD_KEY_JSON && files->rows.keys.name != NULL;
 
         cmd_notice("that file holds the program's output, in which the pipe looks for the keys%s",
                 needs_header ? "; for --key-field NAME, every run must print the header line "
@@ -644,18 +645,18 @@ int send_run(int fd, const struct send_options *options)
     return s.exit;
 }
 
-static enum keys_kind kind_of(const struct cli_value *flag)
+static enum record_key_kind kind_of(const struct cli_value *flag)
 {
-    return flag[CLI_JSON].given        ? KEYS_JSON
-           : flag[CLI_CSV].given       ? KEYS_CSV
-           : flag[CLI_KEY_FIELD].given ? KEYS_FIELD
-                                       : KEYS_LINE;
+    return flag[CLI_JSON].given        ? RECORD_KEY_JSON
+           : flag[CLI_CSV].given       ? RECORD_KEY_CSV
+           : flag[CLI_KEY_FIELD].given ? RECORD_KEY_FIELD
+                                       : RECORD_KEY_LINE;
 }
 
-static struct keys_options keys_of(const struct cli_value *flag)
+static struct record_key_options keys_of(const struct cli_value *flag)
 {
     const struct cli_value *field = &flag[CLI_KEY_FIELD];
-    struct keys_options keys = {.kind = kind_of(flag),
+    struct record_key_options keys = {.kind = kind_of(flag),
             .field = field->number,
             .has_header = flag[CLI_HEADER].given,
             .format = {.delimiter = flag[CLI_CSV].given ? ',' : '\t',

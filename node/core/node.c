@@ -15,7 +15,7 @@
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/joining.h"
 #include "node/core/cluster/key_changes.h"
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/programs.h"
 #include "node/core/cluster/session.h"

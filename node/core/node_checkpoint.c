@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/members.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/remote.h"

@@ -8,7 +8,7 @@
 #include "base/writer.h"
 #include "clients/formats/input.h"
 #include "clients/formats/json_error.h"
-#include "clients/formats/keys.h"
+#include "clients/formats/record_key.h"
 #include "clients/formats/quotes.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -24,22 +24,24 @@ struct result {
     enum input_status last;
 };
 
-static void add_record(struct result *result, struct keys *keys, const struct input_record *input)
+static void add_record(
+        struct result *result, struct record_key_finder *keys, const struct input_record *input)
 {
     struct bytes record = input->body;
     /* Of its exact size, so that the sanitizer detects a read after it. */
     uint8_t *copy = fuzz_copy(record);
     struct bytes key;
-    enum keys_status status = keys_find(keys, bytes_of(copy, record.size), input->fields, &key);
+    enum record_key_status status =
+            record_key_find(keys, bytes_of(copy, record.size), input->fields, &key);
 
     writer_u32le(&result->w, (uint32_t)record.size);
     writer_u8(&result->w, (uint8_t)status);
-    if (status <= KEYS_MISSING) {
+    if (status <= RECORD_KEY_MISSING) {
         assert(key.size <= 3 * (record.size + 1));
-        assert(status < KEYS_MISSING || key.size == 0);
+        assert(status < RECORD_KEY_MISSING || key.size == 0);
         writer_put(&result->w, key);
     }
-    if (status == KEYS_NOT_OBJECT) {
+    if (status == RECORD_KEY_NOT_OBJECT) {
         struct bytes line = bytes_line(bytes_of(copy, record.size));
         struct error err;
 
@@ -50,27 +52,27 @@ static void add_record(struct result *result, struct keys *keys, const struct in
     free(copy);
 }
 
-static void take_header(struct keys *keys, struct bytes record)
+static void take_header(struct record_key_finder *keys, struct bytes record)
 {
     struct error err;
     bool is_first;
 
-    if (keys_take_header(keys, record, &is_first, &err) != 0) {
-        struct keys_options first_field = keys->options;
+    if (record_key_take_header(keys, record, &is_first, &err) != 0) {
+        struct record_key_options first_field = keys->options;
 
         first_field.name = NULL;
         first_field.field = 1;
-        keys_close(keys);
-        keys_init(keys, &first_field);
+        record_key_close(keys);
+        record_key_init(keys, &first_field);
     }
 }
 
-static void take(struct input *in, struct keys *keys, struct result *result)
+static void take(struct input *in, struct record_key_finder *keys, struct result *result)
 {
     struct input_record record;
 
     while ((result->last = input_next(in, &record)) == INPUT_RECORD) {
-        if (in->count == 1 && keys_has_header(keys)) {
+        if (in->count == 1 && record_key_has_header(keys)) {
             take_header(keys, record.body);
         } else {
             add_record(result, keys, &record);
@@ -80,16 +82,16 @@ static void take(struct input *in, struct keys *keys, struct result *result)
 }
 
 /* Reads all of it, at most `cut` bytes at a time, until an error. */
-static void read_all(
-        struct result *result, const struct keys_options *options, struct bytes bytes, size_t cut)
+static void read_all(struct result *result, const struct record_key_options *options,
+        struct bytes bytes, size_t cut)
 {
-    struct keys keys;
+    struct record_key_finder keys;
     struct input in;
 
     result->w = writer_of(result->bytes, sizeof(result->bytes));
     result->last = INPUT_MORE;
-    keys_init(&keys, options);
-    if (options->kind == KEYS_CSV) {
+    record_key_init(&keys, options);
+    if (options->kind == RECORD_KEY_CSV) {
         input_init_csv(&in, RECORD_MAX, options->format);
     } else {
         input_init(&in, RECORD_MAX);
@@ -113,20 +115,20 @@ static void read_all(
         take(&in, &keys, result);
     }
     input_close(&in);
-    keys_close(&keys);
+    record_key_close(&keys);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct keys_options KINDS[] = {
-            {.kind = KEYS_CSV, .format.delimiter = ',', .name = "b"},
-            {.kind = KEYS_CSV, .format.delimiter = ';', .field = 1},
-            {.kind = KEYS_CSV, .format.delimiter = ',', .field = 2},
-            {.kind = KEYS_FIELD, .format.delimiter = ',', .field = 2},
-            {.kind = KEYS_JSON, .name = "b"},
-            {.kind = KEYS_JSON, .name = "a.b,b"},
-            {.kind = KEYS_CSV, .format = {',', 0}, .numbers = "2,1,2"},
-            {.kind = KEYS_CSV, .format = {',', '\\'}, .name = "b"},
+    static const struct record_key_options KINDS[] = {
+            {.kind = RECORD_KEY_CSV, .format.delimiter = ',', .name = "b"},
+            {.kind = RECORD_KEY_CSV, .format.delimiter = ';', .field = 1},
+            {.kind = RECORD_KEY_CSV, .format.delimiter = ',', .field = 2},
+            {.kind = RECORD_KEY_FIELD, .format.delimiter = ',', .field = 2},
+            {.kind = RECORD_KEY_JSON, .name = "b"},
+            {.kind = RECORD_KEY_JSON, .name = "a.b,b"},
+            {.kind = RECORD_KEY_CSV, .format = {',', 0}, .numbers = "2,1,2"},
+            {.kind = RECORD_KEY_CSV, .format = {',', '\\'}, .name = "b"},
     };
     struct reader r = reader_of(bytes_of(data, size));
     size_t kind = fuzz_below(&r, COUNT_OF(KINDS));

@@ -78,7 +78,7 @@ void output_check_accept(struct output_check *c, int fd)
     struct row row;
     off_t offset = 0;
 
-    if (c->columns != NULL || c->options.keys.kind != KEYS_CSV) {
+    if (c->columns != NULL || c->options.keys.kind != RECORD_KEY_CSV) {
         return;
     }
     rows_init(&rows, &c->options, SHUFFLE_BODY_MAX);

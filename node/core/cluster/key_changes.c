@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/text/format.h"
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/members.h"
 #include "node/core/state/output.h"
 #include "shuffle/link/info.h"

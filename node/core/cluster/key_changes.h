@@ -5,7 +5,7 @@
  * every second. */
 #pragma once
 
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 
 enum {
     NODE_OBSTACLE_BYTES = 400,

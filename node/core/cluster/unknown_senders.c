@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 #include "node/core/state/output.h"
 
 /* Returns the sender's row in the table. A new sender replaces the oldest row if that row was

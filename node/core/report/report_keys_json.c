@@ -6,7 +6,7 @@
 #include "base/text/read_json.h"
 #include "clients/protocol/request.h"
 #include "node/core/cluster/key_changes.h"
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 
 static void add_fingerprint(struct json_object *object, uint64_t key)
 {

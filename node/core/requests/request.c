@@ -8,7 +8,7 @@
 #include "clients/protocol/request.h"
 #include "clients/protocol/request_json.h"
 #include "node/core/cluster/health.h"
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/programs.h"
 #include "node/core/report/metrics.h"

@@ -45,7 +45,7 @@ static void read_rows(
         }
         while ((result->rc = rows_next(&rows, &row, &result->err)) > ROWS_MORE) {
             if (result->rc == ROWS_RECORD) {
-                if (keys_are_whole(&options->keys)) {
+                if (record_key_is_whole(&options->keys)) {
                     row.key = row.record.body;
                 }
                 for (size_t i = 0; i < row.key.size; i++) {
@@ -62,7 +62,7 @@ static void read_rows(
 
 static struct rows_options csv(const char *name, char delimiter, char escape)
 {
-    return (struct rows_options){.keys = {.kind = KEYS_CSV,
+    return (struct rows_options){.keys = {.kind = RECORD_KEY_CSV,
                                          .name = name,
                                          .field = name == NULL ? 2 : 0,
                                          .format = {(uint8_t)delimiter, (uint8_t)escape}}};
@@ -97,12 +97,12 @@ TEST(single_column_without_a_header_has_keys)
 TEST(byte_order_mark_is_removed_only_from_csv_and_json_records)
 {
     static const struct {
-        struct keys_options keys;
+        struct record_key_options keys;
         const char *record;
     } rows[] = {
-            {{.kind = KEYS_JSON, .name = "k"}, "{\"k\":1}\r"},
-            {{.kind = KEYS_CSV, .format.delimiter = ','}, "{\"k\":1}\r"},
-            {{.kind = KEYS_LINE}, "\xEF\xBB\xBF{\"k\":1}\r"},
+            {{.kind = RECORD_KEY_JSON, .name = "k"}, "{\"k\":1}\r"},
+            {{.kind = RECORD_KEY_CSV, .format.delimiter = ','}, "{\"k\":1}\r"},
+            {{.kind = RECORD_KEY_LINE}, "\xEF\xBB\xBF{\"k\":1}\r"},
     };
     struct bytes line = bytes_text("\xEF\xBB\xBF{\"k\":1}\r\n");
 
@@ -181,49 +181,53 @@ TEST(keys_of_other_shapes_are_found)
         const char *keys;
         const char *why; /* NULL = no error */
     } rows[] = {
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "c,a"}},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "c,a"}},
                     "a,b,c\n1,x,\"Ulm\"\n1,,\n",
                     "Ulm\x1F"
                     "1|\x1F"
                     "1|",
                     NULL},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "a,b"}}, "c,\"a,b\"\n1,Ulm\n",
-                    "Ulm|", NULL},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "c,d"}},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "a,b"}},
+                    "c,\"a,b\"\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "c,d"}},
                     "a,b,c\n1,x,\"Ulm\"\n", "", "no column \"d\""},
-            {{.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = "3,1"}}, "1,x,Ulm\n2\n",
+            {{.keys = {.kind = RECORD_KEY_FIELD, .format = {',', 0}, .numbers = "3,1"}},
+                    "1,x,Ulm\n2\n",
                     "Ulm\x1F"
                     "1||",
                     NULL},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 2, .has_header = true}},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .field = 2, .has_header = true}},
                     "a,b\n1,Ulm\n", "Ulm|", NULL},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 3, .has_header = true}},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .field = 3, .has_header = true}},
                     "a,b\n1,Ulm\n", "", "has only 2 columns in its header"},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}, .lines_to_skip = 2},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "b"},
+                     .lines_to_skip = 2},
                     "Sales\n\"\na,b\n1,Ulm\n", "Ulm|", NULL},
-            {{.keys = {.kind = KEYS_LINE}, .lines_to_skip = 1}, "a\nb\n", "b|", NULL},
-            {{.keys = {.kind = KEYS_LINE}, .lines_to_skip = 3}, "a\nb", "", NULL},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}}, "sep=;\na;b\n1;Ulm\n",
-                    "", "; to read this file, add --skip-lines 1 --delimiter ';'"},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 2}},
+            {{.keys = {.kind = RECORD_KEY_LINE}, .lines_to_skip = 1}, "a\nb\n", "b|", NULL},
+            {{.keys = {.kind = RECORD_KEY_LINE}, .lines_to_skip = 3}, "a\nb", "", NULL},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "b"}},
+                    "sep=;\na;b\n1;Ulm\n", "",
+                    "; to read this file, add --skip-lines 1 --delimiter ';'"},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .field = 2}},
                     "sep=;\r\n1;Ulm;10,5\r\n", "",
                     "; to read this file, add --skip-lines 1 --delimiter ';'"},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b,a"}, .lines_to_skip = 1},
+            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "b,a"},
+                     .lines_to_skip = 1},
                     "x\ny\n\na\tb\n1\tUlm\n", "",
                     "; to read this file, add --skip-lines 3 --delimiter "
                     "'\\t'"},
-            {{.keys = {.kind = KEYS_JSON, .name = "u.n"}},
+            {{.keys = {.kind = RECORD_KEY_JSON, .name = "u.n"}},
                     "{\"u\":{\"n\":\"Ulm\"}}\n{\"u\":{\"n\":1},\"u.n\":2}\n"
                     "{\"u\":1}\n{\"u\":{\"n\":null}}\n",
                     "Ulm|2|||", NULL},
-            {{.keys = {.kind = KEYS_JSON, .name = "u.n.m,a"}},
+            {{.keys = {.kind = RECORD_KEY_JSON, .name = "u.n.m,a"}},
                     "{\"a\":1,\"u\":{\"n\":{\"m\":\"U\\u006Cm\"}}}\n"
                     "{\"a\":1,\"u\":{\"n.m\":true}}\n{\"a\":1}\n",
                     "Ulm\x1F"
                     "1|true\x1F"
                     "1||",
                     NULL},
-            {{.keys = {.kind = KEYS_JSON, .name = "u.n"}}, "{\"u\":{\"n\":[]}}\n", "",
+            {{.keys = {.kind = RECORD_KEY_JSON, .name = "u.n"}}, "{\"u\":{\"n\":[]}}\n", "",
                     "has an array or an object"},
     };
 
@@ -249,8 +253,9 @@ TEST(key_has_all_of_its_fields_however_many_there_are)
     char key[4 * FIELDS] = "";
     char table[8 * FIELDS + 2];
     const struct rows_options options[] = {
-            {.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = list}, .lines_to_skip = 1},
-            {.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = list}},
+            {.keys = {.kind = RECORD_KEY_FIELD, .format = {',', 0}, .numbers = list},
+                    .lines_to_skip = 1},
+            {.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = list}},
     };
     struct result *r = malloc(sizeof(*r));
 
@@ -298,7 +303,7 @@ TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
     struct result *r = malloc(sizeof(*r));
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        const struct rows_options options = {.keys = {.kind = KEYS_FIELD,
+        const struct rows_options options = {.keys = {.kind = RECORD_KEY_FIELD,
                                                      .format = {(uint8_t)rows[i].delimiter, 0},
                                                      .numbers = rows[i].fields}};
 
@@ -342,7 +347,7 @@ TEST(invalid_json_is_rejected_with_its_cause_and_column)
             {" 12", "line 1 of t.csv has no JSON object at column 2"},
             {"{\"k\":\"\\ud800\"}", "has an unpaired surrogate"},
     };
-    const struct rows_options options = {.keys = {.kind = KEYS_JSON, .name = "k"}};
+    const struct rows_options options = {.keys = {.kind = RECORD_KEY_JSON, .name = "k"}};
     struct result *r = malloc(sizeof(*r));
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
@@ -356,7 +361,7 @@ TEST(invalid_json_is_rejected_with_its_cause_and_column)
 
 TEST(json_is_accepted_up_to_the_depth_that_the_message_states)
 {
-    const struct rows_options options = {.keys = {.kind = KEYS_JSON, .name = "k"}};
+    const struct rows_options options = {.keys = {.kind = RECORD_KEY_JSON, .name = "k"}};
     struct result *r = malloc(sizeof(*r));
 
     for (size_t depth = 128; depth <= 129; depth++) {

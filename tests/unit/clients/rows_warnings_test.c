@@ -53,7 +53,7 @@ TEST(a_long_line_is_rejected_unless_it_may_be_skipped)
 TEST(a_quote_that_exceeds_the_record_limit_is_located)
 {
     const struct rows_options options = {
-            .keys = {.kind = KEYS_CSV, .format = {.delimiter = ','}, .field = 1}};
+            .keys = {.kind = RECORD_KEY_CSV, .format = {.delimiter = ','}, .field = 1}};
     struct error err;
     struct rows r;
 
@@ -91,11 +91,11 @@ TEST(an_input_in_which_no_line_has_the_key_is_rejected)
         struct rows_options options;
         const char *message;
     } cases[] = {
-            {{.keys = {.kind = KEYS_FIELD, .format = {.delimiter = ','}, .field = 2}},
+            {{.keys = {.kind = RECORD_KEY_FIELD, .format = {.delimiter = ','}, .field = 2}},
                     "no line contains the key field 2; if fields are separated"},
-            {{.keys = {.kind = KEYS_FIELD, .format = {.delimiter = ','}, .numbers = "2,3"}},
+            {{.keys = {.kind = RECORD_KEY_FIELD, .format = {.delimiter = ','}, .numbers = "2,3"}},
                     "no line contains the key field 2,3; if fields are separated"},
-            {{.keys = {.kind = KEYS_JSON, .name = "city"}},
+            {{.keys = {.kind = RECORD_KEY_JSON, .name = "city"}},
                     "no line contains the key field \"city\""},
     };
 
@@ -154,7 +154,7 @@ TEST(records_that_end_with_nul_may_have_any_encoding)
 TEST(a_file_with_reordered_columns_is_reported)
 {
     const struct rows_options options = {
-            .keys = {.kind = KEYS_CSV, .format = {.delimiter = ','}, .field = 2}};
+            .keys = {.kind = RECORD_KEY_CSV, .format = {.delimiter = ','}, .field = 2}};
     struct rows r;
 
     rows_init(&r, &options, RECORD_MAX);

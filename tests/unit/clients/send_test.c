@@ -114,7 +114,7 @@ TEST(a_source_attaches_with_its_stage_and_format)
     struct shuffle_wire_attach frame;
     struct peer p;
 
-    options.files.rows.keys = (struct keys_options){.kind = KEYS_FIELD, .field = 2};
+    options.files.rows.keys = (struct record_key_options){.kind = RECORD_KEY_FIELD, .field = 2};
     peer_start(&p, program, &options);
     peer_expect(&p, SHUFFLE_TAG_ATTACH, &frame);
     assert_int_equal(frame.role, SHUFFLE_ROLE_SOURCE);
@@ -177,10 +177,10 @@ TEST(lines_become_records_in_portions_of_any_size)
         struct send_options options = USUAL;
         size_t size = strlen(row->input);
 
-        options.files.rows.keys =
-                (struct keys_options){.kind = row->key_field == 0 ? KEYS_LINE : KEYS_FIELD,
-                        .field = row->key_field,
-                        .format.delimiter = (uint8_t)row->delimiter};
+        options.files.rows.keys = (struct record_key_options){
+                .kind = row->key_field == 0 ? RECORD_KEY_LINE : RECORD_KEY_FIELD,
+                .field = row->key_field,
+                .format.delimiter = (uint8_t)row->delimiter};
         print_message("  %s\n", row->name);
         for (size_t portion = 1; portion <= size + 1; portion += 3) {
             struct received received;
@@ -206,7 +206,7 @@ TEST(lines_become_records_in_portions_of_any_size)
 }
 
 /* Sends `input` with these keys; returns the exit code. */
-static int send_text(struct peer *p, const struct keys_options *keys, const char *input)
+static int send_text(struct peer *p, const struct record_key_options *keys, const char *input)
 {
     struct send_options options = USUAL;
     struct frame frame;
@@ -231,16 +231,16 @@ static int send_text(struct peer *p, const struct keys_options *keys, const char
 
 TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
 {
-    static const struct keys_options FIELD = {
-            .kind = KEYS_FIELD, .field = 2, .format.delimiter = ','};
-    static const struct keys_options LINE = {.kind = KEYS_LINE};
-    static const struct keys_options FIRST = {
-            .kind = KEYS_FIELD, .field = 1, .format.delimiter = ','};
-    static const struct keys_options NAME = {
-            .kind = KEYS_CSV, .name = "city", .format.delimiter = ','};
-    static const struct keys_options JSON = {.kind = KEYS_JSON, .name = "k"};
+    static const struct record_key_options FIELD = {
+            .kind = RECORD_KEY_FIELD, .field = 2, .format.delimiter = ','};
+    static const struct record_key_options LINE = {.kind = RECORD_KEY_LINE};
+    static const struct record_key_options FIRST = {
+            .kind = RECORD_KEY_FIELD, .field = 1, .format.delimiter = ','};
+    static const struct record_key_options NAME = {
+            .kind = RECORD_KEY_CSV, .name = "city", .format.delimiter = ','};
+    static const struct record_key_options JSON = {.kind = RECORD_KEY_JSON, .name = "k"};
     static const struct {
-        const struct keys_options *keys;
+        const struct record_key_options *keys;
         const char *input;
         int exit;
         const char *messages;
@@ -292,8 +292,8 @@ TEST(a_header_goes_to_every_sink_once)
     struct shuffle_wire_mark mark;
     struct peer p;
 
-    options.files.rows.keys =
-            (struct keys_options){.kind = KEYS_CSV, .name = "city", .format.delimiter = ','};
+    options.files.rows.keys = (struct record_key_options){
+            .kind = RECORD_KEY_CSV, .name = "city", .format.delimiter = ','};
     start(&p, &options);
     peer_send_state(&p, SHUFFLE_STATE_ATTACHED, "0 5 ");
     peer_input(&p, "\xEF\xBB\xBFid,city\r\n1,\"a\nb\"\r\n");

@@ -1,4 +1,4 @@
-#include "clients/formats/keys_json.h"
+#include "clients/formats/record_key_json.h"
 
 #include <string.h>
 
@@ -59,7 +59,7 @@ static bool find_value(
     return is_object;
 }
 
-enum keys_status keys_json_find(
+enum record_key_status record_key_json_find(
         struct bytes record, struct bytes name, uint8_t *scratch, struct bytes *text)
 {
     struct bytes object = bytes_line(record);
@@ -70,20 +70,20 @@ enum keys_status keys_json_find(
         object = bytes_skip(object, 1);
     }
     if (object.size == 0) {
-        return KEYS_MISSING;
+        return RECORD_KEY_MISSING;
     }
     if (!find_value(object, name, scratch, &value)) {
-        return KEYS_NOT_OBJECT;
+        return RECORD_KEY_NOT_OBJECT;
     }
     if (value.size == 0 || bytes_equal_text(value, "null")) {
-        return KEYS_MISSING;
+        return RECORD_KEY_MISSING;
     }
     if (value.data[0] == '{' || value.data[0] == '[') {
-        return KEYS_NOT_SCALAR;
+        return RECORD_KEY_NOT_SCALAR;
     }
     if (value.data[0] == '"' && !decode(value, scratch, record.size, &value)) {
-        return KEYS_SURROGATE;
+        return RECORD_KEY_SURROGATE;
     }
     *text = value;
-    return KEYS_FOUND;
+    return RECORD_KEY_FOUND;
 }

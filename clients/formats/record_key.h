@@ -8,7 +8,7 @@
  *           --csv                           the whole record
  *   json    --json FIELD[,FIELD]            the field's value as text
  *
- * The fields of a composite key are joined by KEYS_SEPARATOR. A name that contains commas is not
+ * The fields of a composite key are joined by RECORD_KEY_SEPARATOR. A name that contains commas is not
  * split if a column or member has exactly that name.
  *
  * The same text is the same key in every kind. A carriage return at the end of a line
@@ -35,19 +35,19 @@
 #include "clients/formats/csv.h"
 
 enum {
-    KEYS_SEPARATOR = 0x1F, /* the unit separator of ASCII */
+    RECORD_KEY_SEPARATOR = 0x1F, /* the unit separator of ASCII */
 };
 
-enum keys_kind {
-    KEYS_LINE,
-    KEYS_FIELD,
-    KEYS_CSV,
-    KEYS_JSON,
+enum record_key_kind {
+    RECORD_KEY_LINE,
+    RECORD_KEY_FIELD,
+    RECORD_KEY_CSV,
+    RECORD_KEY_JSON,
 };
 
-struct keys_options {
-    enum keys_kind kind;
-    struct csv_format format; /* KEYS_FIELD has no escape character */
+struct record_key_options {
+    enum record_key_kind kind;
+    struct csv_format format; /* RECORD_KEY_FIELD has no escape character */
     /* The key's field, counting from 1. It is 0 if the key is selected by name, consists of
      * several fields, or is the whole record. */
     uint64_t field;
@@ -56,8 +56,8 @@ struct keys_options {
     bool has_header; /* CSV files have a header, although the field is given by number */
 };
 
-struct keys {
-    struct keys_options options;
+struct record_key_finder {
+    struct record_key_options options;
     uint64_t *fields; /* the numbers of the key's fields */
     size_t fields_count;
     uint64_t last; /* the highest number in `fields` */
@@ -71,32 +71,34 @@ struct keys {
 };
 
 /* Returns true if the key is the whole record. */
-bool keys_are_whole(const struct keys_options *options);
+bool record_key_is_whole(const struct record_key_options *options);
 
 /* Returns true if the key is a literal substring of the record. */
-bool keys_are_substrings(const struct keys_options *options);
+bool record_key_is_substring(const struct record_key_options *options);
 
-enum keys_status {
-    KEYS_FOUND,
-    KEYS_UNEVEN, /* found, but the record has too few or too many fields */
-    KEYS_MISSING, /* the record lacks the field; its key is empty */
-    KEYS_NOT_SCALAR, /* the JSON value is an array or an object */
-    KEYS_SURROGATE, /* the JSON string contains an unpaired surrogate */
-    KEYS_NOT_OBJECT, /* the line is not a valid JSON object */
-    KEYS_SHIFTED, /* a CSV record with more fields than `columns` */
+enum record_key_status {
+    RECORD_KEY_FOUND,
+    RECORD_KEY_UNEVEN, /* found, but the record has too few or too many fields */
+    RECORD_KEY_MISSING, /* the record lacks the field; its key is empty */
+    RECORD_KEY_NOT_SCALAR, /* the JSON value is an array or an object */
+    RECORD_KEY_SURROGATE, /* the JSON string contains an unpaired surrogate */
+    RECORD_KEY_NOT_OBJECT, /* the line is not a valid JSON object */
+    RECORD_KEY_SHIFTED, /* a CSV record with more fields than `columns` */
 };
 
-void keys_init(struct keys *k, const struct keys_options *options);
-void keys_close(struct keys *k);
+void record_key_init(struct record_key_finder *k, const struct record_key_options *options);
+void record_key_close(struct record_key_finder *k);
 
 /* Returns true if the first record of every file is a header with the names of its columns. */
-bool keys_has_header(const struct keys *k);
+bool record_key_has_header(const struct record_key_finder *k);
 
 /* Reads a file's header, and sets `is_first` if this is the first file. Returns ERR_INVALID if
  * the key's column does not exist or the files have different columns. The message is meant to
  * follow the file's name. */
-int keys_take_header(struct keys *k, struct bytes record, bool *is_first, struct error *err);
+int record_key_take_header(
+        struct record_key_finder *k, struct bytes record, bool *is_first, struct error *err);
 
 /* Finds a record's key, which is borrowed from the record or valid until the next call. For a
  * CSV record, `fields` is its number of fields. */
-enum keys_status keys_find(struct keys *k, struct bytes record, uint64_t fields, struct bytes *key);
+enum record_key_status record_key_find(
+        struct record_key_finder *k, struct bytes record, uint64_t fields, struct bytes *key);

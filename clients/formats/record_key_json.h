@@ -4,9 +4,9 @@
  * the member b of a. */
 #pragma once
 
-#include "clients/formats/keys.h"
+#include "clients/formats/record_key.h"
 
 /* `text` is borrowed from the record, or written to `scratch`, which has at least the record's
  * size. */
-enum keys_status keys_json_find(
+enum record_key_status record_key_json_find(
         struct bytes record, struct bytes name, uint8_t *scratch, struct bytes *text);

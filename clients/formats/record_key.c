@@ -1,4 +1,4 @@
-#include "clients/formats/keys.h"
+#include "clients/formats/record_key.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "base/xmalloc.h"
 #include "clients/formats/input.h"
-#include "clients/formats/keys_json.h"
+#include "clients/formats/record_key_json.h"
 
 enum {
     FIRST_BYTES = 4096,
@@ -14,7 +14,7 @@ enum {
 
 /* --- fields --- */
 
-static void add_field(struct keys *k, uint64_t number)
+static void add_field(struct record_key_finder *k, uint64_t number)
 {
     k->fields = array_grow(k->fields, k->fields_count, sizeof(*k->fields));
     k->fields[k->fields_count++] = number;
@@ -34,12 +34,12 @@ static struct bytes take_part(struct bytes *list)
     return all;
 }
 
-void keys_init(struct keys *k, const struct keys_options *options)
+void record_key_init(struct record_key_finder *k, const struct record_key_options *options)
 {
     struct bytes numbers = bytes_text(options->numbers == NULL ? "" : options->numbers);
     uint64_t number;
 
-    *k = (struct keys){.options = *options};
+    *k = (struct record_key_finder){.options = *options};
     if (options->field != 0) {
         add_field(k, options->field);
     }
@@ -48,41 +48,41 @@ void keys_init(struct keys *k, const struct keys_options *options)
     }
 }
 
-static void reserve_key(struct keys *k, size_t record_bytes)
+static void reserve_key(struct record_key_finder *k, size_t record_bytes)
 {
     k->scratch_capacity = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
     k->scratch = xrealloc(k->scratch, k->scratch_capacity);
 }
 
-void keys_close(struct keys *k)
+void record_key_close(struct record_key_finder *k)
 {
     csv_header_close(&k->header);
     free(k->scratch);
     free(k->fields);
     free(k->joined.data);
-    *k = (struct keys){0};
+    *k = (struct record_key_finder){0};
 }
 
-bool keys_has_header(const struct keys *k)
+bool record_key_has_header(const struct record_key_finder *k)
 {
-    return k->options.kind == KEYS_CSV && (k->options.name != NULL || k->options.has_header);
+    return k->options.kind == RECORD_KEY_CSV && (k->options.name != NULL || k->options.has_header);
 }
 
-bool keys_are_whole(const struct keys_options *options)
+bool record_key_is_whole(const struct record_key_options *options)
 {
     return options->name == NULL && options->numbers == NULL && options->field == 0;
 }
 
-bool keys_are_substrings(const struct keys_options *options)
+bool record_key_is_substring(const struct record_key_options *options)
 {
-    return options->kind == KEYS_FIELD && options->numbers == NULL;
+    return options->kind == RECORD_KEY_FIELD && options->numbers == NULL;
 }
 
 /* --- headers --- */
 
 /* Looks up the key's columns. A name with commas is tried as a single column first, and then as
  * a list. */
-static int find_columns(struct keys *k, struct error *err)
+static int find_columns(struct record_key_finder *k, struct error *err)
 {
     const struct csv_header *header = &k->header;
     struct bytes list = bytes_text(k->options.name);
@@ -104,7 +104,7 @@ static int find_columns(struct keys *k, struct error *err)
     return rc;
 }
 
-static int take_first_header(struct keys *k, struct error *err)
+static int take_first_header(struct record_key_finder *k, struct error *err)
 {
     k->columns = k->header.count;
     if (k->options.name != NULL) {
@@ -117,7 +117,8 @@ static int take_first_header(struct keys *k, struct error *err)
                              (unsigned long long)k->columns, (unsigned long long)k->last);
 }
 
-int keys_take_header(struct keys *k, struct bytes record, bool *is_first, struct error *err)
+int record_key_take_header(
+        struct record_key_finder *k, struct bytes record, bool *is_first, struct error *err)
 {
     struct csv_header header;
     bool is_same;
@@ -145,13 +146,13 @@ int keys_take_header(struct keys *k, struct bytes record, bool *is_first, struct
 /* Finds the text of field `number`. Returns false if the record lacks that field. Inline because
  * it runs for every record. */
 static inline bool find_field(
-        struct keys *k, struct bytes record, uint64_t number, struct bytes *text)
+        struct record_key_finder *k, struct bytes record, uint64_t number, struct bytes *text)
 {
     struct csv_format format = k->options.format;
     struct bytes field;
     bool is_found;
 
-    if (k->options.kind == KEYS_CSV) {
+    if (k->options.kind == RECORD_KEY_CSV) {
         is_found = csv_field(record, number, format, &field);
         *text = csv_value(field, format, k->scratch);
         return is_found;
@@ -162,7 +163,7 @@ static inline bool find_field(
     return is_found && field.size < record.size; /* A line without any delimiter has no fields. */
 }
 
-static void append_key_part(struct keys *k, struct bytes text)
+static void append_key_part(struct record_key_finder *k, struct bytes text)
 {
     struct writer *w = &k->joined;
 
@@ -171,16 +172,16 @@ static void append_key_part(struct keys *k, struct bytes text)
         w->data = xrealloc(w->data, w->capacity);
     }
     writer_put(w, text);
-    writer_u8(w, KEYS_SEPARATOR);
+    writer_u8(w, RECORD_KEY_SEPARATOR);
 }
 
 /* Returns the composite key without its trailing separator. */
-static struct bytes joined(const struct keys *k)
+static struct bytes joined(const struct record_key_finder *k)
 {
     return bytes_of(k->joined.data, k->joined.size - 1);
 }
 
-static bool find_several(struct keys *k, struct bytes record, struct bytes *key)
+static bool find_several(struct record_key_finder *k, struct bytes record, struct bytes *key)
 {
     struct bytes text;
 
@@ -195,18 +196,19 @@ static bool find_several(struct keys *k, struct bytes record, struct bytes *key)
     return true;
 }
 
-static inline enum keys_status find_fields(struct keys *k, struct bytes record, struct bytes *key)
+static inline enum record_key_status find_fields(
+        struct record_key_finder *k, struct bytes record, struct bytes *key)
 {
     if (k->fields_count == 1 ? find_field(k, record, k->fields[0], key)
                              : find_several(k, record, key)) {
-        return KEYS_FOUND;
+        return RECORD_KEY_FOUND;
     }
     *key = bytes_of(record.data, 0);
-    return KEYS_MISSING;
+    return RECORD_KEY_MISSING;
 }
 
 /* True if the record has text in a field after the last column. */
-static bool has_more_text(const struct keys *k, struct bytes record)
+static bool has_more_text(const struct record_key_finder *k, struct bytes record)
 {
     struct csv_fields fields = csv_fields_of(record, k->options.format);
     struct bytes field;
@@ -234,22 +236,22 @@ static bool has_other_delimiter(struct bytes record, struct csv_format format)
 
 /* Finds the key of a single field while the number of columns is unknown. That number stays
  * unknown, because the record may be a title above a wider table. */
-__attribute__((noinline)) static enum keys_status find_only_field(
-        struct keys *k, struct bytes record, struct bytes *key)
+__attribute__((noinline)) static enum record_key_status find_only_field(
+        struct record_key_finder *k, struct bytes record, struct bytes *key)
 {
     bool is_doubtful = has_other_delimiter(record, k->options.format);
 
     k->has_lone_field |= !is_doubtful && bytes_line(record).size > 0;
     if (!k->has_lone_field) {
         *key = bytes_of(record.data, 0);
-        return KEYS_MISSING;
+        return RECORD_KEY_MISSING;
     }
     (void)find_fields(k, record, key);
-    return is_doubtful ? KEYS_UNEVEN : KEYS_FOUND;
+    return is_doubtful ? RECORD_KEY_UNEVEN : RECORD_KEY_FOUND;
 }
 
-static enum keys_status find_csv(
-        struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
+static enum record_key_status find_csv(
+        struct record_key_finder *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
     if (k->columns == 0 && fields == 1 && k->last == 1) {
         return find_only_field(k, record, key);
@@ -258,7 +260,7 @@ static enum keys_status find_csv(
      * has a key only if the file is known to have a single column. */
     if (fields < k->last || (fields == 1 && k->columns != 1)) {
         *key = bytes_of(record.data, 0);
-        return KEYS_MISSING;
+        return RECORD_KEY_MISSING;
     }
     if (k->columns == 0) {
         k->columns = fields;
@@ -266,45 +268,47 @@ static enum keys_status find_csv(
     /* Text after the last column suggests an unquoted separator, which may have shifted the key into
      * another field. A key in the first field cannot be shifted. */
     if (k->last > 1 && fields > k->columns && has_more_text(k, record)) {
-        return KEYS_SHIFTED;
+        return RECORD_KEY_SHIFTED;
     }
     (void)find_fields(k, record, key);
-    return fields == k->columns ? KEYS_FOUND : KEYS_UNEVEN;
+    return fields == k->columns ? RECORD_KEY_FOUND : RECORD_KEY_UNEVEN;
 }
 
 /* Finds a JSON key. A name with commas is tried as a single member first, and then as a list. */
-static enum keys_status find_json(struct keys *k, struct bytes record, struct bytes *key)
+static enum record_key_status find_json(
+        struct record_key_finder *k, struct bytes record, struct bytes *key)
 {
     struct bytes list = bytes_text(k->options.name);
-    enum keys_status status = keys_json_find(record, list, k->scratch, key);
+    enum record_key_status status = record_key_json_find(record, list, k->scratch, key);
 
-    if (status != KEYS_MISSING || memchr(list.data, ',', list.size) == NULL) {
+    if (status != RECORD_KEY_MISSING || memchr(list.data, ',', list.size) == NULL) {
         return status;
     }
     k->joined.size = 0;
     do {
-        status = keys_json_find(record, take_part(&list), k->scratch, key);
+        status = record_key_json_find(record, take_part(&list), k->scratch, key);
         append_key_part(k, *key);
-    } while (status == KEYS_FOUND && list.size > 0);
-    *key = status == KEYS_FOUND ? joined(k) : bytes_of(NULL, 0);
+    } while (status == RECORD_KEY_FOUND && list.size > 0);
+    *key = status == RECORD_KEY_FOUND ? joined(k) : bytes_of(NULL, 0);
     return status;
 }
 
-enum keys_status keys_find(struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
+enum record_key_status record_key_find(
+        struct record_key_finder *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
     if (record.size > k->scratch_capacity || k->scratch == NULL) {
         reserve_key(k, record.size);
     }
     switch (k->options.kind) {
-    case KEYS_LINE:
+    case RECORD_KEY_LINE:
         *key = bytes_line(record);
         break;
-    case KEYS_FIELD:
+    case RECORD_KEY_FIELD:
         return find_fields(k, record, key);
-    case KEYS_CSV:
+    case RECORD_KEY_CSV:
         return find_csv(k, record, fields, key);
-    case KEYS_JSON:
+    case RECORD_KEY_JSON:
         return find_json(k, record, key);
     }
-    return KEYS_FOUND;
+    return RECORD_KEY_FOUND;
 }

@@ -1,4 +1,4 @@
-#include "node/core/cluster/keys.h"
+#include "node/core/cluster/cluster_keys.h"
 
 #include <assert.h>
 #include <inttypes.h>
