@@ -49,13 +49,13 @@ static int check_path(const struct record_key_options *keys, const char *path, b
     return CLI_EXIT_DONE;
 }
 
-int replay_check(const struct files_options *options, const char *spool_path)
+int replay_check(const struct send_input_options *options, const char *spool_path)
 {
     const struct record_key_options *keys = &options->rows.keys;
     int code = spool_path != NULL ? check_path(keys, spool_path, true) : CLI_EXIT_DONE;
 
     for (size_t i = 0; code == CLI_EXIT_DONE && i < options->paths_count; i++) {
-        if (!files_is_stdin(options->paths[i])) {
+        if (!send_input_is_stdin(options->paths[i])) {
             code = check_path(keys, options->paths[i], false);
         }
     }

@@ -6,7 +6,7 @@
  * has flags of that kind. */
 #pragma once
 
-#include "clients/records/files_options_posix.h"
+#include "clients/records/send_input_options_posix.h"
 
 #define REPLAY_DIRECTORY "failed"
 /* The files begin with a CSV header. */
@@ -16,4 +16,4 @@
 
 /* Checks the files of `options`, or the directory `spool_path` if that is not NULL. Returns 0, or
  * the exit code after a message. */
-int replay_check(const struct files_options *options, const char *spool_path);
+int replay_check(const struct send_input_options *options, const char *spool_path);

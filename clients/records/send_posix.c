@@ -18,7 +18,7 @@
 #include "clients/commands/show.h"
 #include "clients/protocol/client_posix.h"
 #include "clients/records/fail_posix.h"
-#include "clients/records/files_check_posix.h"
+#include "clients/records/send_input_check_posix.h"
 #include "clients/records/replay_posix.h"
 #include "clients/records/warnings_posix.h"
 
@@ -41,7 +41,7 @@ struct send {
     const struct send_options *options;
     struct weft_source *source;
     enum send_state state;
-    struct files files;
+    struct send_input files;
     struct progress progress;
     uint64_t asked_ms; /* the time of the last request for the blocker, or 0 */
     char blocker[BLOCKER_BYTES]; /* what a stalled source waits for, or "" */
@@ -73,14 +73,14 @@ static void give_up(struct send *s, int exit)
  * For a pipe, that is an internal detail. */
 static void report_skipping(struct send *s)
 {
-    const struct files *f = &s->files;
+    const struct send_input *f = &s->files;
     const struct spool *spool = s->options->files.spool;
     uint64_t verified = f->committed_verified;
     uint64_t unverified = f->committed - verified;
     char count[FORMAT_TEXT_BYTES];
     struct error caveat = {""};
 
-    if (s->has_reported_skipping || f->committed == 0 || files_is_skipping(f) ||
+    if (s->has_reported_skipping || f->committed == 0 || send_input_is_skipping(f) ||
             (spool != NULL && spool->is_pipe_output)) {
         return;
     }
@@ -114,7 +114,7 @@ static void skip_committed(struct send *s)
     if (s->state != WAITING) {
         return;
     }
-    rc = files_skip_committed(&s->files, committed, &s->failure);
+    rc = send_input_skip_committed(&s->files, committed, &s->failure);
     if (rc < 0 || (rc == 1 && weft_source_has_ended(s->source))) {
         s->exit = rc < 0 ? CLI_EXIT_FAILURE : CLI_EXIT_DONE;
         s->state = ENDED;
@@ -123,7 +123,7 @@ static void skip_committed(struct send *s)
 
 static void send_files(struct send *s)
 {
-    int rc = files_send(&s->files, &s->failure);
+    int rc = send_input_send(&s->files, &s->failure);
 
     if (rc < 0) {
         give_up(s, CLI_EXIT_FAILURE);
@@ -173,7 +173,7 @@ static void finish_giving_up(struct send *s)
  * starts a sink, unless a sink has left because its disk is full. */
 static void show_missing_sink(struct send *s, const char *text)
 {
-    const struct files_options *files = &s->options->files;
+    const struct send_input_options *files = &s->options->files;
     struct error sentence;
 
     if (strstr(text, "no node has one") == NULL || strstr(text, "cannot store records") != NULL) {
@@ -203,7 +203,7 @@ static void on_start(struct send *s, const char *sinks)
         s->deadline_ms = UINT64_MAX;
         s->started_ms = client_now_ms();
         progress_report_resumed(&s->progress, s->options->files.stage);
-        s->has_event_error = files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
+        s->has_event_error = send_input_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
     }
 }
 
@@ -223,7 +223,7 @@ static void on_report(struct send *s, const char *json)
 static void on_commit(struct send *s, const struct weft_event *event)
 {
     if (event->records != WEFT_NO_MARK &&
-            files_committed(&s->files, event->records, &s->failure) != 0) {
+            send_input_committed(&s->files, event->records, &s->failure) != 0) {
         s->has_event_error = true;
     }
     if (event->records != WEFT_NO_MARK && event->records >= s->committed_records) {
@@ -287,7 +287,7 @@ static void advance(struct send *s)
     int rc = weft_source_advance(s->source);
 
     if (rc == WEFT_END) {
-        if (files_committed(&s->files, s->files.records, &s->failure) != 0) {
+        if (send_input_committed(&s->files, s->files.records, &s->failure) != 0) {
             s->exit = CLI_EXIT_FAILURE;
         }
         s->state = ENDED;
@@ -379,7 +379,7 @@ static void wait_and_act(struct send *s)
     if (fds[1].revents != 0 && s->files.is_idle) {
         spool_clear_wake(s->options->files.spool);
     } else if ((fds[1].revents != 0 || has_pending_input(s)) && wants_input(s) &&
-               files_read(&s->files, &s->failure) != 0) {
+               send_input_read(&s->files, &s->failure) != 0) {
         give_up(s, CLI_EXIT_FAILURE);
     }
     if (s->state != ENDED && client_remaining_ms(s->deadline_ms) == 0) {
@@ -481,7 +481,7 @@ static const char *describe_blocker(struct send *s, uint64_t now_ms)
 static void show_progress(struct send *s)
 {
     uint64_t now_ms = client_now_ms();
-    const struct files *sent = &s->files;
+    const struct send_input *sent = &s->files;
     char waits[BLOCKER_BYTES + 16];
     const char *name;
 
@@ -499,7 +499,7 @@ static void show_progress(struct send *s)
 
 static void print_report(const struct send *s, uint64_t took_ms)
 {
-    const struct files *f = &s->files;
+    const struct send_input *f = &s->files;
 
     (void)printf("{\"records\":%llu,\"bytes\":%llu,\"seconds\":%llu,"
                  "\"duration_ms\":%llu,\"without_key\":%llu,"
@@ -519,7 +519,7 @@ static void print_report(const struct send *s, uint64_t took_ms)
 }
 
 /* Prints, for example, "1,204 records, 35.1 KiB in 4.2 s, 286/s". */
-static void print_total(const struct files *sent, uint64_t took_ms)
+static void print_total(const struct send_input *sent, uint64_t took_ms)
 {
     char records[FORMAT_TEXT_BYTES];
     char size[FORMAT_TEXT_BYTES];
@@ -534,7 +534,7 @@ static void print_total(const struct files *sent, uint64_t took_ms)
 /* Tells the user how to get past a file of the spool that cannot be sent. */
 static void print_remedy(const struct send *s)
 {
-    const struct files_options *files = &s->options->files;
+    const struct send_input_options *files = &s->options->files;
 
     if (files->spool != NULL && files->spool->is_pipe_output) {
         bool needs_header =
@@ -600,11 +600,12 @@ int send_run(int fd, const struct send_options *options)
             .deadline_ms = options->deadline_ms,
     };
 
-    files_init(&s.files, &options->files);
+    send_input_init(&s.files, &options->files);
     s.files.warn = print_warning;
     s.files.is_exactly_once = is_exactly_once;
     s.files.context = &s;
-    progress_init(&s.progress, options->shows_progress, files_include_terminal(&options->files));
+    progress_init(
+            &s.progress, options->shows_progress, send_input_include_terminal(&options->files));
     if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {
         options->files.spool->report =
                 (struct spool_report){.print = print_spool_message, .context = &s};
@@ -640,7 +641,7 @@ int send_run(int fd, const struct send_options *options)
     cmd_release_signals();
     print_end(&s);
     weft_source_close(s.source);
-    files_close(&s.files);
+    send_input_close(&s.files);
     free(s.summary);
     return s.exit;
 }
@@ -751,9 +752,9 @@ int cmd_send(const struct cli *cli)
     if (cli->flag[CLI_FROM].given) {
         return send_from_spool(cli, options);
     }
-    code = files_check(&options.files);
+    code = send_input_check(&options.files);
     if (code != CLI_EXIT_DONE) {
-        fail_at_sinks(cli, options.files.stage, options.sinks, files_format(&options.files));
+        fail_at_sinks(cli, options.files.stage, options.sinks, send_input_format(&options.files));
         return code;
     }
     return connect_and_send(cli, &options);

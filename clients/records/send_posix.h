@@ -8,7 +8,7 @@
  * for records. So a slow sink slows the writer of our input too. */
 #pragma once
 
-#include "clients/records/files_posix.h"
+#include "clients/records/send_input_posix.h"
 
 enum {
     SEND_GIVE_UP_MS = 1000, /* How long to wait for the node to answer a FAIL frame. */
@@ -17,7 +17,7 @@ enum {
 struct cli;
 
 struct send_options {
-    struct files_options files;
+    struct send_input_options files;
     uint32_t sinks; /* the number of sinks to wait for */
     uint64_t deadline_ms; /* The end of the wait for sinks, or UINT64_MAX for no limit. */
     bool is_json; /* print a report on standard output */

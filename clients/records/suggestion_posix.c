@@ -72,14 +72,14 @@ static void print_converter(const char *path, struct rejection r, FILE *out)
 }
 
 /* Looks at one of the other files. A file that cannot be previewed counts as fine. */
-static struct rejection examine(const struct files_options *options, const char *path)
+static struct rejection examine(const struct send_input_options *options, const char *path)
 {
     uint8_t begin[BEGIN_BYTES];
     struct input_file_preview preview = input_file_peek(path, true, begin, sizeof(begin));
     struct rejection r = {.compression = preview.compression};
 
-    if (preview.size == 0 || files_find_magic(bytes_of(begin, preview.size), preview.is_complete,
-                                     options, &r.magic) != MAGIC_FOUND) {
+    if (preview.size == 0 || send_input_find_magic(bytes_of(begin, preview.size),
+                                     preview.is_complete, options, &r.magic) != MAGIC_FOUND) {
         r.magic = NULL;
     }
     return r;
@@ -87,8 +87,8 @@ static struct rejection examine(const struct files_options *options, const char 
 
 /* Several files keep their order, because the converted ones are read through the shell's
  * process substitution. */
-static void print_files(
-        const struct files_options *options, size_t index, struct rejection rejection, FILE *out)
+static void print_files(const struct send_input_options *options, size_t index,
+        struct rejection rejection, FILE *out)
 {
     for (size_t i = 0; i < options->paths_count; i++) {
         const char *path = options->paths[i];
@@ -106,8 +106,8 @@ static void print_files(
     }
 }
 
-static void print_command(
-        const struct files_options *options, size_t index, struct rejection rejection, FILE *out)
+static void print_command(const struct send_input_options *options, size_t index,
+        struct rejection rejection, FILE *out)
 {
     bool is_alone = options->paths_count <= 1;
 
@@ -125,8 +125,8 @@ static void print_command(
     }
 }
 
-char *suggestion(const struct files_options *options, size_t index, enum compression compression,
-        const struct magic *magic, size_t bytes_max)
+char *suggestion(const struct send_input_options *options, size_t index,
+        enum compression compression, const struct magic *magic, size_t bytes_max)
 {
     const struct rejection rejection = {compression, magic};
     char *text = NULL;

@@ -4,11 +4,11 @@
 
 #include "clients/formats/decompress.h"
 #include "clients/formats/magic.h"
-#include "clients/records/files_options_posix.h"
+#include "clients/records/send_input_options_posix.h"
 
 /* Returns a message that continues the name of file number `index`, such as "is UTF-16; try
  * iconv … | weft send words". `compression` is that of the file, and `magic` describes its
  * decompressed content. The command is left out if there is none, or if the message would be
  * longer than `bytes_max`. The caller frees the message. */
-char *suggestion(const struct files_options *options, size_t index, enum compression compression,
-        const struct magic *magic, size_t bytes_max);
+char *suggestion(const struct send_input_options *options, size_t index,
+        enum compression compression, const struct magic *magic, size_t bytes_max);

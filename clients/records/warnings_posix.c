@@ -3,7 +3,7 @@
 #include "base/text/format.h"
 #include "clients/commands/cmd.h"
 
-static void warn_of_keyless(const struct files *f)
+static void warn_of_keyless(const struct send_input *f)
 {
     const struct rows_warning *missing = &f->rows.keyless;
     char name[ROWS_FIELD_BYTES];
@@ -55,7 +55,7 @@ static void warn_of_reordered(const struct rows_warning *mixed)
             mixed->file);
 }
 
-void warnings_print_skipped(const struct files *f)
+void warnings_print_skipped(const struct send_input *f)
 {
     char skipped[FORMAT_TEXT_BYTES];
     char most[FORMAT_TEXT_BYTES];
@@ -64,7 +64,7 @@ void warnings_print_skipped(const struct files *f)
             f->rows.skipped == 1 ? " was" : "s were", format_count(f->rows.input.line_max, most));
 }
 
-void warnings_print(const struct files *f)
+void warnings_print(const struct send_input *f)
 {
     if (f->unterminated != NULL && f->records > 0) {
         cmd_notice(

@@ -268,7 +268,7 @@ static void on_send(void *context, struct weft_source *source, const char *path)
 
 static int send_output(struct pipe *p)
 {
-    const struct files_hooks hooks = {on_named, on_take, on_send, p};
+    const struct send_input_hooks hooks = {on_named, on_take, on_send, p};
     struct send_options options = send_options_of(p->cli);
     struct client client;
     int code;

@@ -5,14 +5,14 @@
 #include "base/error.h"
 #include "clients/formats/resume.h"
 #include "clients/formats/text.h"
-#include "clients/records/files_options_posix.h"
+#include "clients/records/send_input_options_posix.h"
 #include "clients/records/input_file_posix.h"
 
-struct files {
-    const struct files_options *options;
-    struct weft_source *source; /* set before files_begin */
+struct send_input {
+    const struct send_input_options *options;
+    struct weft_source *source; /* set before send_input_begin */
     /* Prints a warning at once, because a service never reaches the end of its input. The owner
-     * sets this after files_init. */
+     * sets this after send_input_init. */
     void (*warn)(void *context, const char *text);
     /* Asks the node whether the stage is exactly-once. The owner sets this too. */
     bool (*is_exactly_once)(void *context);
@@ -57,28 +57,28 @@ struct files {
     bool is_idle; /* The spool has no file ready. */
 };
 
-void files_init(struct files *f, const struct files_options *options);
-void files_close(struct files *f);
+void send_input_init(struct send_input *f, const struct send_input_options *options);
+void send_input_close(struct send_input *f);
 
 /* Opens the first file. `sinks` is the text of the node's STATE frame, which lists the sinks. */
-int files_begin(struct files *f, struct bytes sinks, struct error *err);
+int send_input_begin(struct send_input *f, struct bytes sinks, struct error *err);
 
 /* Skips the records that are already committed under the source's name. Call this before
- * files_begin. Returns 1 if the input has no other records, 0 if it may have, or an error. */
-int files_skip_committed(struct files *f, uint64_t committed, struct error *err);
+ * send_input_begin. Returns 1 if the input has no other records, 0 if it may have, or an error. */
+int send_input_skip_committed(struct send_input *f, uint64_t committed, struct error *err);
 
 /* True until all committed records have been verified and skipped. */
-static inline bool files_is_skipping(const struct files *f)
+static inline bool send_input_is_skipping(const struct send_input *f)
 {
     return f->committed_skipped < f->committed || f->resume.is_verifying;
 }
 
 /* Reports that the source's first `records` records are committed. */
-int files_committed(struct files *f, uint64_t records, struct error *err);
+int send_input_committed(struct send_input *f, uint64_t records, struct error *err);
 
 /* Reads more input. Call this when `needs_input` is set and poll reports that `fd` is readable. */
-int files_read(struct files *f, struct error *err);
+int send_input_read(struct send_input *f, struct error *err);
 
 /* Sends the buffered records for as long as the source is ready. Returns 1 after the last record of
  * the last file, 0 until then, or an error. */
-int files_send(struct files *f, struct error *err);
+int send_input_send(struct send_input *f, struct error *err);

@@ -10,7 +10,7 @@ struct cli;
 
 /* The calls through which a pipe supervises the sending of its output. The first two return 0, or
  * an error that ends the command. */
-struct files_hooks {
+struct send_input_hooks {
     /* The source has its name, under which `committed` records are committed. The spool has not
      * been changed yet. */
     int (*on_named)(void *context, uint64_t committed, struct error *err);
@@ -21,7 +21,7 @@ struct files_hooks {
     void *context;
 };
 
-struct files_options {
+struct send_input_options {
     const struct cli *cli; /* The flags to repeat in a suggested command, or NULL. */
     const char *stage;
     char *const *paths; /* `-` is standard input */
@@ -31,31 +31,31 @@ struct files_options {
     uint64_t to; /* LaminarDB node that gets raw records */
     const char *name; /* the name of the source, or NULL */
     struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
-    const struct files_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
+    const struct send_input_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
 };
 
 /* These two return the number of files and the path of each. Without paths, standard input is the
  * only file. */
-size_t files_count(const struct files_options *options);
-const char *files_path_at(const struct files_options *options, size_t i);
+size_t files_count(const struct send_input_options *options);
+const char *send_input_path_at(const struct send_input_options *options, size_t i);
 
-bool files_is_stdin(const char *path);
+bool send_input_is_stdin(const char *path);
 
 /* Returns the name by which messages refer to a file. */
-const char *files_shown_name(const char *path);
+const char *send_input_shown_name(const char *path);
 
 /* Returns the format in which the records are sent to the node. */
-enum weft_format files_format(const struct files_options *options);
+enum weft_format send_input_format(const struct send_input_options *options);
 
-bool files_are_decompressed(const struct files_options *options);
+bool send_input_are_decompressed(const struct send_input_options *options);
 
 /* True if the content of each file is examined for binary data and foreign formats. */
-bool files_are_checked(const struct files_options *options);
+bool send_input_are_checked(const struct send_input_options *options);
 
 /* Examines the beginning of a file for a format that cannot be sent. `is_all` means that `begin` is
  * the whole file. */
-enum magic_status files_find_magic(struct bytes begin, bool is_all,
-        const struct files_options *options, const struct magic **magic);
+enum magic_status send_input_find_magic(struct bytes begin, bool is_all,
+        const struct send_input_options *options, const struct magic **magic);
 
 /* True if one of the files, or standard input, is a terminal. */
-bool files_include_terminal(const struct files_options *options);
+bool send_input_include_terminal(const struct send_input_options *options);

@@ -1,4 +1,4 @@
-#include "clients/records/files_content_posix.h"
+#include "clients/records/send_input_content_posix.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +13,7 @@ static const struct magic NOT_TEXT = {
         .what = "is not text, but binary data or a damaged file; move it out of the directory, or "
                 "add --binary to send it as it is"};
 
-int files_content_inspect(struct files *f, struct error *err)
+int send_input_content_inspect(struct send_input *f, struct error *err)
 {
     size_t size;
     uint8_t *room = input_room(&f->rows.input, &size);
@@ -35,7 +35,7 @@ int files_content_inspect(struct files *f, struct error *err)
     return 0;
 }
 
-void files_content_warn(struct files *f, struct bytes next, bool is_last)
+void send_input_content_warn(struct send_input *f, struct bytes next, bool is_last)
 {
     struct error warning;
 
@@ -53,13 +53,13 @@ void files_content_warn(struct files *f, struct bytes next, bool is_last)
 
 /* True if the first line may turn out to be a whole file with carriage returns as line ends. Only a
  * regular file is read further to find out, because the next line of a pipe may never come. */
-static bool awaits_end_of_file(const struct files *f, struct bytes begin)
+static bool awaits_end_of_file(const struct send_input *f, struct bytes begin)
 {
     return f->file.opened_bytes > 0 && !f->rows.input.ended && !f->is_inside_line &&
            magic_has_only_returns(begin);
 }
 
-int files_content_check(struct files *f, struct error *err)
+int send_input_content_check(struct send_input *f, struct error *err)
 {
     const struct input *in = &f->rows.input;
     struct bytes begin = input_unread(in);
@@ -69,14 +69,14 @@ int files_content_check(struct files *f, struct error *err)
 
     f->needs_input = f->is_inspecting;
     if (f->is_inspecting || in->count > 0 || in->is_skipping || f->resume.is_verifying ||
-            !files_are_checked(f->options)) {
+            !send_input_are_checked(f->options)) {
         return 0;
     }
     if (begin.size > 0 && in->ended && f->resume.added_end == f->resume.read_bytes &&
             f->has_positions) {
         begin.size--; /* This line feed is not part of the file. */
     }
-    status = files_find_magic(begin, in->ended, f->options, &magic);
+    status = send_input_find_magic(begin, in->ended, f->options, &magic);
     if (status == MAGIC_NONE && f->options->spool != NULL && f->text.verdict == TEXT_IS_BINARY) {
         status = MAGIC_FOUND;
         magic = &NOT_TEXT;

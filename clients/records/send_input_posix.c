@@ -1,4 +1,4 @@
-#include "clients/records/files_posix.h"
+#include "clients/records/send_input_posix.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -12,7 +12,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "clients/c/source_posix.h"
-#include "clients/records/files_content_posix.h"
+#include "clients/records/send_input_content_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -21,14 +21,14 @@ enum {
 };
 
 /* Returns the number of records of the current file that have been sent or skipped. */
-static uint64_t records_in_file(const struct files *f)
+static uint64_t records_in_file(const struct send_input *f)
 {
     return f->committed_skipped + f->records - f->headers - f->records_before_file;
 }
 
 /* --- positions of a named source (clients/formats/resume.h) --- */
 
-static int refuse_input(const struct files *f, const char *reason, struct error *err)
+static int refuse_input(const struct send_input *f, const char *reason, struct error *err)
 {
     const char *name = f->options->name;
 
@@ -40,7 +40,7 @@ static int refuse_input(const struct files *f, const char *reason, struct error 
 
 /* Prepares to verify the input, or the current file of a spool, if the source's committed position
  * lies in it. A position without committed records protects nothing, so it is ignored. */
-static int expect_position(struct files *f, struct error *err)
+static int expect_position(struct send_input *f, struct error *err)
 {
     struct weft_record stored;
     struct bytes position;
@@ -48,7 +48,7 @@ static int expect_position(struct files *f, struct error *err)
     uint64_t committed;
     uint64_t skip;
 
-    if (!f->has_positions || !files_is_skipping(f) ||
+    if (!f->has_positions || !send_input_is_skipping(f) ||
             weft_source_committed(f->source, &committed) != WEFT_OK ||
             weft_source_position(f->source, &stored, &skip) != WEFT_OK || stored.size == 0) {
         return 0;
@@ -66,14 +66,14 @@ static int expect_position(struct files *f, struct error *err)
 
 /* Committed records are read with the limit that was committed with them, so that --skip-long
  * leaves out the same lines again. Only new records must fit the limit of the current sinks. */
-static void set_line_limit(struct files *f)
+static void set_line_limit(struct send_input *f)
 {
     size_t *line_max = &f->rows.input.line_max;
     size_t committed_max = f->resume.committed.line_max;
 
     if (f->resume.is_verifying && !f->options->rows.skips_long) {
         *line_max = SHUFFLE_BODY_MAX;
-    } else if (committed_max != 0 && (files_is_skipping(f) || f->sinks == NULL)) {
+    } else if (committed_max != 0 && (send_input_is_skipping(f) || f->sinks == NULL)) {
         *line_max = committed_max;
     } else if (!f->options->rows.is_raw) {
         *line_max = weft_source_record_max(f->source);
@@ -81,7 +81,7 @@ static void set_line_limit(struct files *f)
 }
 
 /* Accounts for `size` bytes that have been written after the end of the row buffer. */
-static void add_bytes(struct files *f, size_t size, bool is_added_end)
+static void add_bytes(struct send_input *f, size_t size, bool is_added_end)
 {
     size_t allowed = size;
 
@@ -94,7 +94,7 @@ static void add_bytes(struct files *f, size_t size, bool is_added_end)
 }
 
 /* Compares the input with the committed position, and releases the withheld bytes if it matches. */
-static int verify(struct files *f, struct error *err)
+static int verify(struct send_input *f, struct error *err)
 {
     struct error reason;
     enum resume_result result = resume_verify(&f->resume, &f->rows.input, f->rows.skipped, &reason);
@@ -124,7 +124,7 @@ static int verify(struct files *f, struct error *err)
  * `is_boundary` is set, `end` lies inside a line that is being skipped, where a source cannot
  * resume. A file of a spool has no position before its first record, because that position would
  * replace the last one of the previous file. */
-static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
+static void note_progress(struct send_input *f, const uint8_t *end, bool is_boundary)
 {
     uint8_t memory[RESUME_POSITION_MAX];
 
@@ -132,7 +132,7 @@ static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
         return;
     }
     resume_advance(&f->resume, &f->rows.input, end);
-    if (is_boundary && !files_is_skipping(f) && f->sinks != NULL &&
+    if (is_boundary && !send_input_is_skipping(f) && f->sinks != NULL &&
             (f->options->spool == NULL || records_in_file(f) > 0)) {
         source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, memory));
     }
@@ -140,18 +140,18 @@ static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
 
 /* --- reading --- */
 
-void files_init(struct files *f, const struct files_options *options)
+void send_input_init(struct send_input *f, const struct send_input_options *options)
 {
-    *f = (struct files){.options = options,
+    *f = (struct send_input){.options = options,
             .fd = -1,
-            .format = files_format(options),
+            .format = send_input_format(options),
             .has_positions = options->name != NULL &&
                              (options->spool == NULL || !options->spool->is_pipe_output)};
     resume_init(&f->resume);
     rows_init(&f->rows, &options->rows, SHUFFLE_BODY_MAX);
 }
 
-static void close_file(struct files *f)
+static void close_file(struct send_input *f)
 {
     if (f->fd != STDIN_FILENO && f->fd >= 0) {
         (void)close(f->fd);
@@ -159,7 +159,7 @@ static void close_file(struct files *f)
     f->fd = -1;
 }
 
-void files_close(struct files *f)
+void send_input_close(struct send_input *f)
 {
     close_file(f);
     input_file_close(&f->file);
@@ -170,22 +170,22 @@ void files_close(struct files *f)
 }
 
 /* Starts reading `fd`, which is already open. `name` is used in messages. */
-static void begin_file(struct files *f, const char *name)
+static void begin_file(struct send_input *f, const char *name)
 {
     f->records_before_file += records_in_file(f);
     rows_begin(&f->rows, name);
     input_file_close(&f->file);
-    input_file_init(&f->file, f->fd, name, files_are_decompressed(f->options));
-    f->text =
-            (struct text){.verdict = files_are_checked(f->options) ? TEXT_UNDECIDED : TEXT_IS_TEXT};
-    f->is_inspecting = f->options->spool != NULL && files_are_decompressed(f->options);
+    input_file_init(&f->file, f->fd, name, send_input_are_decompressed(f->options));
+    f->text = (struct text){
+            .verdict = send_input_are_checked(f->options) ? TEXT_UNDECIDED : TEXT_IS_TEXT};
+    f->is_inspecting = f->options->spool != NULL && send_input_are_decompressed(f->options);
 }
 
 /* Opens the spool's next file, or sets `is_idle` if no file is ready. */
-static int open_spooled(struct files *f, struct error *err)
+static int open_spooled(struct send_input *f, struct error *err)
 {
     struct spool *spool = f->options->spool;
-    const struct files_hooks *hooks = f->options->hooks;
+    const struct send_input_hooks *hooks = f->options->hooks;
     const struct spool_file *file;
     int rc = hooks != NULL ? hooks->on_take(hooks->context, err) : 0;
 
@@ -206,27 +206,28 @@ static int open_spooled(struct files *f, struct error *err)
 
 /* Opens the next file. Without O_NONBLOCK, opening a named pipe would block until it has a writer.
  * The caller waits with poll instead, so that it also notices signals. */
-static int open_next(struct files *f, struct error *err)
+static int open_next(struct send_input *f, struct error *err)
 {
     const char *path;
 
     if (f->options->spool != NULL) {
         return open_spooled(f, err);
     }
-    path = files_path_at(f->options, f->next++);
-    f->fd = files_is_stdin(path) ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    path = send_input_path_at(f->options, f->next++);
+    f->fd = send_input_is_stdin(path) ? STDIN_FILENO
+                                      : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (f->fd < 0) {
         return error_set(
-                err, ERR_IO, "cannot read %s: %s", files_shown_name(path), strerror(errno));
+                err, ERR_IO, "cannot read %s: %s", send_input_shown_name(path), strerror(errno));
     }
-    begin_file(f, files_shown_name(path));
+    begin_file(f, send_input_shown_name(path));
     return 0;
 }
 
 /* Opens the first file, if none is open yet. */
-static int open_first(struct files *f, uint64_t committed, struct error *err)
+static int open_first(struct send_input *f, uint64_t committed, struct error *err)
 {
-    const struct files_hooks *hooks = f->options->hooks;
+    const struct send_input_hooks *hooks = f->options->hooks;
     int rc;
 
     if (f->next > 0) {
@@ -242,7 +243,7 @@ static int open_first(struct files *f, uint64_t committed, struct error *err)
     return rc == 0 ? open_next(f, err) : rc;
 }
 
-int files_committed(struct files *f, uint64_t records, struct error *err)
+int send_input_committed(struct send_input *f, uint64_t records, struct error *err)
 {
     struct spool *spool = f->options->spool;
     uint64_t before;
@@ -252,7 +253,7 @@ int files_committed(struct files *f, uint64_t records, struct error *err)
                    : spool_committed(spool, before + records, err);
 }
 
-int files_begin(struct files *f, struct bytes sinks, struct error *err)
+int send_input_begin(struct send_input *f, struct bytes sinks, struct error *err)
 {
     uint64_t committed = 0;
     int rc;
@@ -267,7 +268,7 @@ int files_begin(struct files *f, struct bytes sinks, struct error *err)
 
 /* Handles an error in the current file. A spool restores the file's name if none of its records was
  * sent. */
-static int reject_file(struct files *f, int rc)
+static int reject_file(struct send_input *f, int rc)
 {
     struct spool *spool = f->options->spool;
 
@@ -279,7 +280,7 @@ static int reject_file(struct files *f, int rc)
 
 /* A named source ends an unterminated last line itself, so that the position after that line
  * stays valid if the file later gains the line feed. */
-static void end_file(struct files *f, uint8_t *room)
+static void end_file(struct send_input *f, uint8_t *room)
 {
     if (f->has_positions && f->is_inside_line) {
         if (f->unterminated == NULL && !f->resume.is_verifying && f->options->spool == NULL) {
@@ -293,12 +294,12 @@ static void end_file(struct files *f, uint8_t *room)
     close_file(f);
 }
 
-static int reject_if_failed(struct files *f, int rc)
+static int reject_if_failed(struct send_input *f, int rc)
 {
     return rc == 0 ? 0 : reject_file(f, rc);
 }
 
-static int read_rows(struct files *f, struct error *err)
+static int read_rows(struct send_input *f, struct error *err)
 {
     struct input *in = &f->rows.input;
     size_t size;
@@ -309,7 +310,7 @@ static int read_rows(struct files *f, struct error *err)
     if (rc < 0) {
         return reject_file(f, rc);
     }
-    files_content_warn(f, bytes_of(room, size), rc == INPUT_FILE_END);
+    send_input_content_warn(f, bytes_of(room, size), rc == INPUT_FILE_END);
     if (rc == INPUT_FILE_END) {
         end_file(f, room);
     } else if (size > 0) {
@@ -320,9 +321,9 @@ static int read_rows(struct files *f, struct error *err)
     return 0;
 }
 
-int files_read(struct files *f, struct error *err)
+int send_input_read(struct send_input *f, struct error *err)
 {
-    return f->is_inspecting ? reject_if_failed(f, files_content_inspect(f, err))
+    return f->is_inspecting ? reject_if_failed(f, send_input_content_inspect(f, err))
                             : read_rows(f, err);
 }
 
@@ -330,7 +331,8 @@ int files_read(struct files *f, struct error *err)
 
 /* The source is ready, so it accepts the record unless it has failed. `hash` is the hash of the
  * key, if the format needs it. This function is inline because it runs for every record. */
-static inline int send_row(struct files *f, const struct row *row, uint64_t hash, struct error *err)
+static inline int send_row(
+        struct send_input *f, const struct row *row, uint64_t hash, struct error *err)
 {
     const uint8_t *data = row->record.body.data;
     size_t size = row->record.body.size;
@@ -359,7 +361,7 @@ static inline int send_row(struct files *f, const struct row *row, uint64_t hash
 /* The first file's header goes to every sink, so that each of them writes a complete CSV file: it
  * is sent as a HEADER frame, and also as a record for at-most-once sinks and earlier releases.
  * Exactly-once sinks recognize that record by the frame, so they get neither if it is too long. */
-static void take_header(struct files *f, struct bytes header)
+static void take_header(struct send_input *f, struct bytes header)
 {
     if (header.size > SHUFFLE_HEADER_MAX &&
             (f->options->name != NULL || f->is_exactly_once(f->context))) {
@@ -378,7 +380,7 @@ static void take_header(struct files *f, struct bytes header)
 }
 
 /* Sends the header to the next sink, or frees it if every sink has received it. */
-static int send_header_to_next_sink(struct files *f, struct error *err)
+static int send_header_to_next_sink(struct send_input *f, struct error *err)
 {
     const struct row row = {.record.body = bytes_of(f->header, f->header_bytes)};
     char *end;
@@ -396,7 +398,7 @@ static int send_header_to_next_sink(struct files *f, struct error *err)
 
 /* The hot path: sends lines that are their own keys. Stops at the first line that needs send_next,
  * or when the source is no longer ready. */
-static void send_lines(struct files *f)
+static void send_lines(struct send_input *f)
 {
     struct weft_record lines[LINES_MAX];
     struct bytes line;
@@ -421,7 +423,7 @@ static void send_lines(struct files *f)
 }
 
 /* Reads one row, and sends, skips or verifies it. Returns enum rows_status, or an error. */
-static int send_next(struct files *f, struct error *err)
+static int send_next(struct send_input *f, struct error *err)
 {
     const struct input *in = &f->rows.input;
     const uint8_t *start = in->data + in->start;
@@ -439,7 +441,7 @@ static int send_next(struct files *f, struct error *err)
         take_header(f, row.record.body);
     } else if (status == ROWS_RECORD && f->resume.is_verifying) {
         resume_count(&f->resume, row.record.body.size);
-    } else if (status == ROWS_RECORD && files_is_skipping(f)) {
+    } else if (status == ROWS_RECORD && send_input_is_skipping(f)) {
         f->committed_skipped++;
         set_line_limit(f);
     } else if (status == ROWS_RECORD) {
@@ -452,7 +454,7 @@ static int send_next(struct files *f, struct error *err)
 }
 
 /* Returns 1, or an error if committed records are missing or no record had the key field. */
-static int end_of_input(struct files *f, struct error *err)
+static int end_of_input(struct send_input *f, struct error *err)
 {
     char counts[2][FORMAT_TEXT_BYTES];
     int rc;
@@ -472,7 +474,7 @@ static int end_of_input(struct files *f, struct error *err)
     return rc == 0 ? 1 : rc;
 }
 
-static int next_spooled(struct files *f, struct error *err)
+static int next_spooled(struct send_input *f, struct error *err)
 {
     int rc;
 
@@ -491,7 +493,7 @@ static int next_spooled(struct files *f, struct error *err)
 
 /* A filter often prints only a header, so only regular files are reported, and not those that hold
  * the output of `weft pipe`. */
-static void warn_if_without_records(struct files *f)
+static void warn_if_without_records(struct send_input *f)
 {
     const struct spool *spool = f->options->spool;
     struct error warning;
@@ -507,7 +509,7 @@ static void warn_if_without_records(struct files *f)
 }
 
 /* Moves on after the current file has been read completely. */
-static int next_input(struct files *f, struct error *err)
+static int next_input(struct send_input *f, struct error *err)
 {
     warn_if_without_records(f);
     if (f->options->spool != NULL) {
@@ -517,14 +519,14 @@ static int next_input(struct files *f, struct error *err)
 }
 
 /* Committed records are only skipped, so reading them does not have to wait for a sink. */
-static bool can_process_row(const struct files *f)
+static bool can_process_row(const struct send_input *f)
 {
-    return files_is_skipping(f) || weft_source_is_ready(f->source);
+    return send_input_is_skipping(f) || weft_source_is_ready(f->source);
 }
 
 /* Without a position, only the sinks can tell which lines --skip-long has left out. If the next
  * read could complete such a line, counting it as a record would send a later record twice. */
-static bool needs_line_limit(const struct files *f)
+static bool needs_line_limit(const struct send_input *f)
 {
     static_assert(RESUME_SHORT_BYTES + INPUT_READ_BYTES <
                           SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_LAMINAR_HEAD_BYTES,
@@ -534,17 +536,17 @@ static bool needs_line_limit(const struct files *f)
            input_unread(&f->rows.input).size > RESUME_SHORT_BYTES;
 }
 
-int files_skip_committed(struct files *f, uint64_t committed, struct error *err)
+int send_input_skip_committed(struct send_input *f, uint64_t committed, struct error *err)
 {
     int rc = open_first(f, committed, err);
 
     if (rc == 0) {
-        rc = files_send(f, err);
+        rc = send_input_send(f, err);
     }
     if (needs_line_limit(f)) {
         f->needs_input = false;
     }
-    if (rc != 0 || files_is_skipping(f) || input_unread(&f->rows.input).size > 0) {
+    if (rc != 0 || send_input_is_skipping(f) || input_unread(&f->rows.input).size > 0) {
         return rc;
     }
     /* The remaining files may be empty, which only reading them can show. */
@@ -556,21 +558,22 @@ int files_skip_committed(struct files *f, uint64_t committed, struct error *err)
 /* The first record of an input is sent alone, so that its position follows it at once. A commit
  * within the first read would otherwise leave nothing to verify. A short file of a spool needs no
  * such step, because the position at its end follows as quickly. */
-static bool sends_one_record(const struct files *f)
+static bool sends_one_record(const struct send_input *f)
 {
     if (f->options->spool == NULL) {
         return f->has_positions && f->committed == 0 && f->records == 0;
     }
-    return f->has_positions && !files_is_skipping(f) && records_in_file(f) == 0 &&
+    return f->has_positions && !send_input_is_skipping(f) && records_in_file(f) == 0 &&
            input_unread(&f->rows.input).size > SHORT_FILE_BYTES;
 }
 
-int files_send(struct files *f, struct error *err)
+int send_input_send(struct send_input *f, struct error *err)
 {
     bool sends_one = sends_one_record(f);
     uint64_t sent_before = f->records;
     int status = ROWS_RECORD;
-    int rc = f->is_idle ? next_input(f, err) : reject_if_failed(f, files_content_check(f, err));
+    int rc =
+            f->is_idle ? next_input(f, err) : reject_if_failed(f, send_input_content_check(f, err));
 
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;
@@ -586,7 +589,7 @@ int files_send(struct files *f, struct error *err)
             continue;
         }
         if (f->format == WEFT_WHOLE && f->rows.lines_to_skip == 0 && !sends_one &&
-                !files_is_skipping(f)) {
+                !send_input_is_skipping(f)) {
             send_lines(f);
         }
         if (can_process_row(f)) {
