@@ -13,7 +13,7 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/records/stdout_posix.h"
-#include "shuffle/wire/columns.h"
+#include "shuffle/wire/csv_columns.h"
 #include "shuffle/wire/wire.h"
 
 enum recv_state {

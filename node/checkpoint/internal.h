@@ -19,7 +19,7 @@ static inline bool checkpoint_takes_part(const struct checkpoint *c)
     return c->active || c->draining;
 }
 
-/* --- send.c: actions, and the highest known epoch --- */
+/* --- outgoing.c: actions, and the highest known epoch --- */
 
 void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action);
 void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, ...)
@@ -58,7 +58,7 @@ void checkpoint_raise_watermark(struct checkpoint *c, const struct control_water
 struct checkpoint_entry *checkpoint_entry_of(
         struct checkpoint *c, const struct control_announcement *attempt);
 
-/* --- members.c: members, leader election, suspension --- */
+/* --- peers.c: members, leader election, suspension --- */
 
 /* Returns the member with that id, or NULL. */
 struct checkpoint_peer *checkpoint_find_peer(const struct checkpoint *c, uint64_t id);
@@ -98,7 +98,7 @@ void checkpoint_probe(struct checkpoint *c, uint64_t now_us);
  * it is live. */
 const char *checkpoint_describe_loss(const struct checkpoint *c, uint64_t id, uint64_t generation);
 
-/* --- leader.c: the leader's side of an attempt --- */
+/* --- checkpoint_leader.c: the leader's side of an attempt --- */
 
 /* Begins an attempt, or refuses all requests for one. */
 void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us);

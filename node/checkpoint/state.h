@@ -142,7 +142,7 @@ struct checkpoint_record {
     uint64_t epoch;
 };
 
-/* The state of the attempt that this node leads, or has led most recently (leader.c). */
+/* The state of the attempt that this node leads, or has led most recently (checkpoint_leader.c). */
 struct checkpoint_lead {
     enum checkpoint_leader_state state;
     struct control_announcement attempt;
@@ -267,7 +267,7 @@ struct checkpoint_rotation {
     uint64_t begun_us;
 };
 
-/* The write of a decision to disk (leader.c). It can outlast its attempt if the disk is late. */
+/* The write of a decision to disk (checkpoint_leader.c). It can outlast its attempt if the disk is late. */
 struct checkpoint_store {
     bool is_running;
     uint64_t begun_us;
@@ -342,7 +342,7 @@ struct checkpoint {
     struct checkpoint_own_sinks sinks;
     struct checkpoint_requests requests;
 
-    /* --- The other members (members.c) --- */
+    /* --- The other members (peers.c) --- */
 
     /* In ascending order of id. */
     struct checkpoint_peer *peers;

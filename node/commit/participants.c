@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/xmalloc.h"
-#include "node/control/leader.h"
+#include "node/control/leader_choice.h"
 
 /* --- nodes --- */
 

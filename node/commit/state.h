@@ -11,7 +11,7 @@
 #include "node/commit/tables/partition_table.h"
 #include "node/commit/tables/roster.h"
 #include "node/control/control_json.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 enum {
     /* The size of the longest message, including its NUL. A CONTROL frame adds a tag and a kind. */

@@ -11,7 +11,7 @@
  * 0.3. */
 #pragma once
 
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 /* Returns whether the node takes part in placing at-most-once stages. Releases 0.1 and 0.2 do not,
  * and while one of their nodes is a member, sources choose their sinks from gossip. */

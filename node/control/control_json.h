@@ -53,9 +53,9 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/names.h"
-#include "shuffle/state/partitions.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/name_list.h"
+#include "shuffle/state/partition_list.h"
 #include "shuffle/state/waits.h"
 
 enum {

@@ -55,7 +55,7 @@
 #pragma once
 
 #include "node/core/cluster/health.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/state/state.h"
 
 /* Returns ERR_FULL if gossip or the keyring cannot get memory, and ERR_INVALID for contradictory

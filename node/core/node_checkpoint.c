@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"

@@ -8,7 +8,7 @@
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/sinks.h"
 #include "node/core/report/metrics.h"

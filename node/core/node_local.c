@@ -4,9 +4,9 @@
 
 #include <assert.h>
 
-#include "node/core/cluster/programs.h"
+#include "node/core/cluster/sink_reports.h"
 #include "node/core/requests/answer.h"
-#include "node/core/requests/names.h"
+#include "node/core/requests/source_names.h"
 #include "node/core/requests/request.h"
 #include "shuffle/flow/send.h"
 

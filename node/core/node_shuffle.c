@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "node/core/cluster/health.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sinks.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/report/report_json.h"

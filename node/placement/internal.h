@@ -2,7 +2,7 @@
 #pragma once
 
 #include "node/control/compat.h"
-#include "node/control/leader.h"
+#include "node/control/leader_choice.h"
 #include "node/placement/placement.h"
 
 /* A query waits this many gossip intervals for a member's answer. */

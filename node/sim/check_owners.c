@@ -5,7 +5,7 @@
  * that are wrongly declared dead, place stages independently, so the check is disabled once that
  * has happened. */
 #include "node/sim/internal.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 
 /* Returns true if the sink's node is running and the sink still accepts records. */
 static bool is_present(const struct world *w, const struct shuffle_sink_id *id)

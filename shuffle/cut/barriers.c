@@ -27,7 +27,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/state/waits.h"
 
 enum {

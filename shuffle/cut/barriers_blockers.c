@@ -17,7 +17,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 
 /* The description that is being built. */

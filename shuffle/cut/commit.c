@@ -28,9 +28,9 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/wait_reason.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/names.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/name_list.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/endpoint/claims.h"
 

@@ -38,8 +38,8 @@
 #pragma once
 
 #include "shuffle/cut/cuts.h"
-#include "shuffle/state/names.h"
-#include "shuffle/state/partitions.h"
+#include "shuffle/state/name_list.h"
+#include "shuffle/state/partition_list.h"
 
 enum {
     /* The most exactly-once sinks on one node, where the workers of a stage share one sink. There

@@ -20,8 +20,8 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/window.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/endpoint/claims.h"
 

@@ -24,7 +24,7 @@
 #pragma once
 
 #include "shuffle/endpoint/workers.h"
-#include "shuffle/state/partitions.h"
+#include "shuffle/state/partition_list.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -4,7 +4,7 @@
 
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
-#include "shuffle/wire/columns.h"
+#include "shuffle/wire/csv_columns.h"
 
 enum {
     REASON_BYTES = 2 * SHUFFLE_COLUMNS_TEXT_BYTES + 160,

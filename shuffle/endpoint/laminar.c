@@ -13,7 +13,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 
 enum {

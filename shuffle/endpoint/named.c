@@ -14,7 +14,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/names.h"
+#include "shuffle/state/name_list.h"
 #include "shuffle/state/positions.h"
 
 enum {

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "shuffle/endpoint/source.h"
-#include "shuffle/state/names.h"
+#include "shuffle/state/name_list.h"
 
 /* Stores the name that a new source asks for. */
 void shuffle_named_init(struct shuffle_source *source, struct bytes name);

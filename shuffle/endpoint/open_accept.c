@@ -14,8 +14,8 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/window.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/endpoint/claims.h"
 

@@ -6,7 +6,7 @@
 #include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 void shuffle_placements_close(struct shuffle_streams *st)
 {

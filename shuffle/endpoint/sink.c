@@ -18,7 +18,7 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/endpoint/claims.h"
 

@@ -10,8 +10,8 @@
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/sink_state.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/key_owners.h"
 
 /* Returns a stream of the sink that is not lost, or NULL. */
 static const struct shuffle_instream *find_live_stream(const struct shuffle_sink *sink)

@@ -19,7 +19,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/marks.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/endpoint/claims.h"
 

@@ -3,7 +3,7 @@
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms)
 {

@@ -10,9 +10,9 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/state/waits.h"
-#include "shuffle/state/partitions.h"
+#include "shuffle/state/partition_list.h"
 
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,

@@ -14,7 +14,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/sink_streams.h"
 #include "shuffle/flow/window.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 /* ---- links and buckets ---- */
 

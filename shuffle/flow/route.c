@@ -14,8 +14,8 @@
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -20,7 +20,7 @@
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/marks.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/state/positions.h"
 #include "shuffle/state/waits.h"
 

@@ -9,8 +9,8 @@
 #include "base/list.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/state/waits.h"
 
 static size_t stage_bucket(struct bytes name)

@@ -6,7 +6,7 @@
  * oldest that has no client. */
 #pragma once
 
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/state/waits.h"
 
 enum {

@@ -8,7 +8,7 @@
 
 #include "base/hash.h"
 #include "base/xmalloc.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 enum {
     FIRST_SLOTS = 16,

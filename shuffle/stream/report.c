@@ -12,7 +12,7 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/endpoint/claims.h"
 
 static int compare_names(const void *a, const void *b)

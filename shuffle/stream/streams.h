@@ -67,7 +67,7 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/stream/report.h"
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/wire.h"

@@ -16,8 +16,8 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/state/members.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/member_table.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/stream/streams.h"
 
 void shuffle_streams_recheck(struct shuffle_streams *st)

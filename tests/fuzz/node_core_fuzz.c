@@ -15,7 +15,7 @@
 #include "clients/commands/show.h"
 #include "gossip/wire/encode.h"
 #include "shuffle/link/internal.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "shuffle/wire/columns.h"
+#include "shuffle/wire/csv_columns.h"
 
 /* --- names --- */
 

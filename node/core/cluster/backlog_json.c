@@ -13,8 +13,8 @@
 #include "base/text/read_json.h"
 #include "base/text/write_json.h"
 #include "clients/protocol/request_json.h"
-#include "node/core/cluster/members.h"
-#include "node/core/cluster/programs.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/cluster/sink_reports.h"
 #include "node/core/state/output.h"
 #include "shuffle/stream/stalled.h"
 

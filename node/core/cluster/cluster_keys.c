@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "node/core/cluster/key_changes.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "shuffle/wire/wire.h"
 

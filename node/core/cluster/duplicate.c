@@ -1,7 +1,7 @@
 #include "node/core/cluster/duplicate.h"
 
 #include "base/macros.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 
 enum {
     SILENT_INTERVALS = 5, /* A live member is never silent for this many gossip intervals. */

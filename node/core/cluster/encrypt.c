@@ -3,7 +3,7 @@
 #include "gossip/send.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/state/output.h"
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 
 enum {
     REMEMBERED_MS = 7 * 24 * 3600 * 1000,

@@ -7,7 +7,7 @@
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "shuffle/link/info.h"
 

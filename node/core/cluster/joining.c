@@ -1,7 +1,7 @@
 #include "node/core/cluster/joining.h"
 
 #include "node/core/cluster/duplicate.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 
 enum {
     UNANSWERED_INTERVALS = 2, /* The node advertises itself if no seed answers for this long. */

@@ -5,7 +5,7 @@
 
 #include "base/text/format.h"
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "shuffle/link/info.h"
 

@@ -4,7 +4,7 @@
 
 #include "base/macros.h"
 #include "base/text/build_json.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/pipeline/diagnose.h"
 

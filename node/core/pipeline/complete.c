@@ -4,7 +4,7 @@
 
 #include "base/sort.h"
 #include "node/core/cluster/backlog.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/pipeline/summary_json.h"
 
 enum pipeline_presence pipeline_presence_of(

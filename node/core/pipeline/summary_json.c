@@ -8,8 +8,8 @@
 #include "base/macros.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/backlog.h"
-#include "node/core/cluster/members.h"
-#include "node/core/cluster/programs.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/cluster/sink_reports.h"
 #include "node/core/report/report_internal.h"
 
 enum {

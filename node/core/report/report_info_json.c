@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "node/core/cluster/backlog.h"
-#include "node/core/cluster/members.h"
-#include "node/core/cluster/programs.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/cluster/sink_reports.h"
 #include "node/core/report/counters.h"
 #include "node/core/report/report_internal.h"
 #include "shuffle/link/info.h"

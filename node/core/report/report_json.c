@@ -5,7 +5,7 @@
 #include <json-c/json.h>
 
 #include "node/core/cluster/health.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/report/report_internal.h"
 

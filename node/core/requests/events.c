@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/report/metrics.h"
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"

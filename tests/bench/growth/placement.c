@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "base/hash.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 
 enum {
     KEYS = 1 << 16,

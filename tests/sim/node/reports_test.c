@@ -3,8 +3,8 @@
 
 #include "base/text/build_json.h"
 #include "node/core/cluster/backlog.h"
-#include "node/core/cluster/members.h"
-#include "node/core/cluster/programs.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/cluster/sink_reports.h"
 
 #define REPORT(fields) "{\"cmd\":\"status\",\"key\":\"words\",\"directory\":\"/w\"," fields "}"
 #define IDLE REPORT("\"batches\":0,\"bytes\":0,\"oldest_ms\":0")

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "base/macros.h"
-#include "shuffle/wire/columns.h"
+#include "shuffle/wire/csv_columns.h"
 #include "tests/cmocka.h"
 
 static void expect_equal(const char *const pairs[][2], size_t count, bool is_equal)

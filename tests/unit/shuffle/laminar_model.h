@@ -1,6 +1,6 @@
 /* LaminarDB's barrier tracker and vnode registry, which Weft's nodes do not
  * use: Weft aligns cuts in shuffle/cut/cuts.h and places keys in
- * shuffle/state/placement.h. This model is held to what LaminarDB's own tests
+ * shuffle/state/key_owners.h. This model is held to what LaminarDB's own tests
  * assert (tests/interop/reference.md), and stands in for a LaminarDB operator
  * in tests of the connections.
  *

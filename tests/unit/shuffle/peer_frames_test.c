@@ -4,7 +4,7 @@
 
 #include "base/macros.h"
 #include "shuffle/flow/route.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/wire/record.h"
 #include "tests/unit/shuffle/encoded.h"
 

@@ -1,5 +1,5 @@
 /* Placement: docs/wire.md, "Placement". */
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 
 #include "base/hash.h"
 #include "base/macros.h"

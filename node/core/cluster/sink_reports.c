@@ -1,4 +1,4 @@
-#include "node/core/cluster/programs.h"
+#include "node/core/cluster/sink_reports.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

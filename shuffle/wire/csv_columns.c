@@ -1,4 +1,4 @@
-#include "shuffle/wire/columns.h"
+#include "shuffle/wire/csv_columns.h"
 
 #include <stdio.h>
 #include <string.h>

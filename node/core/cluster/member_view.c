@@ -1,4 +1,4 @@
-#include "node/core/cluster/members.h"
+#include "node/core/cluster/member_view.h"
 
 #include <inttypes.h>
 #include <stdio.h>

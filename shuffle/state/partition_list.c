@@ -1,4 +1,4 @@
-#include "shuffle/state/partitions.h"
+#include "shuffle/state/partition_list.h"
 
 #include <assert.h>
 #include <stdlib.h>

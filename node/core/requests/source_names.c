@@ -1,4 +1,4 @@
-#include "node/core/requests/names.h"
+#include "node/core/requests/source_names.h"
 
 #include <inttypes.h>
 

@@ -1,4 +1,4 @@
-#include "node/core/requests/voters.h"
+#include "node/core/requests/forget_node.h"
 
 #include <assert.h>
 

@@ -1,4 +1,4 @@
-#include "node/core/requests/partitions.h"
+#include "node/core/requests/stage_keys.h"
 
 #include <string.h>
 
@@ -9,7 +9,7 @@
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/places.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/state/placement.h"
+#include "shuffle/state/key_owners.h"
 
 /* Answers with an error, and returns false, unless the request names a valid stage. */
 static bool check_stage(struct node *n, uint32_t client, uint32_t call, const struct request *r)

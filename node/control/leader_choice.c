@@ -1,4 +1,4 @@
-#include "node/control/leader.h"
+#include "node/control/leader_choice.h"
 
 #include <string.h>
 

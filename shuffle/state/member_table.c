@@ -1,4 +1,4 @@
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "node/core/cluster/waits.h"
+#include "node/core/cluster/stall_log.h"
 
 #include "base/text/format.h"
 #include "node/core/state/output.h"

@@ -1,10 +1,10 @@
-#include "shuffle/state/names.h"
+#include "shuffle/state/name_list.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/xmalloc.h"
-#include "shuffle/state/members.h"
+#include "shuffle/state/member_table.h"
 
 bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b)
 {
