@@ -31,9 +31,9 @@ if(NOT WEFT_SHARED)
 endif()
 
 if(WEFT_STATIC)
-    include(conf/static/libraries.cmake)
+    include(packaging/static/libraries.cmake)
 else()
-    include(conf/dependencies.cmake)
+    include(packaging/dependencies.cmake)
 endif()
 
 # What every target of ours is compiled with. Asserts stay on in every build:
@@ -111,7 +111,7 @@ weft_folder(base
 weft_folder(kv CORE weft_base)
 weft_folder(gossip CORE weft_kv PkgConfig::WEFT_ZSTD ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
 weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
-weft_folder(conf WITHOUT static CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
+weft_folder(conf CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 
 # The local socket: what both ends share, the C library, and the commands that use it.
 weft_folder(clients/protocol CORE weft_shuffle weft_conf)
@@ -159,7 +159,7 @@ function(weft_embed name)
     file(CONFIGURE OUTPUT ${name}.inc CONTENT "${bytes}\n" @ONLY)
 endfunction()
 
-include(conf/notices.cmake)
+include(packaging/notices.cmake)
 weft_embed(NOTICES.txt ${PROJECT_BINARY_DIR}/NOTICES.txt)
 weft_embed(console.html node/http/console/page.html)
 set(console_scripts dom.js format.js api.js rates.js layout.js graph.js stages.js cluster.js
@@ -207,7 +207,7 @@ if(NOT PROJECT_IS_TOP_LEVEL OR WEFT_STATIC)
 endif()
 
 include(GNUInstallDirs)
-set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME weft) # the others are those of conf/package.cmake
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME weft) # the others are those of packaging/package.cmake
 
 # libweft.so, of the objects that the program has too.
 if(NOT WEFT_SHARED)
@@ -284,5 +284,5 @@ install(CODE "
     set(DOCDIR [==[${CMAKE_INSTALL_DOCDIR}]==])
     set(MANDIR [==[${CMAKE_INSTALL_MANDIR}]==])
     set(SYSCONFDIR [==[${CMAKE_INSTALL_SYSCONFDIR}]==])")
-install(SCRIPT conf/install.cmake)
-include(conf/package.cmake)
+install(SCRIPT packaging/install.cmake)
+include(packaging/package.cmake)

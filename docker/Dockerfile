@@ -5,7 +5,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
         cmake dpkg-dev gcc libc6-dev ninja-build
 WORKDIR /weft
 COPY . .
-RUN conf/static/build "$(uname -m)" \
+RUN packaging/static/build "$(uname -m)" \
     && install -D build/package/weft-*-linux-* /image/usr/bin/weft \
     && install -D -m 644 -t /image/usr/share/doc/weft \
         build/package/NOTICES.txt build/package/sources-weft-*.tar.gz \

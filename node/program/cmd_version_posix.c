@@ -6,7 +6,7 @@
 #include "node/core/version.h"
 #include "node/program/build.h"
 
-/* The license notices, which conf/notices.cmake collects. */
+/* The license notices, which packaging/notices.cmake collects. */
 static const unsigned char notices[] = {
 #include "NOTICES.txt.inc"
 };

@@ -1,7 +1,7 @@
 # Writes the header that defines WEFT_COMMIT, if the commit has changed.
 #   cmake -D SOURCE=DIR -D HEADER=FILE [-D COMMIT=TEXT] -P node/program/version.cmake
 # The first of these sources that is available names the commit: the variable COMMIT, the file
-# COMMIT of a source archive (see conf/static/build), git, the files in .git (the image is built
+# COMMIT of a source archive (see packaging/static/build), git, the files in .git (the image is built
 # without git), and the hash that `git archive` substitutes below.
 cmake_policy(VERSION 3.25)
 set(archived "$Format:%H$")

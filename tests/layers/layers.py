@@ -33,7 +33,7 @@ ARROWS = {
     "base/text": ["base"],
     "base/files": ["base"],
     "conf": ["base/text"],
-    "conf/static": [],
+    "packaging/static": [],
     "clients/protocol": ["base/text", "conf", "shuffle/wire"],
     "clients/c/files": ["base/files", "clients/protocol"],
     "clients/c/lifecycle": ["clients/c/files"],

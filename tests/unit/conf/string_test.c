@@ -13,7 +13,7 @@ void *memchr(const void *text, int byte, size_t size);
 int memcmp(const void *left, const void *right, size_t size);
 void *memcpy(void *restrict target, const void *restrict source, size_t size);
 void *memmove(void *target, const void *source, size_t size);
-#include "conf/static/string_posix.c" // NOLINT(bugprone-suspicious-include)
+#include "packaging/static/string_posix.c" // NOLINT(bugprone-suspicious-include)
 #undef memchr
 #undef memcmp
 #undef memcpy

@@ -1,4 +1,4 @@
-# The libraries of the static executable, from the sources and roots that conf/static/build has
+# The libraries of the static executable, from the sources and roots that packaging/static/build has
 # unpacked into WEFT_STATIC. Instead of the libraries' own configuration, which takes longer than
 # their compilation, there is one list of what musl has and their sources ask for.
 set(has ACCEPT4 ALLOCA_H ARPA_INET_H ATOMIC_BUILTINS ATOMIC_OPS CALLOC CLOCK_GETTIME C_ALIGNOF
@@ -82,6 +82,6 @@ file(READ ${WEFT_STATIC}/versions WEFT_LIBRARIES)
 string(REPLACE "\n" "\\n" WEFT_LIBRARIES "${WEFT_LIBRARIES}")
 target_compile_definitions(static_http INTERFACE WEFT_STATIC)
 
-target_sources(static_http PRIVATE conf/static/string_posix.c)
-set_source_files_properties(conf/static/string_posix.c PROPERTIES
+target_sources(static_http PRIVATE packaging/static/string_posix.c)
+set_source_files_properties(packaging/static/string_posix.c PROPERTIES
     COMPILE_OPTIONS "-fno-builtin;-fno-stack-protector") # it runs before there is a stack's guard

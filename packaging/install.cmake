@@ -41,7 +41,7 @@ if(NOT configuration STREQUAL "/etc/weft/weft.ini")
     string(REPLACE "$" "$$" argument "${argument}")
     string(APPEND WEFT_ARGUMENTS " --config ${argument}")
 endif()
-configure_file("${SOURCE}/conf/weft.service.in" "${BINARY}/weft.service" @ONLY)
+configure_file("${SOURCE}/packaging/weft.service.in" "${BINARY}/weft.service" @ONLY)
 file(INSTALL "${BINARY}/weft.service" DESTINATION "${unitdir}")
 
 file(MAKE_DIRECTORY "${BINARY}/installed")

@@ -1,5 +1,5 @@
 # Writes NOTICES.txt into the build directory: the text that `weft version --licenses` prints.
-# For the static executable, the notices come from the files that conf/static/build has fetched,
+# For the static executable, the notices come from the files that packaging/static/build has fetched,
 # so they always match the libraries that are linked in.
 
 # add_notice(TITLE FILE...): appends one section to `notices`.
@@ -23,7 +23,7 @@ You may modify the library, link Weft with your version, and reverse engineer th
 executable to debug your changes. The source code for this is in the archive
 sources-weft-${PROJECT_VERSION}.tar.gz, which is distributed together with the executable and
 the wheels. In the container image, it is in /usr/share/doc/weft. To relink, unpack
-the archive, edit its directory libmicrohttpd, and run: conf/static/build $(uname -m)
+the archive, edit its directory libmicrohttpd, and run: packaging/static/build $(uname -m)
 
 Zstandard is used under its BSD license.
 ")

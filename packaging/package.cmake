@@ -1,6 +1,6 @@
 # The Debian packages: `./dev package`, or cpack in a build directory. Each is a component of
-# the installation. conf/debian/ has the maintainer scripts, which follow those of debhelper.
-set(debian ${PROJECT_SOURCE_DIR}/conf/debian)
+# the installation. packaging/debian/ has the maintainer scripts, which follow those of debhelper.
+set(debian ${PROJECT_SOURCE_DIR}/packaging/debian)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_SET_DESTDIR ON)
