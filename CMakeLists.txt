@@ -111,7 +111,7 @@ weft_folder(base
 weft_folder(kv CORE weft_base)
 weft_folder(gossip CORE weft_kv PkgConfig::WEFT_ZSTD ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
 weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
-weft_folder(conf CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
+weft_folder(conf WITHOUT manual CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 
 # The local socket: what both ends share, the C library, and the commands that use it.
 weft_folder(clients/protocol CORE weft_shuffle weft_conf)
@@ -248,7 +248,7 @@ endif()
 # The table in conf/table.c writes its own documents: the settings' part of
 # the manual page, and conf/weft.ini, which is kept in the repository and made
 # again by `cmake --build BUILD --target sample`.
-add_executable(weft_docs docs/settings.c docs/settings_text.c)
+add_executable(weft_docs conf/manual/settings.c conf/manual/settings_text.c)
 set_target_properties(weft_docs PROPERTIES
     C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
 target_link_libraries(weft_docs PRIVATE weft_flags weft_conf)

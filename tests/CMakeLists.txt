@@ -77,7 +77,7 @@ foreach(folder base kv gossip shuffle conf clients node)
         $<TARGET_NAME_IF_EXISTS:weft_${folder}>)
 endforeach()
 target_link_libraries(clients_tests PRIVATE weft_node)
-target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/docs/settings_text.c)
+target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_text.c)
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
 weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_clients)

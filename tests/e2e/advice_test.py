@@ -798,7 +798,8 @@ class Collected(unittest.TestCase):
 
     def messages(self):
         for path in sorted(glob.glob(f"{ROOT}/**/*.[ch]", recursive=True)):
-            if not path.startswith((f"{ROOT}/tests/", f"{ROOT}/build/", f"{ROOT}/docs/")):
+            if not path.startswith((f"{ROOT}/tests/", f"{ROOT}/build/", f"{ROOT}/docs/",
+                                    f"{ROOT}/conf/manual/")):
                 with open(path, encoding="utf-8") as f:
                     for literals in self.LITERALS.findall(f.read()):
                         text = re.sub(r'(?<!\\)"\s*(PRI\w+)?([A-Z_]*)\s*"', r"\2", literals)[1:-1]

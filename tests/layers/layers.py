@@ -33,6 +33,7 @@ ARROWS = {
     "base/text": ["base"],
     "base/files": ["base"],
     "conf": ["base/text"],
+    "conf/manual": ["conf"],
     "packaging/static": [],
     "clients/protocol": ["base/text", "conf", "shuffle/wire"],
     "clients/c/files": ["base/files", "clients/protocol"],

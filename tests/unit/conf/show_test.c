@@ -2,7 +2,7 @@
 
 #include "base/macros.h"
 #include "conf/conf.h"
-#include "docs/settings_text.h"
+#include "conf/manual/settings_text.h"
 
 enum {
     TEXT_BYTES = 64 << 10,

@@ -1,4 +1,4 @@
-#include "docs/settings_text.h"
+#include "conf/manual/settings_text.h"
 
 #include <string.h>
 

@@ -6,7 +6,7 @@
  */
 #include <string.h>
 
-#include "docs/settings_text.h"
+#include "conf/manual/settings_text.h"
 
 enum {
     LINE_BYTES = 512,
