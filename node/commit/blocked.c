@@ -37,12 +37,12 @@ enum {
 void commit_blocked_reset(struct commit *c)
 {
     for (size_t i = 0; i < c->blocked.reports_count; i++) {
-        shuffle_waits_clear(&c->blocked.reports[i].blocked);
+        stage_reasons_clear(&c->blocked.reports[i].blocked);
     }
     c->blocked.reports_count = 0;
     c->blocked.slow_count = 0;
     c->blocked.silent_count = 0;
-    shuffle_waits_clear(&c->blocked.skipped_stages);
+    stage_reasons_clear(&c->blocked.skipped_stages);
     c->blocked.next_check_ms = DEADLINE_NEVER;
     c->blocked.review_ms = DEADLINE_NEVER;
 }
@@ -255,7 +255,7 @@ static bool is_skipped(const struct commit *c, const char *stage)
 {
     const struct commit_placement *placement = commit_placement_find(c, bytes_text(stage));
 
-    return shuffle_waits_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL ||
+    return stage_reasons_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL ||
            (placement != NULL && placement->demand.is_resting);
 }
 
@@ -281,7 +281,7 @@ uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
     size_t stages_to_cut = 0;
 
     for (size_t i = 0; i < count; i++) {
-        stages_to_cut += shuffle_waits_find(&c->blocked.skipped_stages, names[i]) == NULL ? 1 : 0;
+        stages_to_cut += stage_reasons_find(&c->blocked.skipped_stages, names[i]) == NULL ? 1 : 0;
     }
     for (size_t i = 0; i < c->blocked.slow_count; i++) {
         if (!is_skipped(c, c->blocked.slow[i].stage) &&
@@ -315,7 +315,7 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 
         if (now_ms >= report->until_ms || report->blocked.count == 0 || entry == NULL ||
                 !commit_participants_include(c, entry)) {
-            shuffle_waits_clear(&report->blocked);
+            stage_reasons_clear(&report->blocked);
             *report = c->blocked.reports[--c->blocked.reports_count];
         } else {
             i++;
@@ -356,25 +356,25 @@ bool commit_blocked_on_report(
     struct commit_report *report = find_or_add_report(c, from);
     bool is_failed = apply_report_to_cut(c, now_ms, from, msg);
 
-    shuffle_waits_set(&report->blocked, msg->blocked_stages, msg->blocked_stages_count);
+    stage_reasons_set(&report->blocked, msg->blocked_stages, msg->blocked_stages_count);
     report->until_ms = now_ms + REPORT_MS;
     commit_blocked_update(c, now_ms);
     return is_failed;
 }
 
-static void add_reported(const struct commit *c, struct shuffle_waits *found)
+static void add_reported(const struct commit *c, struct stage_reasons *found)
 {
     for (size_t i = 0; i < c->blocked.reports_count; i++) {
-        const struct shuffle_waits *blocked = &c->blocked.reports[i].blocked;
+        const struct stage_reasons *blocked = &c->blocked.reports[i].blocked;
 
         for (size_t k = 0; k < blocked->count; k++) {
-            shuffle_waits_add(found, blocked->items[k].stage, "%.*s",
+            stage_reasons_add(found, blocked->items[k].stage, "%.*s",
                     (int)blocked->items[k].text.size, (const char *)blocked->items[k].text.data);
         }
     }
 }
 
-static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found)
+static void add_silent_sinks(const struct commit *c, struct stage_reasons *found)
 {
     for (size_t i = 0; c->blocked.silent_count > 0 && i < c->placements_count; i++) {
         const struct commit_placement *placement = &c->placements[i];
@@ -392,7 +392,7 @@ static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found
 
 void commit_blocked_update(struct commit *c, uint64_t now_ms)
 {
-    struct shuffle_waits found = {.items = NULL};
+    struct stage_reasons found = {.items = NULL};
 
     drop_old_reports(c, now_ms);
     if (commit_participants_can_skip_stages(c)) {
@@ -401,14 +401,14 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
         commit_stages_trim(c, &found);
     }
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
-        if (shuffle_waits_find(&found, c->blocked.skipped_stages.items[i].stage) == NULL) {
+        if (stage_reasons_find(&found, c->blocked.skipped_stages.items[i].stage) == NULL) {
             /* The stage is no longer skipped, and may have records to commit. */
             commit_proposal_include_stage(c, c->blocked.skipped_stages.items[i].stage);
             commit_agenda_add(c, COMMIT_DUE_CUT);
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         }
     }
-    shuffle_waits_update(&c->blocked.skipped_stages, &found, now_ms);
+    stage_reasons_update(&c->blocked.skipped_stages, &found, now_ms);
     if (c->blocked.next_check_ms == DEADLINE_NEVER &&
             (c->blocked.skipped_stages.count > 0 || c->blocked.silent_count > 0 ||
                     is_any_lost_attached(c))) {
@@ -422,7 +422,7 @@ bool commit_blocked_has_stage_to_cut(const struct commit *c)
     size_t count = commit_stages_list(c, names);
 
     for (size_t i = 0; i < count; i++) {
-        if (shuffle_waits_find(&c->blocked.skipped_stages, names[i]) == NULL) {
+        if (stage_reasons_find(&c->blocked.skipped_stages, names[i]) == NULL) {
             return true;
         }
     }
@@ -444,14 +444,14 @@ static void probe_silent(struct commit *c)
 
 /* Each member sees in its own table which partitions are missing, and a report about them would
  * outlast their return. */
-static void add_waits_to_report(const struct commit *c, struct shuffle_waits *waits)
+static void add_waits_to_report(const struct commit *c, struct stage_reasons *waits)
 {
     for (size_t i = 0; i < c->waiting.count; i++) {
-        const struct shuffle_wait *wait = &c->waiting.items[i];
+        const struct stage_reason *wait = &c->waiting.items[i];
         const struct shuffle_partition *first = commit_find_partitions(c, wait->stage);
 
         if (first == NULL || commit_partition_count_held(first) == first->count) {
-            shuffle_waits_add(waits, wait->stage, "%.*s", (int)wait->text.size,
+            stage_reasons_add(waits, wait->stage, "%.*s", (int)wait->text.size,
                     (const char *)wait->text.data);
         }
     }
@@ -467,7 +467,7 @@ static void report_waiting(struct commit *c)
             .term_leader = c->lead.term.leader,
             .epoch = commit_log_head(&c->log),
             .members = ids};
-    struct shuffle_waits waits = {.items = NULL};
+    struct stage_reasons waits = {.items = NULL};
 
     add_waits_to_report(c, &waits);
     commit_stages_trim(c, &waits);
@@ -489,7 +489,7 @@ static void report_waiting(struct commit *c)
         }
     }
     commit_message_emit_members(c, &blocked);
-    shuffle_waits_clear(&waits);
+    stage_reasons_clear(&waits);
     free(ids);
 }
 

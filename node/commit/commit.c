@@ -90,9 +90,9 @@ void commit_close(struct commit *c)
 {
     commit_phases_close(&c->lead);
     commit_blocked_close(c);
-    shuffle_waits_clear(&c->local_cut.blocked);
-    shuffle_waits_clear(&c->waiting);
-    shuffle_waits_clear(&c->diagnosis.reported);
+    stage_reasons_clear(&c->local_cut.blocked);
+    stage_reasons_clear(&c->waiting);
+    stage_reasons_clear(&c->diagnosis.reported);
     commit_placement_clear(c);
     shuffle_members_close(&c->own);
     shuffle_names_clear(&c->named_sources);
@@ -102,7 +102,7 @@ void commit_close(struct commit *c)
     shuffle_partitions_clear(&c->requested_partitions);
     shuffle_partitions_clear(&c->local_cut.written_partitions);
     free(c->claims.items);
-    shuffle_waits_clear(&c->diagnosis.source_stages);
+    stage_reasons_clear(&c->diagnosis.source_stages);
     commit_message_free_value(&c->acceptor.accepted);
     control_memory_close(&c->memory);
     free(c->text);

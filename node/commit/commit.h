@@ -121,7 +121,7 @@ struct commit_action {
     enum shuffle_outcome_code outcome;
     enum commit_removal removal;
     const char *text;
-    const struct shuffle_wait *spared;
+    const struct stage_reason *spared;
     size_t spared_count;
     const struct shuffle_name *name;
     const struct shuffle_name *previous_name;
@@ -179,7 +179,7 @@ void commit_on_partitions_installed(
 
 /* Replaces the list of partitioned stages that have a local source. Such a stage is reported as
  * waiting even if none of its partitions is held. */
-void commit_set_source_stages(struct commit *c, const struct shuffle_waits *stages);
+void commit_set_source_stages(struct commit *c, const struct stage_reasons *stages);
 
 /* Reports that the member with that id has changed or was removed from the table. */
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
@@ -197,11 +197,11 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
 
 /* Reports that the cut has failed on this node because of the stages in `blocked`. */
 void commit_on_cut_failed(
-        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct shuffle_waits *blocked);
+        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct stage_reasons *blocked);
 
 /* Reports the stages that cannot be cut on this node. Call it whenever the list changes, and every
  * second while the list is not empty. */
-void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
+void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage_reasons *blocked);
 
 /* Completes COMMIT_STORE. `error` is NULL, or the system's description of the failure. */
 void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error);
@@ -227,7 +227,7 @@ void commit_report_lost_sink(
 /* Requests a name for a local source, and writes the reason for the wait to `why`. Repeat the call
  * until COMMIT_NAMED is emitted. */
 void commit_request_source_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES]);
+        const struct shuffle_name *wanted, char why[static STAGE_REASON_BYTES]);
 
 /* Asks the leader to remove the name of a source; only `stage` and `name` are used. `since` is
  * the latest decided epoch at the first call. Repeat the call until COMMIT_NAME_REMOVED, or until

@@ -560,10 +560,10 @@ struct commit_wait {
 };
 
 /* Writes the text that users see. The reason must not be COMMIT_WAIT_NONE. */
-void commit_waiting_describe(struct commit_wait wait, char text[static SHUFFLE_WAIT_BYTES]);
+void commit_waiting_describe(struct commit_wait wait, char text[static STAGE_REASON_BYTES]);
 
 /* Adds the stage to `waits`, with that text. */
-void commit_waiting_add(struct shuffle_waits *waits, struct bytes stage, struct commit_wait wait);
+void commit_waiting_add(struct stage_reasons *waits, struct bytes stage, struct commit_wait wait);
 
 /* Rebuilds `c->waiting`. commit_waiting_tick does so four times a second. */
 void commit_waiting_update(struct commit *c, uint64_t now_ms);
@@ -574,7 +574,7 @@ void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct co
 
 /* Writes why no stage can commit. Returns false if this node knows of no such reason. */
 bool commit_waiting_explain(
-        const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES]);
+        const struct commit *c, uint64_t now_ms, char text[static STAGE_REASON_BYTES]);
 
 /* --- stages.c: the stages that take part in commits --- */
 

@@ -92,14 +92,14 @@ void commit_local_cut_send_written(struct commit *c)
 void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
 {
     const struct shuffle_member *self = commit_self(c);
-    struct shuffle_waits waits = {.items = NULL};
+    struct stage_reasons waits = {.items = NULL};
     struct control_commit blocked = {.step = CONTROL_BLOCKED,
             .round = c->acceptor.promised.round,
             .term_leader = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
             .attempt = c->local_cut.cut_id == 0 ? 0 : c->local_cut.attempt};
 
-    shuffle_waits_set(&waits, c->local_cut.blocked.items, c->local_cut.blocked.count);
+    stage_reasons_set(&waits, c->local_cut.blocked.items, c->local_cut.blocked.count);
     for (size_t i = 0; c->disk.is_failing && i < self->sinks_count; i++) {
         commit_waiting_add(&waits, self->sinks[i].stage,
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
@@ -112,7 +112,7 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
     blocked.blocked_stages = waits.items;
     blocked.blocked_stages_count = waits.count;
     commit_message_send(c, to, &blocked);
-    shuffle_waits_clear(&waits);
+    stage_reasons_clear(&waits);
 }
 
 /* A node with a sink in the cut sends WRITTEN only after its log is on disk. If it restarted
@@ -138,7 +138,7 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
 }
 
 void commit_on_cut_failed(
-        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct shuffle_waits *blocked)
+        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct stage_reasons *blocked)
 {
     if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
         return;
@@ -153,13 +153,13 @@ void commit_on_cut_failed(
     }
 }
 
-void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
+void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage_reasons *blocked)
 {
     uint64_t leader =
             c->local_cut.cut_id != 0 ? c->local_cut.leader : commit_participants_find_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
-    shuffle_waits_set(&c->local_cut.blocked, blocked->items, blocked->count);
+    stage_reasons_set(&c->local_cut.blocked, blocked->items, blocked->count);
     if (entry != NULL && compat_knows_blocked(&entry->facts)) {
         commit_local_cut_send_blocked(c, leader);
     }

@@ -17,10 +17,10 @@ static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
     return bytes_of(actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
 }
 
-static const struct shuffle_wait *copy_waits(
-        struct commit *c, const struct shuffle_wait *waits, size_t count)
+static const struct stage_reason *copy_waits(
+        struct commit *c, const struct stage_reason *waits, size_t count)
 {
-    struct shuffle_wait *copy = actions_copy(&c->actions, waits, count * sizeof(*copy));
+    struct stage_reason *copy = actions_copy(&c->actions, waits, count * sizeof(*copy));
 
     for (size_t i = 0; i < count; i++) {
         copy[i].stage = copy_bytes(c, copy[i].stage);

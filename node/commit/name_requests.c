@@ -202,7 +202,7 @@ static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle
 }
 
 void commit_request_source_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES])
+        const struct shuffle_name *wanted, char why[static STAGE_REASON_BYTES])
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
     uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_names);
@@ -214,17 +214,17 @@ void commit_request_source_name(struct commit *c, uint64_t now_ms,
         return;
     }
     if (known != NULL && commit_names_is_held(c, known)) {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
+        (void)snprintf(why, STAGE_REASON_BYTES,
                 "waiting for the source on node %" PRIu64
                 " that is already using the name \"%.*s\"",
                 known->node, size, name);
     } else if (known == NULL && !has_room(c)) {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
+        (void)snprintf(why, STAGE_REASON_BYTES,
                 "waiting for room in the table of %d source names; list them with weft info -o "
                 "json, and remove one with: weft forget source STAGE NAME",
                 CONTROL_NAMES_MAX);
     } else if (!commit_waiting_explain(c, now_ms, why)) {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
+        (void)snprintf(why, STAGE_REASON_BYTES,
                 "waiting for node %" PRIu64 ", the leader, to register the source name \"%.*s\"",
                 commit_participants_find_leader(c), size, name);
     }

@@ -111,7 +111,7 @@ static void emit_refusal(struct commit *c, struct shuffle_partition claim, const
 static void explain_delay(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
 {
     uint64_t leader = commit_participants_find_leader(c);
-    char why[SHUFFLE_WAIT_BYTES];
+    char why[STAGE_REASON_BYTES];
 
     if (now_ms < claim->since_ms + QUIET_MS) {
         return;
@@ -132,7 +132,7 @@ static void explain_delay(struct commit *c, uint64_t now_ms, const struct commit
 static void explain_wait_for_node(
         struct commit *c, const struct shuffle_partition *claim, struct commit_wait wait)
 {
-    char why[SHUFFLE_WAIT_BYTES];
+    char why[STAGE_REASON_BYTES];
 
     commit_waiting_describe(wait, why);
     emit_wait(c, *claim, why);
@@ -143,7 +143,7 @@ static void explain_holder(
         struct commit *c, uint64_t now_ms, const struct commit_claim *claim, uint64_t node)
 {
     const struct shuffle_partition *wanted = &claim->partition;
-    char why[SHUFFLE_WAIT_BYTES];
+    char why[STAGE_REASON_BYTES];
 
     if (node == c->options.id) {
         explain_delay(c, now_ms, claim);

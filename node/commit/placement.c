@@ -368,7 +368,7 @@ static void find_usage(const struct commit *c, const struct bytes *admitted, siz
     for (size_t i = 0; i < c->placements_count; i++) {
         struct bytes stage = bytes_text(c->placements[i].stage);
 
-        usage[i] = shuffle_waits_find(&c->blocked.skipped_stages, stage) != NULL ? USAGE_SOURCES
+        usage[i] = stage_reasons_find(&c->blocked.skipped_stages, stage) != NULL ? USAGE_SOURCES
                                                                                  : USAGE_NONE;
     }
     for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
@@ -497,7 +497,7 @@ void commit_placement_plan(struct commit *c, struct commit_plan *plan)
         plan->has_cut = has_cut != 0;
         for (size_t i = 0; i < count; i++) {
             if (!plan->has_cut ||
-                    shuffle_waits_find(&c->blocked.skipped_stages, names[i]) == NULL) {
+                    stage_reasons_find(&c->blocked.skipped_stages, names[i]) == NULL) {
                 plan_stage(c, plan, &w, names[i]);
             }
         }

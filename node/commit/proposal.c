@@ -60,7 +60,7 @@ static bool has_due_stage(const struct commit *c)
         struct bytes stage = bytes_text(c->placements[i].stage);
 
         if (c->placements[i].demand.is_due &&
-                shuffle_waits_find(&c->blocked.skipped_stages, stage) == NULL) {
+                stage_reasons_find(&c->blocked.skipped_stages, stage) == NULL) {
             return true;
         }
     }
@@ -70,10 +70,10 @@ static bool has_due_stage(const struct commit *c)
 /* Decides which stages rest during the next cut, and lists them after the blocked stages. A stage
  * that gets a new placement must be cut. */
 static void list_skipped_stages(
-        struct commit *c, const struct commit_plan *plan, struct shuffle_waits *skipped)
+        struct commit *c, const struct commit_plan *plan, struct stage_reasons *skipped)
 {
     c->lead.is_cut_selective = !commit_agenda_has(c, COMMIT_DUE_CUT) && plan->count == 0;
-    shuffle_waits_set(skipped, c->blocked.skipped_stages.items, c->blocked.skipped_stages.count);
+    stage_reasons_set(skipped, c->blocked.skipped_stages.items, c->blocked.skipped_stages.count);
     for (size_t i = 0; i < plan->count; i++) {
         commit_proposal_include_stage(c, plan->placements[i].stage);
     }
@@ -83,7 +83,7 @@ static void list_skipped_stages(
         demand->is_resting = c->can_pace && !demand->is_due &&
                              (c->lead.is_cut_selective || demand->has_long_interval);
         if (demand->is_resting) {
-            shuffle_waits_add(skipped, bytes_text(c->placements[i].stage), "%s", "");
+            stage_reasons_add(skipped, bytes_text(c->placements[i].stage), "%s", "");
         }
     }
     commit_stages_trim(c, skipped);
@@ -137,7 +137,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     bool has_cut = !changes_tables && must_cut(c, plan);
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
                      changes_tables || is_outcome_wanted(c);
-    struct shuffle_waits skipped = {.items = NULL};
+    struct stage_reasons skipped = {.items = NULL};
     struct control_commit value = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .term_leader = c->lead.term.leader,
@@ -162,7 +162,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
         value.skipped_stages_count = skipped.count;
     }
     has_value = is_useful && set_value(c, plan, value);
-    shuffle_waits_clear(&skipped);
+    stage_reasons_clear(&skipped);
     shuffle_names_clear(&names);
     if (!is_useful) {
         /* A cut was wanted, but every stage is skipped. */

@@ -125,7 +125,7 @@ size_t commit_stages_list(const struct commit *c, struct bytes names[static COMM
 }
 
 void commit_stages_add_refused(const struct commit *c, const struct bytes *admitted,
-        size_t admitted_count, struct shuffle_waits *waits)
+        size_t admitted_count, struct stage_reasons *waits)
 {
     bool has_all_stages = admitted_count == COMMIT_STAGES_MAX;
     struct sink_cursor at = {0};
@@ -133,7 +133,7 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
 
     while (next_sink(c, &at, &stage)) {
         if (!has_name(admitted, admitted_count, stage)) {
-            shuffle_waits_add(waits, stage,
+            stage_reasons_add(waits, stage,
                     "waiting because the cluster is at its limit of %d exactly-once %s; stop the "
                     "sinks of another stage",
                     has_all_stages ? COMMIT_STAGES_MAX : COMMIT_ADMITTED_SINKS_MAX,
@@ -142,27 +142,27 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
     }
 }
 
-static void add_while_room(const struct commit *c, const struct shuffle_waits *waits, bool placed,
-        struct shuffle_waits *kept)
+static void add_while_room(const struct commit *c, const struct stage_reasons *waits, bool placed,
+        struct stage_reasons *kept)
 {
     for (size_t i = 0; i < waits->count && kept->count < COMMIT_STAGES_MAX; i++) {
-        const struct shuffle_wait *wait = &waits->items[i];
+        const struct stage_reason *wait = &waits->items[i];
 
         if ((commit_placement_find(c, wait->stage) != NULL) == placed) {
-            shuffle_waits_add(
+            stage_reasons_add(
                     kept, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);
         }
     }
 }
 
-void commit_stages_trim(const struct commit *c, struct shuffle_waits *waits)
+void commit_stages_trim(const struct commit *c, struct stage_reasons *waits)
 {
-    struct shuffle_waits kept = {.items = NULL};
+    struct stage_reasons kept = {.items = NULL};
 
     if (waits->count > COMMIT_STAGES_MAX) {
         add_while_room(c, waits, true, &kept);
         add_while_room(c, waits, false, &kept);
-        shuffle_waits_clear(waits);
+        stage_reasons_clear(waits);
         *waits = kept;
     }
 }

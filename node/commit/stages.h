@@ -22,8 +22,8 @@ uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct by
 
 /* Adds each stage that has a sink but is not among the admitted ones, with the reason. */
 void commit_stages_add_refused(const struct commit *c, const struct bytes *admitted,
-        size_t admitted_count, struct shuffle_waits *waits);
+        size_t admitted_count, struct stage_reasons *waits);
 
 /* Shortens the list to the COMMIT_STAGES_MAX stages that a message can carry. Stages with a
  * placement are always kept, because only they can make a cut fail. */
-void commit_stages_trim(const struct commit *c, struct shuffle_waits *waits);
+void commit_stages_trim(const struct commit *c, struct stage_reasons *waits);

@@ -92,7 +92,7 @@ struct commit_report {
     uint64_t node;
     /* When the report expires, unless the member repeats it. */
     uint64_t until_ms;
-    struct shuffle_waits blocked;
+    struct stage_reasons blocked;
 };
 
 /* A stage whose sinks need more time for a cut than other stages normally wait. */
@@ -262,7 +262,7 @@ struct commit_forget_order {
  * result (blocked.c). */
 struct commit_blocked {
     /* The stages that the next cut skips. They are derived from `reports` and `silent`. */
-    struct shuffle_waits skipped_stages;
+    struct stage_reasons skipped_stages;
     struct commit_report *reports;
     size_t reports_count;
     struct commit_slow slow[COMMIT_SLOW_MAX];
@@ -333,7 +333,7 @@ struct commit_local_cut {
     /* When the leader is next told that this node is still writing, or DEADLINE_NEVER. */
     uint64_t keepalive_ms;
     /* The stages that cannot be cut on this node. The list is also kept between cuts. */
-    struct shuffle_waits blocked;
+    struct stage_reasons blocked;
     /* When a failing disk is next reported to the leader; 0 if no such report is in force. */
     uint64_t disk_report_ms;
 };
@@ -399,10 +399,10 @@ struct commit_diagnosis {
     /* When the list of waiting stages is next rebuilt. */
     uint64_t update_ms;
     /* The waiting stages that the leader has reported, and when that report expires. */
-    struct shuffle_waits reported;
+    struct stage_reasons reported;
     uint64_t reported_until_ms;
     /* The partitioned stages that have a source on this node. */
-    struct shuffle_waits source_stages;
+    struct stage_reasons source_stages;
 };
 
 struct commit {
@@ -467,7 +467,7 @@ struct commit {
     /* --- Diagnostics --- */
 
     /* The stages that currently get no epochs, each with the reason. */
-    struct shuffle_waits waiting;
+    struct stage_reasons waiting;
     struct commit_diagnosis diagnosis;
 
     /* --- Buffers --- */

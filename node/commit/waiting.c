@@ -15,7 +15,7 @@ enum {
     UPDATE_MS = 250, /* The interval at which the list is rebuilt. */
     REPORTED_MS = 3000, /* How long a report of the leader is valid. */
     /* Longer reasons could be cut when the name of the stage is appended. */
-    REASON_BYTES_MAX = SHUFFLE_WAIT_BYTES - 32,
+    REASON_BYTES_MAX = STAGE_REASON_BYTES - 32,
 };
 
 /* Each text follows the words "waiting for node N". */
@@ -33,19 +33,19 @@ static const char *const wait_texts[] = {
                 " to be upgraded: its version of Weft does not support partitions",
 };
 
-void commit_waiting_describe(struct commit_wait wait, char text[static SHUFFLE_WAIT_BYTES])
+void commit_waiting_describe(struct commit_wait wait, char text[static STAGE_REASON_BYTES])
 {
     assert(wait.reason != COMMIT_WAIT_NONE);
-    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for node %" PRIu64 "%s", wait.node,
+    (void)snprintf(text, STAGE_REASON_BYTES, "waiting for node %" PRIu64 "%s", wait.node,
             wait_texts[wait.reason]);
 }
 
-void commit_waiting_add(struct shuffle_waits *waits, struct bytes stage, struct commit_wait wait)
+void commit_waiting_add(struct stage_reasons *waits, struct bytes stage, struct commit_wait wait)
 {
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
 
     commit_waiting_describe(wait, text);
-    shuffle_waits_add(waits, stage, "%s", text);
+    stage_reasons_add(waits, stage, "%s", text);
 }
 
 /* Returns a participant whose answer the leader still needs, or 0. */
@@ -84,12 +84,12 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
 }
 
 /* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
-static void explain_quorum(const struct commit *c, char text[static SHUFFLE_WAIT_BYTES])
+static void explain_quorum(const struct commit *c, char text[static STAGE_REASON_BYTES])
 {
     struct error why;
 
     commit_trouble_explain_quorum(c, &why);
-    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "%.*s", REASON_BYTES_MAX,
+    (void)snprintf(text, STAGE_REASON_BYTES, "%.*s", REASON_BYTES_MAX,
             strlen(why.text) <= REASON_BYTES_MAX
                     ? why.text
                     : "waiting for nodes that must confirm each commit; weft health shows which, "
@@ -97,7 +97,7 @@ static void explain_quorum(const struct commit *c, char text[static SHUFFLE_WAIT
 }
 
 bool commit_waiting_explain(
-        const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES])
+        const struct commit *c, uint64_t now_ms, char text[static STAGE_REASON_BYTES])
 {
     struct commit_wait wait = find_obstacle(c, now_ms);
 
@@ -113,16 +113,16 @@ bool commit_waiting_explain(
 }
 
 static void add_reason(
-        struct shuffle_waits *found, struct bytes stage, const struct shuffle_wait *reason)
+        struct stage_reasons *found, struct bytes stage, const struct stage_reason *reason)
 {
-    shuffle_waits_add(
+    stage_reasons_add(
             found, stage, "%.*s", (int)reason->text.size, (const char *)reason->text.data);
 }
 
-void commit_set_source_stages(struct commit *c, const struct shuffle_waits *stages)
+void commit_set_source_stages(struct commit *c, const struct stage_reasons *stages)
 {
-    if (!shuffle_waits_equal(&c->diagnosis.source_stages, stages)) {
-        shuffle_waits_set(&c->diagnosis.source_stages, stages->items, stages->count);
+    if (!stage_reasons_equal(&c->diagnosis.source_stages, stages)) {
+        stage_reasons_set(&c->diagnosis.source_stages, stages->items, stages->count);
         c->diagnosis.update_ms = 0;
     }
 }
@@ -133,24 +133,24 @@ static bool is_in_use(const struct commit *c, const struct shuffle_partition *fi
     struct bytes stage = bytes_text(first->stage);
 
     return commit_partition_count_held(first) > 0 ||
-           shuffle_waits_find(&c->diagnosis.source_stages, stage) != NULL ||
-           shuffle_waits_find(&c->blocked.skipped_stages, stage) != NULL;
+           stage_reasons_find(&c->diagnosis.source_stages, stage) != NULL ||
+           stage_reasons_find(&c->blocked.skipped_stages, stage) != NULL;
 }
 
 /* Adds the stages that lack a partition. While nothing can be decided, the table may be out of
  * date and no claim can be granted, so `obstacle` is given as their reason unless it is NULL. */
 static void add_missing_partitions(
-        const struct commit *c, const char *obstacle, struct shuffle_waits *found)
+        const struct commit *c, const char *obstacle, struct stage_reasons *found)
 {
     const struct shuffle_partitions *entries = &c->partitions.entries;
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
 
     for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
         const struct shuffle_partition *first = &entries->items[at];
 
         if (commit_partition_count_held(first) < first->count && is_in_use(c, first)) {
             commit_partition_describe_missing(first, text);
-            shuffle_waits_add(
+            stage_reasons_add(
                     found, bytes_text(first->stage), "%s", obstacle != NULL ? obstacle : text);
         }
     }
@@ -158,18 +158,18 @@ static void add_missing_partitions(
 
 void commit_waiting_update(struct commit *c, uint64_t now_ms)
 {
-    struct shuffle_waits found = {.items = NULL};
+    struct stage_reasons found = {.items = NULL};
     struct bytes names[COMMIT_STAGES_MAX];
     size_t count = commit_stages_list(c, names);
     uint64_t unable = commit_placement_find_unable_node(c);
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
     bool has_obstacle = (count > 0 || c->partitions.entries.count > 0) &&
                         commit_waiting_explain(c, now_ms, text);
 
     add_missing_partitions(c, has_obstacle ? text : NULL, &found);
     commit_stages_add_refused(c, names, count, &found);
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
-        const struct shuffle_wait *reason = &c->blocked.skipped_stages.items[i];
+        const struct stage_reason *reason = &c->blocked.skipped_stages.items[i];
 
         if (now_ms >= reason->since_ms + WAIT_MIN_MS) {
             add_reason(&found, reason->stage, reason);
@@ -186,9 +186,9 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
         }
     }
     for (size_t i = 0; has_obstacle && i < count; i++) {
-        shuffle_waits_add(&found, names[i], "%s", text);
+        stage_reasons_add(&found, names[i], "%s", text);
     }
-    shuffle_waits_update(&c->waiting, &found, now_ms);
+    stage_reasons_update(&c->waiting, &found, now_ms);
 }
 
 void commit_waiting_tick(struct commit *c, uint64_t now_ms)
@@ -201,6 +201,6 @@ void commit_waiting_tick(struct commit *c, uint64_t now_ms)
 
 void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
 {
-    shuffle_waits_set(&c->diagnosis.reported, msg->blocked_stages, msg->blocked_stages_count);
+    stage_reasons_set(&c->diagnosis.reported, msg->blocked_stages, msg->blocked_stages_count);
     c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
 }

@@ -315,7 +315,7 @@ static const struct list_type {
                 offsetof(struct shuffle_member_sink, number), CONTROL_STAGES_MAX, DISTINCT},
         [PLACES] = {sizeof(struct shuffle_cut_placement), STAGE, PLACE, 0, CONTROL_STAGES_MAX,
                 DISTINCT},
-        [REASONS] = {sizeof(struct shuffle_wait), STAGE, TEXT, offsetof(struct shuffle_wait, text),
+        [REASONS] = {sizeof(struct stage_reason), STAGE, TEXT, offsetof(struct stage_reason, text),
                 CONTROL_STAGES_MAX, DISTINCT},
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
                 offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX, DISTINCT},

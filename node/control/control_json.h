@@ -56,7 +56,7 @@
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/name_list.h"
 #include "shuffle/state/partition_list.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 enum {
     /* The most stages, source names, partitions, voters and leaving nodes that one message can
@@ -271,8 +271,8 @@ struct control_commit {
      * that its sender cannot cut at present. Each stage comes with the reason. Both lists use the
      * same field on the wire, so they share their storage. */
     union {
-        const struct shuffle_wait *skipped_stages;
-        const struct shuffle_wait *blocked_stages;
+        const struct stage_reason *skipped_stages;
+        const struct stage_reason *blocked_stages;
     };
     union {
         size_t skipped_stages_count;

@@ -157,18 +157,18 @@ uint64_t node_commit_deadline_ms(const struct node *n)
 static void report_source_stages(struct node *n)
 {
     const struct shuffle_partitions *entries = &n->commit.partitions.entries;
-    struct shuffle_waits stages = {.items = NULL};
+    struct stage_reasons stages = {.items = NULL};
 
     for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
         struct bytes name = bytes_text(entries->items[at].stage);
         const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
 
         if (stage != NULL && stage->sources != NULL) {
-            shuffle_waits_add(&stages, name, "%s", "");
+            stage_reasons_add(&stages, name, "%s", "");
         }
     }
     commit_set_source_stages(&n->commit, &stages);
-    shuffle_waits_clear(&stages);
+    stage_reasons_clear(&stages);
 }
 
 void node_commit_tick(struct node *n)

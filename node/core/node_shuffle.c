@@ -270,7 +270,7 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
             .node = n->options.id,
             .generation = n->streams.options.generation,
             .number = action->count};
-    char why[SHUFFLE_WAIT_BYTES];
+    char why[STAGE_REASON_BYTES];
 
     commit_request_source_name(&n->commit, n->now_ms, &wanted, why);
     shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->count, why);

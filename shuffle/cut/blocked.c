@@ -13,7 +13,7 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/wait_reason.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 enum {
     CHECK_MS = 100, /* the interval between two searches while a stage is blocked */
@@ -24,9 +24,9 @@ void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage 
         enum shuffle_wait_code code, uint64_t node)
 {
     const struct shuffle_wait_reason reason = {code, node};
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
 
-    shuffle_waits_add(&st->commit->blocked, bytes_text(stage->name), "%s",
+    stage_reasons_add(&st->commit->blocked, bytes_text(stage->name), "%s",
             shuffle_wait_reason_text(st, stage, reason, text));
 }
 
@@ -127,10 +127,10 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
 
 bool shuffle_blocked_rebuild(struct shuffle_streams *st)
 {
-    struct shuffle_waits before = st->commit->blocked;
+    struct stage_reasons before = st->commit->blocked;
     bool has_changed;
 
-    st->commit->blocked = (struct shuffle_waits){.items = NULL};
+    st->commit->blocked = (struct stage_reasons){.items = NULL};
     st->commit->checked_ms = st->now_ms;
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if (s->mode->is_exactly_once && shuffle_source_is_established(s)) {
@@ -141,17 +141,17 @@ bool shuffle_blocked_rebuild(struct shuffle_streams *st)
             sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
         check_sink(st, sink);
     }
-    has_changed = !shuffle_waits_equal(&before, &st->commit->blocked);
-    shuffle_waits_clear(&before);
+    has_changed = !stage_reasons_equal(&before, &st->commit->blocked);
+    stage_reasons_clear(&before);
     return has_changed;
 }
 
 bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st)
 {
-    const struct shuffle_waits *blocked = &st->commit->blocked;
+    const struct stage_reasons *blocked = &st->commit->blocked;
 
     for (size_t i = 0; i < blocked->count; i++) {
-        if (shuffle_waits_find(&st->commit->cut.skipped_stages, blocked->items[i].stage) == NULL) {
+        if (stage_reasons_find(&st->commit->cut.skipped_stages, blocked->items[i].stage) == NULL) {
             return true;
         }
     }

@@ -31,14 +31,14 @@
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/name_list.h"
 #include "shuffle/state/key_owners.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 #include "shuffle/endpoint/claims.h"
 
 void shuffle_commit_close(struct shuffle_commit *commit)
 {
     shuffle_cut_close(&commit->cut);
-    shuffle_waits_clear(&commit->skipped_by_leader);
-    shuffle_waits_clear(&commit->blocked);
+    stage_reasons_clear(&commit->skipped_by_leader);
+    stage_reasons_clear(&commit->blocked);
 
     shuffle_names_clear(&commit->named_sources);
     shuffle_partitions_clear(&commit->written_partitions);
@@ -166,7 +166,7 @@ static void skip_unplaced_stages(struct shuffle_streams *st)
         struct bytes stage = bytes_text(sink->stage->name);
 
         if (sink->placement.packed == NULL && shuffle_placements_find(st, stage) == NULL) {
-            shuffle_waits_add(&st->commit->cut.skipped_stages, stage, "%s", "");
+            stage_reasons_add(&st->commit->cut.skipped_stages, stage, "%s", "");
         }
     }
 }
@@ -185,15 +185,15 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     commit->can_skip_stages = order->can_skip_stages;
     commit->stream_checksum = 0;
     shuffle_partitions_clear(&commit->written_partitions);
-    shuffle_waits_set(
+    stage_reasons_set(
             &commit->cut.skipped_stages, order->skipped_stages, order->skipped_stages_count);
-    shuffle_waits_set(
+    stage_reasons_set(
             &commit->skipped_by_leader, order->skipped_stages, order->skipped_stages_count);
     commit->has_resting_stage = false;
     for (size_t i = 0; i < order->skipped_stages_count; i++) {
-        commit->has_resting_stage |= shuffle_wait_is_rest(&order->skipped_stages[i]);
+        commit->has_resting_stage |= stage_reason_is_resting(&order->skipped_stages[i]);
     }
-    shuffle_waits_set_stages(
+    stage_reasons_set_stages(
             &commit->cut.moved_stages, order->moved_stages, order->moved_stages_count);
     set_members(commit, order->members, order->members_count);
 }
@@ -382,7 +382,7 @@ static void start_next_epoch(
     /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
      * date. */
     if (count > 0) {
-        shuffle_waits_clear(&st->commit->skipped_by_leader);
+        stage_reasons_clear(&st->commit->skipped_by_leader);
     }
     for (size_t i = 0; i < count; i++) {
         shuffle_recovery_install_placement(st, &placements[i]);
@@ -417,11 +417,11 @@ void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool can_pace)
 }
 
 void shuffle_streams_set_waiting_stages(
-        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting)
+        struct shuffle_streams *st, uint64_t now_ms, const struct stage_reasons *waiting)
 {
     st->now_ms = now_ms;
-    if (!shuffle_waits_equal(&st->without_epochs, waiting)) {
-        shuffle_waits_set(&st->without_epochs, waiting->items, waiting->count);
+    if (!stage_reasons_equal(&st->without_epochs, waiting)) {
+        stage_reasons_set(&st->without_epochs, waiting->items, waiting->count);
         st->must_recheck = true;
         shuffle_streams_request_turn(st);
     }

@@ -62,8 +62,8 @@ struct shuffle_commit {
     uint64_t repeat_interval_ms; /* the interval between urgent requests; 0 before the first */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
-    struct shuffle_waits skipped_by_leader;
-    struct shuffle_waits blocked; /* stages that cannot be cut here */
+    struct stage_reasons skipped_by_leader;
+    struct stage_reasons blocked; /* stages that cannot be cut here */
     bool has_slow_sink;
     uint64_t checked_ms; /* when `blocked` was last rebuilt */
     uint64_t reported_ms; /* when `blocked` was last reported */
@@ -84,7 +84,7 @@ struct shuffle_commit_order {
     size_t members_count;
     const struct bytes *moved_stages; /* the stages that get a new placement */
     size_t moved_stages_count;
-    const struct shuffle_wait *skipped_stages; /* the stages that the cut leaves out */
+    const struct stage_reason *skipped_stages; /* the stages that the cut leaves out */
     size_t skipped_stages_count;
     /* The leader can repeat the cut without blocked stages. This is false if the leader or a member
      * runs Weft 0.2. */
@@ -116,7 +116,7 @@ void shuffle_streams_apply_commit_outcome(
 /* Reports that epochs were decided without this node. Its exactly-once sources fail and its sinks
  * are evicted, except in the `spared` stages, which those epochs did not cut. */
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *spared, size_t spared_count);
+        const struct stage_reason *spared, size_t spared_count);
 
 /* Reports that another node considers this sink lost. Evicts the sink if it is still attached
  * here. */
@@ -127,7 +127,7 @@ void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms
  * stage fail, and its sinks are evicted and attach again. `why` is the reason that they are
  * given. */
 void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *stages, size_t count, const char *why);
+        const struct stage_reason *stages, size_t count, const char *why);
 
 /* Sets the nodes that take part in the next cut. Ignored while a cut is in progress. */
 void shuffle_streams_set_cut_members(
@@ -138,7 +138,7 @@ void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool can_pace);
 
 /* Replaces the list of stages that get no epochs at present. Their programs are told the reason. */
 void shuffle_streams_set_waiting_stages(
-        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting);
+        struct shuffle_streams *st, uint64_t now_ms, const struct stage_reasons *waiting);
 
 /* --- for the other files of this folder --- */
 

@@ -11,7 +11,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 enum {
     REPEAT_INTERVAL_MIN_MS = 50, /* the delay before an urgent request is first repeated */
@@ -38,7 +38,7 @@ struct demand {
 /* True if the stage cannot be cut, so that requesting an epoch for it would be useless. */
 static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    return shuffle_waits_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
+    return stage_reasons_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
 }
 
 /* Returns a stream of the source whose sink is lost, or NULL. */
@@ -97,18 +97,18 @@ static enum need find_sink_need(const struct shuffle_streams *st, const struct s
 }
 
 /* Returns the stage's entry among the stages that the leader left out of the latest cut, or NULL. */
-static const struct shuffle_wait *find_skipped(
+static const struct stage_reason *find_skipped(
         const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    return shuffle_waits_find(&st->commit->skipped_by_leader, bytes_text(stage->name));
+    return stage_reasons_find(&st->commit->skipped_by_leader, bytes_text(stage->name));
 }
 
 /* True if the latest cut left the stage out only because it was not due. */
 static bool is_resting(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    const struct shuffle_wait *skipped = find_skipped(st, stage);
+    const struct stage_reason *skipped = find_skipped(st, stage);
 
-    return skipped != NULL && shuffle_wait_is_rest(skipped);
+    return skipped != NULL && stage_reason_is_resting(skipped);
 }
 
 /* The next cut would probably leave a blocked stage out again, so a request for such a stage is not

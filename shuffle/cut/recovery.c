@@ -22,7 +22,7 @@
 #include "shuffle/flow/window.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/key_owners.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 #include "shuffle/endpoint/claims.h"
 
 /* ---- lost sources ---- */
@@ -237,7 +237,7 @@ void shuffle_recovery_install_placement(
 
 /* ---- missed epochs ---- */
 
-static bool is_listed(struct bytes stage, const struct shuffle_wait *stages, size_t count)
+static bool is_listed(struct bytes stage, const struct stage_reason *stages, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         if (bytes_equal(stage, stages[i].stage)) {
@@ -248,7 +248,7 @@ static bool is_listed(struct bytes stage, const struct shuffle_wait *stages, siz
 }
 
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *spared, size_t spared_count)
+        const struct stage_reason *spared, size_t spared_count)
 {
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
@@ -299,7 +299,7 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
 }
 
 void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *stages, size_t count, const char *why)
+        const struct stage_reason *stages, size_t count, const char *why)
 {
     struct shuffle_stored_placement **at = &st->placements;
 

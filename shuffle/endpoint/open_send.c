@@ -41,9 +41,9 @@ enum {
 void shuffle_open_send_notify(
         struct shuffle_streams *st, struct shuffle_source *source, const char *reason)
 {
-    const struct shuffle_wait *fault =
-            shuffle_waits_find(&st->sink_faults, bytes_text(source->stage->name));
-    char with_fault[2 * SHUFFLE_MESSAGE_BYTES + SHUFFLE_WAIT_BYTES];
+    const struct stage_reason *fault =
+            stage_reasons_find(&st->sink_faults, bytes_text(source->stage->name));
+    char with_fault[2 * SHUFFLE_MESSAGE_BYTES + STAGE_REASON_BYTES];
     const char *text = reason;
     struct bytes kept;
     bool has_changed;
@@ -520,7 +520,7 @@ static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source
 static void open_partitions(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *placed)
 {
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
 
     if (placed != NULL) {
         open_first_streams(st, source, placed);

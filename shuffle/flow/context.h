@@ -11,7 +11,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/member_table.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 #include "shuffle/state/partition_list.h"
 
 enum {
@@ -80,9 +80,9 @@ struct shuffle_streams {
     struct shuffle_programs programs;
     uint32_t last_source_number;
     uint64_t last_sink_number;
-    struct shuffle_waits waits; /* stages that are stalled, with the reason */
-    struct shuffle_waits without_epochs; /* exactly-once stages that get no epochs at present */
-    struct shuffle_waits sink_faults; /* stages with a sink that cannot write, on any node */
+    struct stage_reasons waits; /* stages that are stalled, with the reason */
+    struct stage_reasons without_epochs; /* exactly-once stages that get no epochs at present */
+    struct stage_reasons sink_faults; /* stages with a sink that cannot write, on any node */
     struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
 
     /* Streams. */

@@ -11,7 +11,7 @@
 #include "shuffle/flow/context.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/key_owners.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 static size_t stage_bucket(struct bytes name)
 {
@@ -106,24 +106,24 @@ void shuffle_stage_close_all(struct shuffle_streams *st)
 /* ---- waiting ---- */
 
 const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES])
+        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES])
 {
-    const struct shuffle_wait *reason =
-            shuffle_waits_find(&st->without_epochs, bytes_text(stage->name));
+    const struct stage_reason *reason =
+            stage_reasons_find(&st->without_epochs, bytes_text(stage->name));
     int room;
 
     if (reason == NULL) {
         return NULL;
     }
-    room = (int)(SHUFFLE_WAIT_BYTES - sizeof(" (stage )") - strlen(stage->name));
-    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "%.*s (stage %s)",
+    room = (int)(STAGE_REASON_BYTES - sizeof(" (stage )") - strlen(stage->name));
+    (void)snprintf(text, STAGE_REASON_BYTES, "%.*s (stage %s)",
             (int)reason->text.size < room ? (int)reason->text.size : room,
             (const char *)reason->text.data, stage->name);
     return text;
 }
 
 const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES])
+        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES])
 {
     const struct shuffle_partition *all =
             shuffle_partitions_of(&st->partitions, bytes_text(stage->name));
@@ -137,7 +137,7 @@ const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
             (void)snprintf(holder, sizeof(holder), ", last held by node %llu",
                     (unsigned long long)all[i].holder.node);
         }
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for partition %u/%u of stage %s%s", i,
+        (void)snprintf(text, STAGE_REASON_BYTES, "waiting for partition %u/%u of stage %s%s", i,
                 all->count, stage->name, holder);
         return text;
     }
@@ -147,7 +147,7 @@ const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
 bool shuffle_stage_is_long_stalled(
         const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    const struct shuffle_wait *wait = shuffle_waits_find(&st->waits, bytes_text(stage->name));
+    const struct stage_reason *wait = stage_reasons_find(&st->waits, bytes_text(stage->name));
 
     return wait != NULL && st->now_ms >= wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
 }

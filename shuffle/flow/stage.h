@@ -7,7 +7,7 @@
 #pragma once
 
 #include "shuffle/state/member_table.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 enum {
     SHUFFLE_STAGES_MAX = 1024,
@@ -85,11 +85,11 @@ void shuffle_stage_close_all(struct shuffle_streams *st);
 /* If the exactly-once stage gets no epochs at present, writes the reason and returns `text`.
  * Otherwise returns NULL. */
 const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES]);
+        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES]);
 
 /* Like shuffle_stage_why_no_epochs, but also reports a fixed partition that has no worker. */
 const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES]);
+        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES]);
 
 /* True if the stage has been stalled for so long that its running programs are told why. */
 bool shuffle_stage_is_long_stalled(

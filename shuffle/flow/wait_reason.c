@@ -6,7 +6,7 @@
 
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 /* In a text, $S stands for the stage, $N for the node of the reason, and $L for the local node. */
 static const char *const texts[] = {
@@ -33,13 +33,13 @@ static const char *const texts[] = {
 
 const char *shuffle_wait_reason_text(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, struct shuffle_wait_reason reason,
-        char text[static SHUFFLE_WAIT_BYTES])
+        char text[static STAGE_REASON_BYTES])
 {
     size_t size = 0;
 
     assert(reason.code != SHUFFLE_WAIT_NONE);
-    for (const char *at = texts[reason.code]; *at != '\0' && size < SHUFFLE_WAIT_BYTES; at++) {
-        size_t room = SHUFFLE_WAIT_BYTES - size;
+    for (const char *at = texts[reason.code]; *at != '\0' && size < STAGE_REASON_BYTES; at++) {
+        size_t room = STAGE_REASON_BYTES - size;
 
         if (*at != '$') {
             size += (size_t)snprintf(text + size, room, "%c", *at);

@@ -35,4 +35,4 @@ struct shuffle_wait_reason {
  * SHUFFLE_WAIT_NONE. */
 const char *shuffle_wait_reason_text(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, struct shuffle_wait_reason reason,
-        char text[static SHUFFLE_WAIT_BYTES]);
+        char text[static STAGE_REASON_BYTES]);

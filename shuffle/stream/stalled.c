@@ -13,7 +13,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/wait_reason.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -26,12 +26,12 @@ static bool is_stalled_since(const struct shuffle_streams *st, uint64_t progress
     return st->now_ms >= progress_ms + WAIT_MIN_MS;
 }
 
-static void add_wait(const struct shuffle_streams *st, struct shuffle_waits *found,
+static void add_wait(const struct shuffle_streams *st, struct stage_reasons *found,
         const struct shuffle_stage *stage, struct shuffle_wait_reason reason)
 {
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
 
-    shuffle_waits_add(found, bytes_text(stage->name), "%s",
+    stage_reasons_add(found, bytes_text(stage->name), "%s",
             shuffle_wait_reason_text(st, stage, reason, text));
 }
 
@@ -93,7 +93,7 @@ static struct shuffle_wait_reason find_stall(
 
 /* If the established source is stalled, writes the reason to `text` and returns true. */
 static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
-        char text[static SHUFFLE_WAIT_BYTES])
+        char text[static STAGE_REASON_BYTES])
 {
     bool is_exactly_once = source->mode->is_exactly_once;
     struct shuffle_wait_reason reason;
@@ -126,14 +126,14 @@ static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
 /* If the source is waiting, adds its stage to `found`, and tells its program once the stall has
  * lasted long enough. */
 static void update_source(
-        struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_waits *found)
+        struct shuffle_streams *st, struct shuffle_source *source, struct stage_reasons *found)
 {
     struct bytes stage = bytes_text(source->stage->name);
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
 
     if (!shuffle_source_is_established(source)) {
         if (source->opening.waits_for[0] != '\0') {
-            shuffle_waits_add(found, stage, "%s", source->opening.waits_for);
+            stage_reasons_add(found, stage, "%s", source->opening.waits_for);
         }
         return;
     }
@@ -142,8 +142,8 @@ static void update_source(
         return;
     }
     source->stall.found_ms = st->now_ms;
-    if (!source->mode->is_exactly_once || shuffle_waits_find(found, stage) == NULL) {
-        shuffle_waits_add(found, stage, "%s", text);
+    if (!source->mode->is_exactly_once || stage_reasons_find(found, stage) == NULL) {
+        stage_reasons_add(found, stage, "%s", text);
     }
     if (source->stall.since_ms == 0) {
         source->stall.since_ms = st->now_ms;
@@ -180,7 +180,7 @@ static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuff
 }
 
 static void update_sink(
-        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_waits *found)
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct stage_reasons *found)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
@@ -188,7 +188,7 @@ static void update_sink(
         shuffle_sink_update(st, sink);
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, text);
-        shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
+        stage_reasons_add(found, bytes_text(sink->stage->name), "%s", text);
     } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
         add_wait(st, found, sink->stage,
                 (struct shuffle_wait_reason){SHUFFLE_WAIT_SINK_NOT_READING, st->options.id});
@@ -197,7 +197,7 @@ static void update_sink(
 
 /* ---- the stage laminar ---- */
 
-static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *found)
+static void update_laminar(struct shuffle_streams *st, struct stage_reasons *found)
 {
     const struct shuffle_laminar *laminar = st->laminar;
 
@@ -219,13 +219,13 @@ static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *fou
 
 void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
 {
-    struct shuffle_waits found = {.items = NULL};
+    struct stage_reasons found = {.items = NULL};
 
     st->now_ms = now_ms;
     for (size_t i = 0; i < st->without_epochs.count; i++) {
-        const struct shuffle_wait *wait = &st->without_epochs.items[i];
+        const struct stage_reason *wait = &st->without_epochs.items[i];
 
-        shuffle_waits_add(
+        stage_reasons_add(
                 &found, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
@@ -235,14 +235,14 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
         update_sink(st, s, &found);
     }
     update_laminar(st, &found);
-    shuffle_waits_extend(&st->waits, &found, now_ms, SHUFFLE_STALLED_REPORT_MS, END_MS);
-    shuffle_waits_update(&st->waits, &found, now_ms);
+    stage_reasons_extend(&st->waits, &found, now_ms, SHUFFLE_STALLED_REPORT_MS, END_MS);
+    stage_reasons_update(&st->waits, &found, now_ms);
 }
 
-void shuffle_streams_set_sink_faults(struct shuffle_streams *st, const struct shuffle_waits *faults)
+void shuffle_streams_set_sink_faults(struct shuffle_streams *st, const struct stage_reasons *faults)
 {
-    if (!shuffle_waits_equal(&st->sink_faults, faults)) {
-        shuffle_waits_set(&st->sink_faults, faults->items, faults->count);
+    if (!stage_reasons_equal(&st->sink_faults, faults)) {
+        stage_reasons_set(&st->sink_faults, faults->items, faults->count);
         st->must_recheck = true;
         shuffle_streams_request_turn(st);
     }

@@ -6,7 +6,7 @@
  * seconds of waiting, and SHUFFLE_STATE_ATTACHED when its records move again. */
 #pragma once
 
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 struct shuffle_source;
 struct shuffle_stage;
@@ -19,4 +19,4 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms);
 /* Replaces the list of stages that have a sink which cannot write to its disk. A waiting source of
  * such a stage is told that cause together with its own reason for waiting. */
 void shuffle_streams_set_sink_faults(
-        struct shuffle_streams *st, const struct shuffle_waits *faults);
+        struct shuffle_streams *st, const struct stage_reasons *faults);

@@ -29,7 +29,7 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/member_table.h"
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 #include "shuffle/stream/turn.h"
 #include "shuffle/wire/record.h"
 
@@ -119,9 +119,9 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_barriers_close(st->barriers);
     shuffle_commit_close(st->commit);
     shuffle_placements_close(st);
-    shuffle_waits_clear(&st->waits);
-    shuffle_waits_clear(&st->without_epochs);
-    shuffle_waits_clear(&st->sink_faults);
+    stage_reasons_clear(&st->waits);
+    stage_reasons_clear(&st->without_epochs);
+    stage_reasons_clear(&st->sink_faults);
     shuffle_partitions_clear(&st->partitions);
     shuffle_actions_close(&st->actions);
     shuffle_members_close(&st->members);

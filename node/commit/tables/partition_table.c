@@ -292,7 +292,7 @@ static uint64_t find_last_holder(const struct shuffle_partition *first)
 }
 
 void commit_partition_describe_missing(
-        const struct shuffle_partition *first, char text[static SHUFFLE_WAIT_BYTES])
+        const struct shuffle_partition *first, char text[static STAGE_REASON_BYTES])
 {
     uint32_t missing = first->count - commit_partition_count_held(first);
     uint64_t node = find_last_holder(first);
@@ -305,7 +305,7 @@ void commit_partition_describe_missing(
     if (node != 0) {
         (void)snprintf(holder, sizeof(holder), ", last held by node %" PRIu64, node);
     }
-    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for partition%s %.*s of stage %s%s",
+    (void)snprintf(text, STAGE_REASON_BYTES, "waiting for partition%s %.*s of stage %s%s",
             missing > 1 ? "s" : "", (int)w.size, list, first->stage, holder);
 }
 

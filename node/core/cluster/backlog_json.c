@@ -282,7 +282,7 @@ struct json_object *node_read_backlog(const struct node *n, const struct gossip_
 /* Tells the streams which stages have a sink that cannot write to its disk, on any live node. */
 static void pass_on_disk_errors(struct node *n)
 {
-    struct shuffle_waits faults = {.items = NULL};
+    struct stage_reasons faults = {.items = NULL};
     struct gossip_kv_cursor cursor = {.index = 0};
     struct gossip_kv_found found;
 
@@ -293,14 +293,14 @@ static void pass_on_disk_errors(struct node *n)
         read_entry(n, node_member(n, found.node_id), NODE_FAULTS_KEY, rows);
         for (size_t i = 0; i < json_count(rows); i++) {
             struct json_object *row = json_item(rows, i);
-            char error[SHUFFLE_WAIT_BYTES -
+            char error[STAGE_REASON_BYTES -
                        sizeof("the sink on node 18446744073709551615 cannot store records: ")];
 
             if (bytes_equal_text(json_text(row, "error_kind"), "disk")) {
                 struct bytes text = bytes_trim_partial_utf8(bytes_text(
                         format_printable(json_text(row, "error"), error, sizeof(error))));
 
-                shuffle_waits_add(&faults, json_text(row, "stage"),
+                stage_reasons_add(&faults, json_text(row, "stage"),
                         "the sink on node %" PRIu64 " cannot store records: %.*s", found.node_id,
                         (int)text.size, (const char *)text.data);
             }
@@ -308,7 +308,7 @@ static void pass_on_disk_errors(struct node *n)
         json_close(rows);
     }
     shuffle_streams_set_sink_faults(&n->streams, &faults);
-    shuffle_waits_clear(&faults);
+    stage_reasons_clear(&faults);
 }
 
 void node_check_backlog(struct node *n)

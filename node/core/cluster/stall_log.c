@@ -7,9 +7,9 @@ enum {
     EVERY_MS = 1000,
 };
 
-static void log_wait(struct node *n, const struct shuffle_wait *wait)
+static void log_wait(struct node *n, const struct stage_reason *wait)
 {
-    bool commits = shuffle_waits_find(&n->commit.waiting, wait->stage) != NULL;
+    bool commits = stage_reasons_find(&n->commit.waiting, wait->stage) != NULL;
 
     node_log(n, NODE_WARNING, "stage %.*s %s for 10 s: %.*s", (int)wait->stage.size,
             (const char *)wait->stage.data, commits ? "has not committed" : "has been stalled",
@@ -18,7 +18,7 @@ static void log_wait(struct node *n, const struct shuffle_wait *wait)
 
 /* The stall may have ended because the programs exited, so the message does not claim that records
  * are flowing again. */
-static void log_end(struct node *n, const struct shuffle_wait *wait)
+static void log_end(struct node *n, const struct stage_reason *wait)
 {
     char took[FORMAT_TEXT_BYTES];
 
@@ -28,8 +28,8 @@ static void log_end(struct node *n, const struct shuffle_wait *wait)
 
 void node_check_waits(struct node *n)
 {
-    const struct shuffle_waits *waits = &n->streams.waits;
-    struct shuffle_waits reported = {.items = NULL};
+    const struct stage_reasons *waits = &n->streams.waits;
+    struct stage_reasons reported = {.items = NULL};
 
     if (n->now_ms < n->waits.check_ms) {
         return;
@@ -37,24 +37,24 @@ void node_check_waits(struct node *n)
     n->waits.check_ms = n->now_ms + EVERY_MS;
     shuffle_stalled_update(&n->streams, n->now_ms);
     for (size_t i = 0; i < waits->count; i++) {
-        const struct shuffle_wait *wait = &waits->items[i];
+        const struct stage_reason *wait = &waits->items[i];
 
         if (n->now_ms < wait->since_ms + SHUFFLE_STALLED_REPORT_MS) {
             continue;
         }
-        if (shuffle_waits_find(&n->waits.logged, wait->stage) == NULL) {
+        if (stage_reasons_find(&n->waits.logged, wait->stage) == NULL) {
             log_wait(n, wait);
         }
-        shuffle_waits_add(&reported, wait->stage, "%s", "");
+        stage_reasons_add(&reported, wait->stage, "%s", "");
         reported.items[reported.count - 1].since_ms = wait->since_ms;
     }
     for (size_t i = 0; i < n->waits.logged.count; i++) {
-        const struct shuffle_wait *before = &n->waits.logged.items[i];
+        const struct stage_reason *before = &n->waits.logged.items[i];
 
-        if (shuffle_waits_find(&reported, before->stage) == NULL) {
+        if (stage_reasons_find(&reported, before->stage) == NULL) {
             log_end(n, before);
         }
     }
-    shuffle_waits_clear(&n->waits.logged);
+    stage_reasons_clear(&n->waits.logged);
     n->waits.logged = reported;
 }

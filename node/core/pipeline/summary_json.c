@@ -22,7 +22,7 @@ enum {
 static void add_stage(
         struct json_object *row, const struct node *n, const struct shuffle_stage_info *stage)
 {
-    const struct shuffle_wait *wait = shuffle_waits_find(&n->streams.waits, stage->name);
+    const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage->name);
 
     json_add_bytes(row, "name", stage->name);
     json_add_number(row, "sources", stage->sources);

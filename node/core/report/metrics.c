@@ -488,7 +488,7 @@ static void put_trouble(struct writer *w, const struct node *n)
 
 static void put_commits(struct writer *w, const struct node *n)
 {
-    const struct shuffle_waits *waiting = &n->streams.without_epochs;
+    const struct stage_reasons *waiting = &n->streams.without_epochs;
     char cluster[LABEL_BYTES];
 
     put_family(w, "commits_waiting", "gauge",

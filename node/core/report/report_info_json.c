@@ -124,9 +124,9 @@ static void add_shuffle(struct json_object *object, const struct node *n)
 /* Adds the reason why the stage is stalled. Exactly-once stages report theirs under `commits`. */
 static void add_wait(struct json_object *object, const struct node *n, struct bytes stage)
 {
-    const struct shuffle_wait *wait = shuffle_waits_find(&n->streams.waits, stage);
+    const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage);
     bool is_reported = wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
-                       shuffle_waits_find(&n->streams.without_epochs, stage) == NULL;
+                       stage_reasons_find(&n->streams.without_epochs, stage) == NULL;
 
     json_add_bytes(object, "obstacle", is_reported ? wait->text : bytes_of("", 0));
 }
@@ -178,13 +178,13 @@ static void add_stage(
 
 /* Adds the reasons why stages cannot commit as one text, such as "orders waits for node 3, which
  * does not answer; lines …". */
-static void add_obstacle(struct json_object *object, const struct shuffle_waits *waiting)
+static void add_obstacle(struct json_object *object, const struct stage_reasons *waiting)
 {
-    char text[4 * SHUFFLE_WAIT_BYTES] = "";
+    char text[4 * STAGE_REASON_BYTES] = "";
     size_t size = 0;
 
     for (size_t i = 0; i < waiting->count && size < sizeof(text); i++) {
-        const struct shuffle_wait *reason = &waiting->items[i];
+        const struct stage_reason *reason = &waiting->items[i];
 
         size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%.*s %.*s",
                 i == 0 ? "" : "; ", (int)reason->stage.size, (const char *)reason->stage.data,
@@ -223,7 +223,7 @@ static void add_names(struct json_object *object, const struct shuffle_names *na
 /* Adds the `commits` object, but only if an epoch has been decided or a stage waits for one. */
 static void add_commits(struct json_object *object, const struct node *n)
 {
-    const struct shuffle_waits *waiting = &n->streams.without_epochs;
+    const struct stage_reasons *waiting = &n->streams.without_epochs;
     uint64_t epoch = commit_log_head(&n->commit.log);
     struct json_object *commits;
 

@@ -196,7 +196,7 @@ struct node_unknown_senders {
 
 /* Stalled stages (cluster/waits.c). */
 struct node_waits {
-    struct shuffle_waits logged; /* The stages that the log has reported as stalled. */
+    struct stage_reasons logged; /* The stages that the log has reported as stalled. */
     uint64_t check_ms; /* When to check the stages again. */
 };
 

@@ -348,10 +348,10 @@ static void expect_burst(struct partitions *p)
 
 static void expect_report(struct partitions *p, uint32_t index)
 {
-    const struct shuffle_wait *wait =
-            shuffle_waits_find(&world_node(p->w, p->feed->node)->streams.waits, bytes_text(orders));
+    const struct stage_reason *wait =
+            stage_reasons_find(&world_node(p->w, p->feed->node)->streams.waits, bytes_text(orders));
     char expected[64];
-    char text[SHUFFLE_WAIT_BYTES] = "";
+    char text[STAGE_REASON_BYTES] = "";
 
     (void)snprintf(expected, sizeof(expected), "partition %u/%u", index, p->count);
     if (wait != NULL) {

@@ -55,7 +55,7 @@ void progress_print(const struct progress *p)
         }
         (void)fprintf(w->options.out, "node %" PRIu64 " reports:\n", i);
         for (size_t k = 0; k < n->commit.waiting.count; k++) {
-            const struct shuffle_wait *wait = &n->commit.waiting.items[k];
+            const struct stage_reason *wait = &n->commit.waiting.items[k];
 
             (void)fprintf(w->options.out, "  %.*s %.*s\n", (int)wait->stage.size,
                     (const char *)wait->stage.data, (int)wait->text.size,

@@ -46,9 +46,9 @@ static inline void expect_count(struct world *w, size_t first, size_t count,
 static inline bool reports_wait(
         struct world *w, uint64_t node, const char *stage, const char *words)
 {
-    const struct shuffle_wait *wait =
-            shuffle_waits_find(&world_node(w, node)->streams.waits, bytes_text(stage));
-    char text[SHUFFLE_WAIT_BYTES];
+    const struct stage_reason *wait =
+            stage_reasons_find(&world_node(w, node)->streams.waits, bytes_text(stage));
+    char text[STAGE_REASON_BYTES];
 
     if (wait == NULL) {
         return false;

@@ -10,9 +10,9 @@ enum {
 /* The reason at that node, or "". */
 static const char *why(uint64_t node, const char *stage)
 {
-    static char text[SHUFFLE_WAIT_BYTES];
-    const struct shuffle_wait *wait =
-            shuffle_waits_find(&cluster_streams(node)->waits, bytes_text(stage));
+    static char text[STAGE_REASON_BYTES];
+    const struct stage_reason *wait =
+            stage_reasons_find(&cluster_streams(node)->waits, bytes_text(stage));
 
     text[0] = '\0';
     if (wait != NULL) {

@@ -31,7 +31,7 @@ struct parts {
     struct bytes stages[LIST_MAX];
     struct shuffle_member_sink sinks[LIST_MAX];
     struct shuffle_cut_placement placements[LIST_MAX];
-    struct shuffle_wait waits[LIST_MAX];
+    struct stage_reason waits[LIST_MAX];
     struct control_stage_epoch lagging[LIST_MAX];
     struct shuffle_name names[LIST_MAX];
     struct shuffle_partition partitions[LIST_MAX];
@@ -78,8 +78,8 @@ static void fill_stages(struct parts *p, bool is_long)
         p->sinks[i] = (struct shuffle_member_sink){.stage = stage, .number = n};
         p->placements[i] = (struct shuffle_cut_placement){stage,
                 {.epoch = n, .packed = bytes_of(p->packed, sinks_count * SHUFFLE_SINK_BYTES)}};
-        p->waits[i] = (struct shuffle_wait){
-                .stage = stage, .text = bytes_of(p->filler, is_long ? SHUFFLE_WAIT_BYTES - 1 : 0)};
+        p->waits[i] = (struct stage_reason){
+                .stage = stage, .text = bytes_of(p->filler, is_long ? STAGE_REASON_BYTES - 1 : 0)};
         p->lagging[i] = (struct control_stage_epoch){stage, n};
         p->names[i] = (struct shuffle_name){stage, stage, n, n, n, n, n,
                 bytes_of(p->filler, is_long ? SHUFFLE_POSITION_MAX : 0), n, is_long};

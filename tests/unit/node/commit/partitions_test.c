@@ -225,7 +225,7 @@ static int forget(struct node *n, struct commit_partition_forget request, struct
 
 static void assert_waits(const struct node *n, const char *text)
 {
-    const struct shuffle_wait *wait = shuffle_waits_find(&n->commit.waiting, bytes_text("orders"));
+    const struct stage_reason *wait = stage_reasons_find(&n->commit.waiting, bytes_text("orders"));
 
     assert_non_null(wait);
     assert_int_equal(wait->text.size, strlen(text));
@@ -657,7 +657,7 @@ TEST(long_list_of_missing_partitions_is_abbreviated)
 {
     const struct shuffle_partition entry = entry_of("orders", 1, 256, 1, 4);
     struct commit_partition_table table = {.changed_epoch = 0};
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
 
     assert_false(commit_partition_table_set(&table, &entry));
     commit_partition_describe_missing(table.entries.items, text);

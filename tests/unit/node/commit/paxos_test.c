@@ -155,15 +155,15 @@ static void begin_cut(struct cluster *c, struct node *n, const struct control_co
 /* One of the two stages cannot be cut, or neither. */
 static void fail_cut(struct cluster *c, struct node *n, uint64_t number)
 {
-    struct shuffle_waits blocked = {.items = NULL};
+    struct stage_reasons blocked = {.items = NULL};
 
     for (size_t i = 0; i < STAGES; i++) {
         if (blocked.count == 0 || prng_below(&c->prng, 3) == 0) {
-            shuffle_waits_add(&blocked, bytes_text(stages[i]), "waits");
+            stage_reasons_add(&blocked, bytes_text(stages[i]), "waits");
         }
     }
     commit_on_cut_failed(&n->commit, c->now_ms, number, &blocked);
-    shuffle_waits_clear(&blocked);
+    stage_reasons_clear(&blocked);
 }
 
 static void end_cut(struct cluster *c, size_t at)

@@ -76,7 +76,7 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_d
     const size_t nodes = 40;
     const size_t admitted = COMMIT_ADMITTED_SINKS_MAX / nodes;
     struct leader *l = *state;
-    const struct shuffle_wait *wait;
+    const struct stage_reason *wait;
 
     add_nodes(l, nodes, COMMIT_STAGES_MAX - 100);
     settle(&l->commit);

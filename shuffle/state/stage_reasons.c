@@ -1,4 +1,4 @@
-#include "shuffle/state/waits.h"
+#include "shuffle/state/stage_reasons.h"
 
 #include <assert.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@ enum {
 };
 
 /* Returns the stage's slot in the hash table, or the free slot in which it would be stored. */
-static uint32_t *slot_of(const struct shuffle_waits *waits, struct bytes stage)
+static uint32_t *slot_of(const struct stage_reasons *waits, struct bytes stage)
 {
     size_t at = (size_t)hash_xxh3(stage) % waits->slots_count;
 
@@ -25,7 +25,7 @@ static uint32_t *slot_of(const struct shuffle_waits *waits, struct bytes stage)
     return &waits->slots[at];
 }
 
-const struct shuffle_wait *shuffle_waits_find(const struct shuffle_waits *waits, struct bytes stage)
+const struct stage_reason *stage_reasons_find(const struct stage_reasons *waits, struct bytes stage)
 {
     uint32_t position;
 
@@ -38,7 +38,7 @@ const struct shuffle_wait *shuffle_waits_find(const struct shuffle_waits *waits,
 }
 
 /* Makes room for one more entry, and keeps the hash table at most half full. */
-static void grow(struct shuffle_waits *waits)
+static void grow(struct stage_reasons *waits)
 {
     if (2 * (waits->count + 1) > waits->slots_count) {
         free(waits->slots);
@@ -53,11 +53,11 @@ static void grow(struct shuffle_waits *waits)
 }
 
 /* Adds the stage unless it is already listed. Its name and the text share one allocation. */
-static void add_wait(struct shuffle_waits *waits, struct bytes stage, struct bytes text)
+static void add_wait(struct stage_reasons *waits, struct bytes stage, struct bytes text)
 {
     uint8_t *copy;
 
-    if (shuffle_waits_find(waits, stage) != NULL) {
+    if (stage_reasons_find(waits, stage) != NULL) {
         return;
     }
     grow(waits);
@@ -66,14 +66,14 @@ static void add_wait(struct shuffle_waits *waits, struct bytes stage, struct byt
     if (text.size > 0) {
         memcpy(copy + stage.size, text.data, text.size);
     }
-    waits->items[waits->count++] = (struct shuffle_wait){
+    waits->items[waits->count++] = (struct stage_reason){
             .stage = bytes_of(copy, stage.size), .text = bytes_of(copy + stage.size, text.size)};
     *slot_of(waits, stage) = (uint32_t)waits->count;
 }
 
-void shuffle_waits_add(struct shuffle_waits *waits, struct bytes stage, const char *format, ...)
+void stage_reasons_add(struct stage_reasons *waits, struct bytes stage, const char *format, ...)
 {
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[STAGE_REASON_BYTES];
     va_list args;
 
     va_start(args, format);
@@ -82,39 +82,39 @@ void shuffle_waits_add(struct shuffle_waits *waits, struct bytes stage, const ch
     add_wait(waits, stage, bytes_text(text));
 }
 
-void shuffle_waits_clear(struct shuffle_waits *waits)
+void stage_reasons_clear(struct stage_reasons *waits)
 {
     for (size_t i = 0; i < waits->count; i++) {
         free((void *)(uintptr_t)waits->items[i].stage.data);
     }
     free(waits->items);
     free(waits->slots);
-    *waits = (struct shuffle_waits){.items = NULL};
+    *waits = (struct stage_reasons){.items = NULL};
 }
 
-void shuffle_waits_set(struct shuffle_waits *waits, const struct shuffle_wait *items, size_t count)
+void stage_reasons_set(struct stage_reasons *waits, const struct stage_reason *items, size_t count)
 {
-    shuffle_waits_clear(waits);
+    stage_reasons_clear(waits);
     for (size_t i = 0; i < count; i++) {
         add_wait(waits, items[i].stage, items[i].text);
     }
 }
 
-void shuffle_waits_set_stages(struct shuffle_waits *waits, const struct bytes *stages, size_t count)
+void stage_reasons_set_stages(struct stage_reasons *waits, const struct bytes *stages, size_t count)
 {
-    shuffle_waits_clear(waits);
+    stage_reasons_clear(waits);
     for (size_t i = 0; i < count; i++) {
         add_wait(waits, stages[i], bytes_of(NULL, 0));
     }
 }
 
-void shuffle_waits_extend(const struct shuffle_waits *waits, struct shuffle_waits *latest,
+void stage_reasons_extend(const struct stage_reasons *waits, struct stage_reasons *latest,
         uint64_t now_ms, uint64_t lasted_min_ms, uint64_t grace_ms)
 {
     for (size_t i = 0; i < waits->count; i++) {
-        const struct shuffle_wait *wait = &waits->items[i];
+        const struct stage_reason *wait = &waits->items[i];
 
-        if (shuffle_waits_find(latest, wait->stage) == NULL &&
+        if (stage_reasons_find(latest, wait->stage) == NULL &&
                 wait->found_ms >= wait->since_ms + lasted_min_ms &&
                 now_ms < wait->found_ms + grace_ms) {
             add_wait(latest, wait->stage, wait->text);
@@ -123,28 +123,28 @@ void shuffle_waits_extend(const struct shuffle_waits *waits, struct shuffle_wait
     }
 }
 
-void shuffle_waits_update(
-        struct shuffle_waits *waits, struct shuffle_waits *latest, uint64_t now_ms)
+void stage_reasons_update(
+        struct stage_reasons *waits, struct stage_reasons *latest, uint64_t now_ms)
 {
     for (size_t i = 0; i < latest->count; i++) {
-        const struct shuffle_wait *before = shuffle_waits_find(waits, latest->items[i].stage);
+        const struct stage_reason *before = stage_reasons_find(waits, latest->items[i].stage);
 
         latest->items[i].since_ms = before == NULL ? now_ms : before->since_ms;
         if (latest->items[i].found_ms == 0) {
             latest->items[i].found_ms = now_ms;
         }
     }
-    shuffle_waits_clear(waits);
+    stage_reasons_clear(waits);
     *waits = *latest;
-    *latest = (struct shuffle_waits){.items = NULL};
+    *latest = (struct stage_reasons){.items = NULL};
 }
 
-bool shuffle_waits_equal(const struct shuffle_waits *a, const struct shuffle_waits *b)
+bool stage_reasons_equal(const struct stage_reasons *a, const struct stage_reasons *b)
 {
     bool is_equal = a->count == b->count;
 
     for (size_t i = 0; is_equal && i < a->count; i++) {
-        const struct shuffle_wait *other = shuffle_waits_find(b, a->items[i].stage);
+        const struct stage_reason *other = stage_reasons_find(b, a->items[i].stage);
 
         is_equal = other != NULL && bytes_equal(a->items[i].text, other->text);
     }
