@@ -468,12 +468,10 @@ static bool may_send(
     return has_credit(st, out, bytes) && may_keep(st, out);
 }
 
-bool shuffle_outstream_lacks_memory(
+bool shuffle_outstream_has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
-    size_t bytes = out->full != NULL ? out->full->size : filling_bytes(out);
-
-    return has_credit(st, out, bytes) && !may_keep(st, out);
+    return has_credit(st, out, out->full != NULL ? out->full->size : filling_bytes(out));
 }
 
 /* Sends a block of records as DATA, and keeps it if it may have to be resent. */

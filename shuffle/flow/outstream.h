@@ -188,8 +188,9 @@ void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream
  * budget, but leave 4 MiB or two thirds of the unreserved memory free, whichever is less. */
 size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* True if the next block has credit, but cannot be sent because the stage keeps too much memory. */
-bool shuffle_outstream_lacks_memory(
+/* True if the credit covers the next block. If that block stays unsent, it is waiting for more
+ * records, or for its stage to keep less memory. */
+bool shuffle_outstream_has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out);
 
 /* Returns the bytes that are routed to the stream but not sent yet. */

@@ -18,12 +18,13 @@
 
 /* ---- at rest ---- */
 
-/* True if memory has to become free before the source can continue. */
-static bool lacks_memory(const struct shuffle_streams *st, const struct shuffle_source *source)
+/* True if memory may have to become free before the source can continue. Other stages change the
+ * memory that is available without waking this source, so the answer must not depend on it. */
+static bool may_need_memory(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (const struct shuffle_outstream *out = source->unsent; out != NULL;
             out = out->next_unsent) {
-        if (shuffle_outstream_lacks_memory(st, out)) {
+        if (shuffle_outstream_has_credit(st, out)) {
             return true;
         }
     }
@@ -83,7 +84,7 @@ static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuff
 static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_program *program)
 {
     return program->source != NULL
-                   ? !lacks_memory(st, program->source) && !needs_epoch(program->source)
+                   ? !may_need_memory(st, program->source) && !needs_epoch(program->source)
                    : is_sink_at_rest(st, program->sink);
 }
 
