@@ -13,6 +13,24 @@ int error_set(struct error *err, int code, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(err->text, sizeof(err->text), format, args);
     va_end(args);
+    err->system_error = 0;
+    return code;
+}
+
+int error_set_system(struct error *err, int code, int system_error, const char *format, ...)
+{
+    va_list args;
+    size_t used;
+
+    if (err == NULL) {
+        return code;
+    }
+    va_start(args, format);
+    (void)vsnprintf(err->text, sizeof(err->text), format, args);
+    va_end(args);
+    used = strlen(err->text);
+    (void)snprintf(err->text + used, sizeof(err->text) - used, ": %s", strerror(system_error));
+    err->system_error = system_error;
     return code;
 }
 
@@ -30,6 +48,6 @@ int error_prefix(struct error *err, int code, const char *format, ...)
     va_end(args);
     used = strlen(joined.text);
     (void)snprintf(joined.text + used, sizeof(joined.text) - used, "%s", err->text);
-    *err = joined;
+    memcpy(err->text, joined.text, sizeof(err->text));
     return code;
 }

@@ -17,12 +17,18 @@ enum {
 
 struct error {
     char text[512]; /* NUL-terminated. A longer message is truncated. */
+    int system_error; /* The errno that caused the error, or 0. Set by error_set_system. */
 };
 
 /* Writes the message into `err` unless it is NULL, and returns `code`, so that
  * failing takes one statement. */
 int error_set(struct error *err, int code, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
+
+/* Like error_set, for a failed system call. Appends a colon and the description of the errno
+ * `system_error`, and keeps that number, so that callers need not examine the message. */
+int error_set_system(struct error *err, int code, int system_error, const char *format, ...)
+        __attribute__((format(printf, 4, 5)));
 
 /* Puts a prefix in front of the message in `err`, such as "weft.ini:12: ". Returns
  * `code`. */

@@ -112,14 +112,9 @@ void status_end_failures(struct status_reporter *r, enum status_part part, uint6
     end_change(r, is_earlier);
 }
 
-static bool ends_with(const char *text, const char *end)
-{
-    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
-}
-
 bool status_is_disk_full(const struct error *err)
 {
-    return ends_with(err->text, strerror(ENOSPC)) || ends_with(err->text, strerror(EDQUOT));
+    return err->system_error == ENOSPC || err->system_error == EDQUOT;
 }
 
 /* --- the backlog --- */

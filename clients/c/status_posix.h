@@ -134,5 +134,5 @@ void status_add_failure(struct status_reporter *r, enum status_part part, const 
 /* Ends the series of failures after `delay_ms`, unless there is another failure by then. */
 void status_end_failures(struct status_reporter *r, enum status_part part, uint64_t delay_ms);
 
-/* True if the message ends with the system's description of a full disk or an exceeded quota. */
+/* True if error_set_system has recorded a full disk or an exceeded quota in the error. */
 bool status_is_disk_full(const struct error *err);

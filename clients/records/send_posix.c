@@ -78,7 +78,7 @@ static void report_skipping(struct send *s)
     uint64_t verified = f->committed_verified;
     uint64_t unverified = f->committed - verified;
     char count[FORMAT_TEXT_BYTES];
-    struct error caveat = {""};
+    struct error caveat = {.text = ""};
 
     if (s->has_reported_skipping || f->committed == 0 || send_input_is_skipping(f) ||
             (spool != NULL && spool->is_pipe_output)) {

@@ -20,7 +20,7 @@ extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 int cmd_run(const struct cli *cli)
 {
     struct settings *s = settings_open(cli, NULL);
-    struct error err = {{0}};
+    struct error err = {.text = ""};
     int code;
 
     conf_env_warn(environ, stderr);

@@ -32,8 +32,8 @@ void batch_files_head(size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES]
 static int fail_batch_file(
         const struct batch_files *f, const char *action, const char *name, struct error *err)
 {
-    return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, f->path,
-            *name == '\0' ? "" : "/", name, strerror(errno));
+    return error_set_system(err, ERR_IO, errno, "cannot %s %.300s%s%s", action, f->path,
+            *name == '\0' ? "" : "/", name);
 }
 
 static struct commit_file file_of_batch(const struct batch_files *f, const struct batch_name *name)

@@ -23,8 +23,8 @@ static int fail_path(const struct sink_dir *dir, const char *action, const char 
 {
     int reason = errno;
 
-    (void)error_set(err, ERR_IO, "cannot %s %.300s%s%s%s: %s", action, dir->path,
-            *name == '\0' ? "" : "/", prefix, name, strerror(reason));
+    (void)error_set_system(err, ERR_IO, reason, "cannot %s %.300s%s%s%s", action, dir->path,
+            *name == '\0' ? "" : "/", prefix, name);
     errno = reason;
     return ERR_IO;
 }

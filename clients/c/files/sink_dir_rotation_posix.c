@@ -186,21 +186,23 @@ static void note_rotation(struct sink_dir *dir, int old_fd)
     }
 }
 
-static int fail_rotation(int old_fd, const char *cause, struct error *err)
+static int fail_rotation(int old_fd, const struct error *cause, struct error *err)
 {
     char old_path[OLD_PATH_BYTES];
 
     if (!locate_directory(old_fd, old_path)) {
-        return error_set(err, ERR_IO,
+        if (err != NULL) {
+            *err = *cause;
+        }
+        return error_prefix(err, ERR_IO,
                 "the output directory was removed with all its files, including unfinished ones "
-                "that may have been committed, and its path cannot be used: %.340s",
-                cause);
+                "that may have been committed, and its path cannot be used: ");
     }
     return error_set(err, ERR_IO,
             "the output directory was renamed or replaced, and its path cannot be used (%.140s); "
             "before restarting, move any hidden files from %s/" SINK_DIR_HIDDEN
             " to " SINK_DIR_HIDDEN " in the new directory",
-            cause, old_path);
+            cause->text, old_path);
 }
 
 /* Waits briefly for the user to put a directory at the path. Creating it at once would make the
@@ -234,7 +236,7 @@ static int rotate(struct sink_dir *dir, struct error *err)
     if (rc == 0) {
         note_rotation(dir, old.fd);
     } else {
-        (void)fail_rotation(old.fd, cause.text, err);
+        (void)fail_rotation(old.fd, &cause, err);
         dir->is_claimed = false;
         sink_dir_close(dir);
     }

@@ -230,8 +230,8 @@ int filter_copy_input(const struct filter *filter, struct error *err)
     add_header(&r);
     while (rc == FILTER_DONE) {
         if (!write_all(filter->out_fd, r.input, r.end)) {
-            rc = error_set(err, filter_result_of(errno), "cannot write a copy of the input: %s",
-                    strerror(errno));
+            rc = error_set_system(
+                    err, filter_result_of(errno), errno, "cannot write a copy of the input");
         } else if (r.is_input_buffered) {
             break;
         } else {
@@ -267,8 +267,8 @@ static int take_output(struct run *r, struct error *err)
         size = copy_output(r);
     }
     if (size < 0) {
-        return error_set(err, filter_result_of(errno), "cannot write the output of %s: %s",
-                r->filter->command[0], strerror(errno));
+        return error_set_system(err, filter_result_of(errno), errno,
+                "cannot write the output of %s", r->filter->command[0]);
     }
     if (size == 0) {
         descriptor_close(&r->stdout_fd);

@@ -52,8 +52,8 @@ static const char *program_of(const struct runner *r)
 
 static int fail_output(const struct runner *r, const char *action, struct error *err)
 {
-    return error_set(err, filter_result_of(errno), "cannot %s %s/%s: %s", action, r->fence->path,
-            r->fence->output, strerror(errno));
+    return error_set_system(err, filter_result_of(errno), errno, "cannot %s %s/%s", action,
+            r->fence->path, r->fence->output);
 }
 
 static void remove_output(const struct runner *r)
@@ -233,9 +233,8 @@ static int prepare_failed_directory(const struct runner *r, struct error *err)
 
     if (set_aside_prepare(r->set_aside) != 0 ||
             set_aside_note_format(r->set_aside, has_header, has_separate_keys(r)) != 0) {
-        return error_set(err, filter_result_of(errno),
-                "cannot create %.300s/" SET_ASIDE_DIRECTORY ": %s", r->fence->path,
-                strerror(errno));
+        return error_set_system(err, filter_result_of(errno), errno,
+                "cannot create %.300s/" SET_ASIDE_DIRECTORY, r->fence->path);
     }
     return FILTER_DONE;
 }
@@ -286,7 +285,7 @@ static void report_failure(const struct runner *r, const char *what, uint64_t fa
 {
     const struct cli_value *listed = &r->filter.cli->flag[CLI_OK_EXIT];
     int code = WEXITSTATUS(r->outcome.status);
-    struct error ok_exit = {""};
+    struct error ok_exit = {.text = ""};
 
     if (failures > 0 && may_mean_success(r)) {
         (void)error_set(&ok_exit, 0, "; if exit code %d is not an error%s, use --ok-exit %s%s%d",

@@ -1,3 +1,5 @@
+#include <errno.h>
+
 #include "base/error.h"
 #include "tests/cmocka.h"
 
@@ -29,6 +31,18 @@ TEST(prefixes_are_put_in_front)
     assert_string_equal(err.text, "weft.ini:12: 7 is not allowed");
     (void)error_prefix(&err, ERR_IO, "node: ");
     assert_string_equal(err.text, "node: weft.ini:12: 7 is not allowed");
+}
+
+TEST(system_error_survives_a_prefix_but_not_a_new_message)
+{
+    struct error err;
+
+    assert_int_equal(error_set_system(&err, ERR_IO, ENOSPC, "cannot write %s", "a"), ERR_IO);
+    (void)error_prefix(&err, ERR_IO, "sink: ");
+    assert_string_equal(err.text, "sink: cannot write a: No space left on device");
+    assert_int_equal(err.system_error, ENOSPC);
+    (void)refuse(&err, 7);
+    assert_int_equal(err.system_error, 0);
 }
 
 TEST(long_messages_are_cut)

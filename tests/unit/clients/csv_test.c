@@ -146,7 +146,7 @@ TEST(a_column_is_found_by_its_name)
     };
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        struct error err = {""};
+        struct error err = {.text = ""};
         struct csv_header header;
         uint64_t number = 0;
         int rc;
