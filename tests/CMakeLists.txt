@@ -84,7 +84,7 @@ weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
 set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/check_partitions.c
     sim/commits/commits.c sim/commits/directory.c sim/commits/operator.c sim/commits/partitions.c
     sim/commits/progress.c sim/commits/recv.c)
-target_sources(sim_tests PRIVATE ${commits})
+target_sources(sim_tests PRIVATE ${commits} sim/files/disk.c)
 
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
