@@ -35,8 +35,18 @@ import time
 from typing import Any, Callable, Iterable, Sequence
 
 import rows
-from job.systems import (AWK, NATS_SERVER, PACKAGES, WORKERS, Nats, PipedWeft, System, Weft,
-                         free_ports, wait_until_ready)
+from job.systems import (
+    AWK,
+    NATS_SERVER,
+    PACKAGES,
+    WORKERS,
+    Nats,
+    PipedWeft,
+    System,
+    Weft,
+    free_ports,
+    wait_until_ready,
+)
 
 ROWS = 2_000_000
 SMALL_ROWS = 1000

@@ -3,10 +3,10 @@
 
 usage: commands_test.py WEFT PAGE
 
-The `sh` blocks of a page run in order in one bash, in an empty directory, with a network, a /run and
-process ids of their own. Every command must succeed. The standard output of a block must equal the
-`text` block that directly follows it, or be empty if there is none. In expected output, "..." matches
-the rest of a value or line, and the number of spaces between words does not matter.
+The `sh` blocks of a page run in order in one bash, in an empty directory, with a network, a /run
+and process ids of their own. Every command must succeed. The standard output of a block must equal
+the `text` block that directly follows it, or be empty if there is none. In expected output, "..."
+matches the rest of a value or line, and the number of spaces between words does not matter.
 
 An HTML comment on the line above a block, which readers do not see, changes how it is treated:
 

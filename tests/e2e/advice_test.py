@@ -98,7 +98,7 @@ ELSEWHERE = (
     "raise it (ulimit -u",  # service_test.py
     "use a connection for each",  # every call in cluster.py has its own
     "run this release of Weft there",  # interop/
-    "set gossip.advertise and shuffle.advertise of each to an address of its own",  # members_test.py
+    "shuffle.advertise of each to an address of its own",  # members_test.py
     "too old for --commit-to; restart the node",  # commit_upgrade_test.py
     "before restarting, move any hidden files from",  # cmd_recv_test.c
     "send them to different stages",  # commit_files_test.py
@@ -791,7 +791,8 @@ class Collected(unittest.TestCase):
     VERBS = ("add allow bind call choose copy end give leave make move name open put raise read "
              "remove repeat restart run save see send set start stop take try unset upgrade use "
              "write").split()
-    LITERALS = re.compile(r'"(?:[^"\\\n]|\\.)*"(?:\s*(?:PRI\w+|[A-Z_]{4,})?\s*"(?:[^"\\\n]|\\.)*")*')
+    LITERALS = re.compile(
+        r'"(?:[^"\\\n]|\\.)*"(?:\s*(?:PRI\w+|[A-Z_]{4,})?\s*"(?:[^"\\\n]|\\.)*")*')
 
     def advises(self, text):
         return re.search(r"(: |; |, or |, and )(as root, )?(%s)\b" % "|".join(self.VERBS), text)
@@ -850,7 +851,7 @@ class OtherUsers(Advice):
     def test_the_token_of_the_manual(self):
         """On a machine with the package's user."""
         with open(os.path.join(ROOT, "docs", "http.md"), encoding="utf-8") as f:
-            command = re.search(r"^    (openssl .*) /etc/weft/admin.token$", f.read(), re.M).group(1)
+            command = re.search(r"^    (openssl .*) /etc/weft/admin.token$", f.read(), re.M)[1]
         token = self.path("admin.token")
         weft_group = f"mount -t tmpfs etc /etc && echo weft:x:{OWNER}: > /etc/group && "
         subprocess.run(["unshare", "--mount", "sh", "-ec", f"{weft_group}{command} {token}"],

@@ -16,12 +16,17 @@ import threading
 import time
 import unittest
 
-from support.checkpoints import (
-    ABORTED, ALIGN_S, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
-)
+from support.checkpoints import ABORTED, ALIGN_S, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
 from support.cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
 from support.flow import (
-    Flow, check_cut, check_cuts, check_done, check_owners, check_whole, committed, marks
+    Flow,
+    check_cut,
+    check_cuts,
+    check_done,
+    check_owners,
+    check_whole,
+    committed,
+    marks,
 )
 from support.programs import Shared as AnyShared
 from support.proxy import TcpProxy, free_port
@@ -473,7 +478,7 @@ class Kept(ClusterTest, Barriers):
         agree([leader, follower], [1, 2])
         sink = self.holder(leader)
         asking = self.asking(leader)
-        wait_until("it has acked", lambda: 
+        wait_until("it has acked", lambda:
                   (self.latest(follower) or {"acked_us": None})["acked_us"] is not None)
         epoch = self.latest(follower)["epoch"]
         follower.signal(signal.SIGSTOP)

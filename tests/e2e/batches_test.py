@@ -299,7 +299,7 @@ class Loops(Batches):
                 self.assertTrue(list(batch))
                 break
             self.assertEqual(orders.process.poll(), None)
-            for batch in self.node().batches("orders", self.directory, batch.number, timeout=30):
+            for _ in self.node().batches("orders", self.directory, batch.number, timeout=30):
                 orders.enough.set()
             self.assertEqual(orders.finish(), 0)
 

@@ -10,9 +10,7 @@ import time
 
 from support.checkpoints import FAST
 from support.cluster import REPEAT, agree, seeded, wait_until
-from support.healing import (
-    CONVERGENCE_S, DETECTION_S, INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
-)
+from support.healing import CONVERGENCE_S, DETECTION_S, INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest, main
 
 STORM_S = 6 * REPEAT

@@ -43,7 +43,8 @@ class Addresses(HostsTest):
         self.assertEqual(told["gossip_addr"], "10.77.0.4:7741")
         self.assertEqual(told["shuffle_addr"], "10.77.0.4:7742")
         self.assertEqual(late.info()["generation"], generation)
-        self.assertIn("others reach this node at 10.77.0.4:7741 UDP and 10.77.0.4:7742 TCP", late.log())
+        self.assertIn("others reach this node at 10.77.0.4:7741 UDP and 10.77.0.4:7742 TCP",
+                      late.log())
 
     def test_an_ipv6_address_that_is_not_ready(self):
         """Without a carrier it stays tentative; with one, until no duplicate has answered."""

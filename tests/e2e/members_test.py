@@ -35,7 +35,8 @@ class Members(ClusterTest):
         self.assertEqual(a.run("kv", "del", "colour").returncode, 1)
 
     def test_kept_keys_survive_a_kill(self):
-        values = {"colour": "madder", "empty": "", "text": "a\"b\\\n\u00e9\u2028\x01", "long": "x" * 8192}
+        values = {"colour": "madder", "empty": "", "text": "a\"b\\\n\u00e9\u2028\x01",
+                  "long": "x" * 8192}
         data_dir = os.path.join(self.cluster.dir, "data")
         node = self.cluster.node(1, **{"node.data_dir": data_dir}).start()
         for key, value in values.items():

@@ -88,7 +88,8 @@ class MixedUpOperator(ClusterTest):
 
     def test_no_node_at_the_socket(self):
         path = os.path.join(self.cluster.dir, "none")
-        for verb in (["members"], ["info"], ["kv", "get", "a"], ["send", "words"], ["recv", "words"]):
+        for verb in (["members"], ["info"], ["kv", "get", "a"], ["send", "words"],
+                     ["recv", "words"]):
             self.refused(NO_NODE, [path, "-c or $WEFT_CONFIG"], *verb, "-S", path)
 
     def test_a_port_in_use(self):

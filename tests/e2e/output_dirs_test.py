@@ -253,7 +253,8 @@ class EarlierReleases(Output):
             os.rename(os.path.join(self.out, name), os.path.join(self.out, os.path.basename(name)))
         old = self.sink(weft=released_weft(THIRD))
         wait_until("it has taken over", lambda: "earlier run" in old.said())
-        self.next_file()  # This may be the settled file, so it does not prove that `old` is attached.
+        # This may be the settled file, so it does not prove that `old` is attached.
+        self.next_file()
         self.next_file()
         self.check(flow, [old, other], self.out, self.path("other"))
 

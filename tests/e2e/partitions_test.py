@@ -276,7 +276,8 @@ class Standbys(PartitionTest):
 
         def pipe(node, index):
             return self.start(node, "pipe", "s", "t", "--dir", self.path(f"pipe{index}"),
-                              "--follow", "--partition", f"{index}/2", "--", "sed", f"s/$/\t{index}/")
+                              "--follow", "--partition", f"{index}/2", "--",
+                              "sed", f"s/$/\t{index}/")
         self.start(a, "recv", "t", "--commit-to", self.path("out"), "--follow")
         first = pipe(a, 0)
         pipe(b, 1)

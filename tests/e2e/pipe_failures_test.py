@@ -144,7 +144,8 @@ class SettingAside(Reported):
 
     def test_files_are_limited_by_max_bytes(self):
         self.output()
-        pipe = self.pipe(1, *PICKY, flags=["--follow", "--max-failures", "1", "--max-bytes", "3KiB"])
+        pipe = self.pipe(1, *PICKY,
+                         flags=["--follow", "--max-failures", "1", "--max-bytes", "3KiB"])
         first = b"bad" * 400 + b"\n"
         self.feed(first)
         self.says(pipe, "set aside 1")
@@ -174,7 +175,8 @@ class SettingAside(Reported):
         """The program fails just after the pipe has received SIGTERM."""
         self.output()
         pipe = self.pipe(1, "sh", "-c", 'until test -s "$0"; do sleep 0.05; done; '
-                         'kill $(cat "$0"); exit 1', self.path("pid"), flags=["--max-failures", "1"])
+                         'kill $(cat "$0"); exit 1', self.path("pid"),
+                         flags=["--max-failures", "1"])
         self.path("pid", str(pipe.process.pid))
         self.feed(b"a\n")
         self.assertEqual(pipe.wait(), -signal.SIGTERM)
@@ -187,7 +189,8 @@ class SettingAside(Reported):
         if subprocess.run([*inside, "true"], check=False).returncode != DONE:
             self.skipTest("this system cannot create namespaces")
         command = self.nodes[0].command("pipe", self.stage(), "other", "--dir", self.path("small"),
-                                        "--max-failures", "1", "--", "head", "-c", "1M", "/dev/zero")
+                                        "--max-failures", "1", "--",
+                                        "head", "-c", "1M", "/dev/zero")
         log = pathlib.Path(self.path("log"))
         with log.open("wb") as stderr:
             pipe = subprocess.Popen([*inside, *command], stderr=stderr)

@@ -102,14 +102,16 @@ class SimTest(unittest.TestCase):
 
     def test_the_environment_and_the_time_change_nothing(self):
         small = self.file(SMALL)
-        env = {"WEFT_SEED": "9", "WEFT_UNTIL": "1", "WEFT_GOSSIP_INTERVAL": "1s", "TZ": "Asia/Tokyo"}
+        env = {"WEFT_SEED": "9", "WEFT_UNTIL": "1", "WEFT_GOSSIP_INTERVAL": "1s",
+               "TZ": "Asia/Tokyo"}
         self.assertEqual(self.sim(small).stdout, self.sim(small, env=env).stdout)
 
     def test_text_tells_the_first_run_and_then_all(self):
         text = self.sim(self.file(SMALL)).stdout
         self.assertIn("3 nodes for 1m 00s, gossip every 500 ms; 3 runs, seeds 5 to 7", text)
         self.assertRegex(text, r"0:20\.000  lose 2\n")
-        self.assertRegex(text, r"node 2 is declared dead by nodes 1,3: first by node \d after \d\.\d s")
+        self.assertRegex(
+            text, r"node 2 is declared dead by nodes 1,3: first by node \d after \d\.\d s")
         self.assertRegex(text, r"until all nodes know of a death( +\d\.\d s){3} +3\n")
         self.assertNotIn("checkpoint", text)
 
@@ -122,7 +124,8 @@ class SimTest(unittest.TestCase):
     def test_ones_own_settings_count(self):
         small = self.file(SMALL)
         own = self.file(
-            "[node]\ndata_dir = /var/lib/weft\nsocket = /run/x\n[gossip]\ninterval = 1s\nbind = 0.0.0.0:1\n",
+            "[node]\ndata_dir = /var/lib/weft\nsocket = /run/x\n"
+            "[gossip]\ninterval = 1s\nbind = 0.0.0.0:1\n",
             "weft.ini",
         )
         slow = self.told(small, "-c", own)
@@ -152,7 +155,8 @@ class SimTest(unittest.TestCase):
     def test_a_run_that_aborts_is_our_bug_and_can_be_seen_again(self):
         endless = self.file(SMALL.replace("1m", "168h").replace("runs = 3", "runs = 1"), "it's.ini")
         command = [WEFT, "sim", endless, "--seed", "9", "-s", "gossip.phi=9"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as sim:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              text=True) as sim:
             os.kill(self.child_of(sim.pid), signal.SIGABRT)
             stdout, stderr = sim.communicate(timeout=60)
         self.assertEqual(sim.returncode, 1)
@@ -173,7 +177,8 @@ class SimTest(unittest.TestCase):
         raise AssertionError("weft sim has started no run")
 
     def test_every_mistake_is_named(self):
-        wrong = self.file("[scenario]\nnodes = 3\nduration = 1m\n[events]\nat = 1s klil 2\nat = 1s kill 4\n")
+        wrong = self.file("[scenario]\nnodes = 3\nduration = 1m\n"
+                          "[events]\nat = 1s klil 2\nat = 1s kill 4\n")
         said = self.sim(wrong, code=CONFIG)
         self.assertEqual(said.stdout, "")
         self.assertEqual(

@@ -22,7 +22,15 @@ import unittest
 from support.cluster import REPEAT, ClusterTest, memory_kib, seeded, wait_until
 from support.frames import frame
 from support.programs import (
-    DONE, FAST, NO, TIMED_OUT, Shared, Stories, joined, lines_of, words,
+    DONE,
+    FAST,
+    NO,
+    TIMED_OUT,
+    Shared,
+    Stories,
+    joined,
+    lines_of,
+    words,
 )
 
 RECORD_MAX = 16 * 1024 * 1024

@@ -2,8 +2,8 @@
 of a container."""
 
 import contextlib
-import lzma
 import json
+import lzma
 import os
 import pty
 import re

@@ -22,8 +22,8 @@ ORDERS_PER_S = 4000
 
 
 class WholeWay(Files):
-    """`send --name` at any node, `pipe` at nodes 1 and 2, and the example of the Python client, which
-    writes to SQLite, at node 3."""
+    """`send --name` at any node, `pipe` at nodes 1 and 2, and the example of the Python client,
+    which writes to SQLite, at node 3."""
 
     def setUp(self):
         super().setUp()

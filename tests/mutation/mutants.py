@@ -9,7 +9,8 @@ comes out need not compile, and the compiler says so soon enough.
 import re
 
 TOKEN = re.compile(r"""
-      (?P<skip>   /\*.*?\*/ | ^[ \t]*\#(?:\\\n|[^\n])* | "(?:\\.|[^"\\])*" | '(?:\\.|[^'\\])*' | \s+ )
+      (?P<skip>   /\*.*?\*/ | ^[ \t]*\#(?:\\\n|[^\n])*
+                | "(?:\\.|[^"\\])*" | '(?:\\.|[^'\\])*' | \s+ )
     | (?P<word>   [A-Za-z_]\w* )
     | (?P<number> 0[xX][0-9a-fA-F]+[uUlL]* | \d+(?:\.\d+)?[uUlL]* )
     | (?P<sign>   <<=|>>=|->|\+\+|--|<<|>>|<=|>=|==|!=|&&|\|\||[-+*/%&|^]=|. )

@@ -85,7 +85,8 @@ class Stack(unittest.TestCase):
                    "--filter", f"label=com.docker.compose.service={service}").strip()
 
     def inspect(self, service, field):
-        return run("docker", "inspect", "--format", "{{%s}}" % field, self.container(service)).strip()
+        return run("docker", "inspect", "--format", "{{%s}}" % field,
+                   self.container(service)).strip()
 
     def execute(self, service, *command):
         return run("docker", "exec", self.container(service), *command)
