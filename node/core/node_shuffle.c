@@ -92,7 +92,7 @@ static void on_port_closed(struct node *n, uint64_t id)
  * the connection. On links without acknowledgements, frames in transit may have been lost. */
 static void on_link_down(struct node *n, const struct shuffle_pool_action *action)
 {
-    if (action->reason == SHUFFLE_REASON_NONE || action->reason == SHUFFLE_REASON_LOST) {
+    if (action->reason == SHUFFLE_CLOSE_NONE || action->reason == SHUFFLE_CLOSE_LOST) {
         node_check_port(n, action->peer);
     }
     shuffle_streams_on_link_down(&n->streams, n->now_ms, action->link);

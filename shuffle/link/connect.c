@@ -62,7 +62,7 @@ static bool is_valid_target(const struct shuffle_pool *pool, const struct addr *
 /* Closes an outgoing link to an earlier generation of the peer. */
 static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_GENERATION, SHUFFLE_DROP_COUNT,
+    static const struct shuffle_ending ending = {SHUFFLE_CLOSE_GENERATION, SHUFFLE_DROP_COUNT,
             "generation: the other node has restarted"};
     struct shuffle_link *link = shuffle_link_find(pool, peer->link);
     bool is_weft;
@@ -339,15 +339,15 @@ static void lost_while_connecting(
         struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
 {
     switch (ending->reason) {
-    case SHUFFLE_REASON_BUSY:
-    case SHUFFLE_REASON_LEAVING:
-    case SHUFFLE_REASON_SUPERSEDED:
+    case SHUFFLE_CLOSE_BUSY:
+    case SHUFFLE_CLOSE_LEAVING:
+    case SHUFFLE_CLOSE_SUPERSEDED:
         attempt_failed(pool, peer, ERR_IO);
         return;
     default:
         break;
     }
-    if (shuffle_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
+    if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
         end_failed_round(pool, peer, ERR_INVALID, SHUFFLE_PEER_STOPPED);
     } else {
         address_failed(pool, peer);
@@ -357,7 +357,7 @@ static void lost_while_connecting(
 static void lost_while_linked(
         struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
 {
-    enum shuffle_advice advice = shuffle_reason_advice(ending->reason);
+    enum shuffle_advice advice = shuffle_close_reason_advice(ending->reason);
     bool was_short = pool->now_ms - peer->up_ms < pool->options.connect_timeout_ms;
     bool is_repeated = was_short && peer->was_short;
 
@@ -370,7 +370,7 @@ static void lost_while_linked(
     if (advice == SHUFFLE_ADVICE_RESOLVE && addr_equal(&peer->discovered, &peer->tried)) {
         peer->discovered = (struct addr){.family = ADDR_NONE};
     }
-    if (ending->reason == SHUFFLE_REASON_LOST) {
+    if (ending->reason == SHUFFLE_CLOSE_LOST) {
         /* The network failed, not the peer, so a longer back-off would not help. */
         peer->backoff_ms = pool->options.reconnect_min_ms;
     }

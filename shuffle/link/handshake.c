@@ -97,7 +97,7 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
         bool is_port_closed, const char *why)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
-    struct shuffle_ending ending = {SHUFFLE_REASON_LOST, SHUFFLE_DROP_CONNECT, why};
+    struct shuffle_ending ending = {SHUFFLE_CLOSE_LOST, SHUFFLE_DROP_CONNECT, why};
 
     pool->now_ms = now_ms;
     if (link != NULL) {
@@ -165,7 +165,7 @@ static bool is_evicted_before(const struct shuffle_link *link, const struct shuf
 static void evict_link(
         struct shuffle_pool *pool, const struct addr *from, const struct shuffle_link *newest)
 {
-    struct shuffle_ending ending = {SHUFFLE_REASON_BUSY, refusal_reason(pool, from),
+    struct shuffle_ending ending = {SHUFFLE_CLOSE_BUSY, refusal_reason(pool, from),
             "busy: closed to make room for another connection"};
     struct shuffle_link *first = NULL;
 
@@ -290,71 +290,71 @@ static int check_protocol(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
     if (theirs->version != SHUFFLE_VERSION) {
-        return error_set(err, SHUFFLE_REASON_VERSION,
+        return error_set(err, SHUFFLE_CLOSE_VERSION,
                 "this node uses protocol version %u, and the other node uses %u", SHUFFLE_VERSION,
                 theirs->version);
     }
     if (!bytes_equal(theirs->cluster, ours->cluster)) {
-        return error_set(err, SHUFFLE_REASON_CLUSTER, "this node belongs to cluster \"%.*s\"",
+        return error_set(err, SHUFFLE_CLOSE_CLUSTER, "this node belongs to cluster \"%.*s\"",
                 ours->cluster.size < 64 ? (int)ours->cluster.size : 64,
                 (const char *)ours->cluster.data);
     }
     if (theirs->hash != SHUFFLE_HASH_XXH3) {
-        return error_set(err, SHUFFLE_REASON_HASH,
+        return error_set(err, SHUFFLE_CLOSE_HASH,
                 "this node uses partitioning hash %u, and the other node uses %u",
                 SHUFFLE_HASH_XXH3, theirs->hash);
     }
     if (theirs->vnodes != ours->vnodes) {
-        return error_set(err, SHUFFLE_REASON_VNODES,
+        return error_set(err, SHUFFLE_CLOSE_VNODES,
                 "shuffle.vnodes is %" PRIu32 " on node %" PRIu64 ", and %" PRIu32
                 " on node %" PRIu64,
                 ours->vnodes, ours->own_id, theirs->vnodes, theirs->own_id);
     }
-    return SHUFFLE_REASON_NONE;
+    return SHUFFLE_CLOSE_NONE;
 }
 
 static int check_identity(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
     if (theirs->own_id != ours->peer_id) {
-        return error_set(err, SHUFFLE_REASON_ID,
+        return error_set(err, SHUFFLE_CLOSE_ID,
                 "expected node %" PRIu64 ", but node %" PRIu64 " answered", ours->peer_id,
                 theirs->own_id);
     }
     if (theirs->peer_id != ours->own_id) {
-        return error_set(err, SHUFFLE_REASON_ID, "this is node %" PRIu64 ", not %" PRIu64,
+        return error_set(err, SHUFFLE_CLOSE_ID, "this is node %" PRIu64 ", not %" PRIu64,
                 ours->own_id, theirs->peer_id);
     }
     if (theirs->peer_generation != 0 && theirs->peer_generation != ours->own_generation) {
-        return error_set(err, SHUFFLE_REASON_GENERATION,
+        return error_set(err, SHUFFLE_CLOSE_GENERATION,
                 "this node has generation %" PRIu64 ", not %" PRIu64, ours->own_generation,
                 theirs->peer_generation);
     }
     if (theirs->own_generation < ours->peer_generation) {
-        return error_set(err, SHUFFLE_REASON_GENERATION,
+        return error_set(err, SHUFFLE_CLOSE_GENERATION,
                 "node %" PRIu64 " already has generation %" PRIu64 ", which is newer than %" PRIu64,
                 ours->peer_id, ours->peer_generation, theirs->own_generation);
     }
-    return SHUFFLE_REASON_NONE;
+    return SHUFFLE_CLOSE_NONE;
 }
 
 /* Checks a peer's greeting against `ours`, the greeting that this node sends to the peer.
  * `ours->peer_id` is the expected node: the id from Hello on an accepted connection, or the
  * wanted peer on an outgoing one. The peer's generation may be newer than expected, but not
- * older. Returns SHUFFLE_REASON_NONE if the peer is compatible. Otherwise the message in `err`
+ * older. Returns SHUFFLE_CLOSE_NONE if the peer is compatible. Otherwise the message in `err`
  * begins with the reason's word. */
-static enum shuffle_reason check_compatible(const struct shuffle_wire_greet *ours,
+static enum shuffle_close_reason check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
     int code = check_protocol(ours, theirs, err);
-    enum shuffle_reason reason;
+    enum shuffle_close_reason reason;
 
-    if (code == SHUFFLE_REASON_NONE) {
+    if (code == SHUFFLE_CLOSE_NONE) {
         code = check_identity(ours, theirs, err);
     }
-    reason = (enum shuffle_reason)code;
-    if (reason != SHUFFLE_REASON_NONE) {
-        (void)error_prefix(err, code, "%s: ", shuffle_reason_word(reason));
+    reason = (enum shuffle_close_reason)code;
+    if (reason != SHUFFLE_CLOSE_NONE) {
+        (void)error_prefix(err, code, "%s: ", shuffle_close_reason_word(reason));
     }
     return reason;
 }
@@ -375,7 +375,7 @@ static bool check_greeting(
         return false;
     }
     ending.reason = check_compatible(&ours, &greet, &err);
-    if (ending.reason != SHUFFLE_REASON_NONE) {
+    if (ending.reason != SHUFFLE_CLOSE_NONE) {
         shuffle_link_close(pool, link, &ending);
         return false;
     }

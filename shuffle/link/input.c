@@ -135,7 +135,7 @@ static void handle_close(
 {
     struct bytes reason = frame->payload;
     char text[SHUFFLE_TEXT_BYTES];
-    struct shuffle_ending ending = {shuffle_reason_parse(reason), SHUFFLE_DROP_COUNT, text};
+    struct shuffle_ending ending = {shuffle_close_reason_parse(reason), SHUFFLE_DROP_COUNT, text};
     int size = reason.size < sizeof(text) ? (int)reason.size : (int)sizeof(text) - 1;
 
     (void)snprintf(
@@ -524,7 +524,7 @@ void shuffle_pool_closed(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, const char *why)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
-    struct shuffle_ending ending = {why == NULL ? SHUFFLE_REASON_NONE : SHUFFLE_REASON_LOST,
+    struct shuffle_ending ending = {why == NULL ? SHUFFLE_CLOSE_NONE : SHUFFLE_CLOSE_LOST,
             SHUFFLE_DROP_COUNT, why == NULL ? "the other side closed the connection" : why};
 
     assert(pool->reading == 0);

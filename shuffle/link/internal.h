@@ -30,7 +30,7 @@ struct shuffle_pool_event {
 
 /* Why a link is closed. This feeds the drop counters, the DOWN action and the Close frame. */
 struct shuffle_ending {
-    enum shuffle_reason reason;
+    enum shuffle_close_reason reason;
     enum shuffle_drop drop; /* the counter to increment, or SHUFFLE_DROP_COUNT for none */
     const char *text;
 };

@@ -216,11 +216,11 @@ static bool may_write(const struct shuffle_link *link)
 /* Writes the text of the Close frame, which begins with the reason's stable word. */
 static void close_text(const struct shuffle_ending *ending, char *text, size_t text_size)
 {
-    if (shuffle_reason_parse(bytes_text(ending->text)) == ending->reason) {
+    if (shuffle_close_reason_parse(bytes_text(ending->text)) == ending->reason) {
         (void)snprintf(text, text_size, "%s", ending->text);
     } else {
         (void)snprintf(
-                text, text_size, "%s: %s", shuffle_reason_word(ending->reason), ending->text);
+                text, text_size, "%s: %s", shuffle_close_reason_word(ending->reason), ending->text);
     }
 }
 
@@ -281,15 +281,15 @@ void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link 
 /* --- endings with a reason --- */
 
 const struct shuffle_ending shuffle_link_no_memory = {
-        SHUFFLE_REASON_BUSY, SHUFFLE_DROP_MEMORY, "busy: no memory is left for this connection"};
+        SHUFFLE_CLOSE_BUSY, SHUFFLE_DROP_MEMORY, "busy: no memory is left for this connection"};
 
-const struct shuffle_ending shuffle_link_superseded = {SHUFFLE_REASON_SUPERSEDED,
+const struct shuffle_ending shuffle_link_superseded = {SHUFFLE_CLOSE_SUPERSEDED,
         SHUFFLE_DROP_SUPERSEDED, "superseded: replaced by a newer connection"};
 
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *text)
 {
-    struct shuffle_ending ending = {SHUFFLE_REASON_PROTOCOL, drop, text};
+    struct shuffle_ending ending = {SHUFFLE_CLOSE_PROTOCOL, drop, text};
 
     shuffle_link_close(pool, link, &ending);
 }
@@ -298,7 +298,7 @@ void shuffle_link_end_insecure(
         struct shuffle_pool *pool, struct shuffle_link *link, enum shuffle_drop drop)
 {
     char text[SHUFFLE_TEXT_BYTES];
-    struct shuffle_ending ending = {SHUFFLE_REASON_LOST, drop, text};
+    struct shuffle_ending ending = {SHUFFLE_CLOSE_LOST, drop, text};
     struct shuffle_pool_event *event;
 
     (void)snprintf(text, sizeof(text), "encryption failed: %s", shuffle_drop_name(drop));

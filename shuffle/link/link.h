@@ -22,7 +22,7 @@
 #include "shuffle/link/secure.h"
 #include "shuffle/link/sent.h"
 #include "shuffle/wire/count.h"
-#include "shuffle/wire/reason.h"
+#include "shuffle/wire/close_reason.h"
 
 enum shuffle_dialect {
     SHUFFLE_LAMINAR_DIALECT,

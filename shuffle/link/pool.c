@@ -61,7 +61,7 @@ void shuffle_pool_init(
 void shuffle_pool_close(struct shuffle_pool *pool)
 {
     static const struct shuffle_ending ending = {
-            SHUFFLE_REASON_LEAVING, SHUFFLE_DROP_COUNT, "leaving: this node has stopped"};
+            SHUFFLE_CLOSE_LEAVING, SHUFFLE_DROP_COUNT, "leaving: this node has stopped"};
 
     pool->leaving = true;
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
@@ -174,7 +174,7 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t numb
     struct shuffle_link *link = weft_link(pool, number);
     struct outbox_frame frame = {.tag = tag, .head = head, .body = body};
     static const struct shuffle_ending ending = {
-            SHUFFLE_REASON_BUSY, SHUFFLE_DROP_COUNT, "busy: the send queue is full"};
+            SHUFFLE_CLOSE_BUSY, SHUFFLE_DROP_COUNT, "busy: the send queue is full"};
 
     pool->now_ms = now_ms;
     if (link == NULL) {
@@ -503,7 +503,7 @@ void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
 
 void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_PROTOCOL, SHUFFLE_DROP_WRONG_STATE,
+    static const struct shuffle_ending ending = {SHUFFLE_CLOSE_PROTOCOL, SHUFFLE_DROP_WRONG_STATE,
             "protocol: a frame that its stream does not allow"};
 
     close_if_up(pool, now_ms, number, &ending);
@@ -523,7 +523,7 @@ void shuffle_pool_address_changed(struct shuffle_pool *pool, uint64_t now_ms)
 void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms)
 {
     static const struct shuffle_ending ending = {
-            SHUFFLE_REASON_LEAVING, SHUFFLE_DROP_COUNT, "leaving: this node is shutting down"};
+            SHUFFLE_CLOSE_LEAVING, SHUFFLE_DROP_COUNT, "leaving: this node is shutting down"};
 
     pool->now_ms = now_ms;
     pool->leaving = true;

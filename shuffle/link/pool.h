@@ -128,7 +128,7 @@ struct shuffle_pool_action {
     bool outgoing;
     bool is_port_closed; /* the peer's host refused the connection */
     enum shuffle_dialect dialect;
-    enum shuffle_reason reason;
+    enum shuffle_close_reason reason;
     /* 0, ERR_NOT_FOUND, ERR_IO, ERR_FULL or ERR_INVALID. For REFUSED, it is an enum shuffle_drop
      * instead. */
     int code;

@@ -11,7 +11,7 @@ static void end_timed_out(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *what, uint64_t ms)
 {
     char text[SHUFFLE_TEXT_BYTES];
-    struct shuffle_ending ending = {SHUFFLE_REASON_LOST, drop, text};
+    struct shuffle_ending ending = {SHUFFLE_CLOSE_LOST, drop, text};
 
     (void)snprintf(text, sizeof(text), "%s within %" PRIu64 " ms", what, ms);
     shuffle_link_end(pool, link, &ending);

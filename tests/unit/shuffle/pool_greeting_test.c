@@ -55,43 +55,43 @@ POOL_TEST(a_weft_connector_waits_for_welcome)
 struct greeting {
     const char *name;
     const char *hex; /* of GREET, to node 9 of generation 900 */
-    enum shuffle_reason reason;
+    enum shuffle_close_reason reason;
 };
 
 static const struct greeting greetings[] = {
         {"another version",
                 "00000030 10 0200 0200 0700000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0100 00010000 0477656674",
-                SHUFFLE_REASON_VERSION},
+                SHUFFLE_CLOSE_VERSION},
         {"another cluster",
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0100 00010000 0470726f64",
-                SHUFFLE_REASON_CLUSTER},
+                SHUFFLE_CLOSE_CLUSTER},
         {"another hash",
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0200 00010000 0477656674",
-                SHUFFLE_REASON_HASH},
+                SHUFFLE_CLOSE_HASH},
         {"another number of vnodes",
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0100 00020000 0477656674",
-                SHUFFLE_REASON_VNODES},
+                SHUFFLE_CLOSE_VNODES},
         {"meant for another node",
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0800000000000000 0000000000000000 0100 00010000 0477656674",
-                SHUFFLE_REASON_ID},
+                SHUFFLE_CLOSE_ID},
         {"meant for an earlier life",
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0900000000000000 8303000000000000 0100 00010000 0477656674",
-                SHUFFLE_REASON_GENERATION},
+                SHUFFLE_CLOSE_GENERATION},
         {"another id than in Hello",
                 "00000030 10 0100 0100 0600000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0100 00010000 0477656674",
-                SHUFFLE_REASON_ID},
+                SHUFFLE_CLOSE_ID},
         {"from an earlier life",
                 "00000030 10 0100 0100 0700000000000000 0100000000000000 "
                 "0900000000000000 0000000000000000 0100 00010000 0477656674",
-                SHUFFLE_REASON_GENERATION},
-        {"cut short", "00000003 10 0100", SHUFFLE_REASON_PROTOCOL},
+                SHUFFLE_CLOSE_GENERATION},
+        {"cut short", "00000003 10 0100", SHUFFLE_CLOSE_PROTOCOL},
 };
 
 POOL_TEST(an_incompatible_greeting_is_closed_with_its_reason)
@@ -108,7 +108,7 @@ POOL_TEST(an_incompatible_greeting_is_closed_with_its_reason)
         peer_writes(net, wire, greetings[i].hex);
         assert_true(heard->size > FRAME_HEADER_BYTES);
         assert_int_equal(heard->bytes[4], SHUFFLE_TAG_CLOSE);
-        assert_int_equal(shuffle_reason_parse(bytes_of(heard->bytes + 5, heard->size - 5)),
+        assert_int_equal(shuffle_close_reason_parse(bytes_of(heard->bytes + 5, heard->size - 5)),
                 greetings[i].reason);
         assert_true(heard->ended);
         stranger_ends(net, wire);

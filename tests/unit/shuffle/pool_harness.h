@@ -260,7 +260,7 @@ static inline void net_perform(struct net *net, int index, const struct shuffle_
         break;
     case SHUFFLE_POOL_DOWN:
         net_log(net, index, "down:%" PRIu64 "%s%s", action->peer, action->outgoing ? ">" : "<",
-                shuffle_reason_word(action->reason));
+                shuffle_close_reason_word(action->reason));
         break;
     case SHUFFLE_POOL_UNREACHABLE:
         net_log(net, index, "unreachable:%" PRIu64 ":%d", action->peer, action->code);

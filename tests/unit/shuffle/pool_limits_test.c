@@ -478,11 +478,11 @@ POOL_TEST(every_reason_has_a_name_from_the_start)
             assert_string_not_equal(name, shuffle_drop_name((enum shuffle_drop)j));
         }
     }
-    for (int i = 0; i < SHUFFLE_REASON_OTHER; i++) {
-        const char *word = shuffle_reason_word((enum shuffle_reason)i);
+    for (int i = 0; i < SHUFFLE_CLOSE_OTHER; i++) {
+        const char *word = shuffle_close_reason_word((enum shuffle_close_reason)i);
 
-        assert_int_equal(shuffle_reason_parse(bytes_text(word)),
-                i == SHUFFLE_REASON_NONE ? SHUFFLE_REASON_OTHER : i);
+        assert_int_equal(shuffle_close_reason_parse(bytes_text(word)),
+                i == SHUFFLE_CLOSE_NONE ? SHUFFLE_CLOSE_OTHER : i);
     }
 }
 

@@ -51,7 +51,7 @@ POOL_TEST(the_text_of_close_comes_with_down)
             pool, net->now_ms, wire->link[1], bytes_of("\0\0\0\x0d\xffleaving: bye", 17));
     while (shuffle_pool_next(pool, &action)) {
         if (action.type == SHUFFLE_POOL_DOWN) {
-            assert_int_equal(action.reason, SHUFFLE_REASON_LEAVING);
+            assert_int_equal(action.reason, SHUFFLE_CLOSE_LEAVING);
             assert_int_equal(action.peer, 3);
             assert_string_equal(action.text, "leaving: bye");
             was_told = true;

@@ -38,7 +38,7 @@ struct end {
     size_t turn_bytes;
     size_t turn_bytes_max;
     bool leave_when_rested;
-    enum shuffle_reason reason;
+    enum shuffle_close_reason reason;
     uint64_t pause_at; /* frames after which laminar links go unread */
 };
 
@@ -488,7 +488,7 @@ TEST(the_last_frames_of_a_peer_are_read_after_a_failed_write)
     close(fd);
     assert_int_equal(send_data(0, 1, 100, 7), 0);
     run_until(&ends[0].downs, 1);
-    assert_int_equal(ends[0].reason, SHUFFLE_REASON_LEAVING);
+    assert_int_equal(ends[0].reason, SHUFFLE_CLOSE_LEAVING);
     close(listener);
     close_end(0);
 }
@@ -529,7 +529,7 @@ TEST(leaving_delivers_its_close)
     shuffle_pool_leave(&ends[0].pool, uv_now(&loop));
     drain(&ends[0]);
     run_until(&ends[1].downs, 1);
-    assert_int_equal(ends[1].reason, SHUFFLE_REASON_LEAVING);
+    assert_int_equal(ends[1].reason, SHUFFLE_CLOSE_LEAVING);
     run_until(&ends[0].downs, 1);
     close_end(0);
     close_end(1);

@@ -8,21 +8,21 @@
 
 #include "base/bytes.h"
 
-enum shuffle_reason {
-    SHUFFLE_REASON_NONE, /* the peer closed without a reason */
-    SHUFFLE_REASON_CLUSTER,
-    SHUFFLE_REASON_GENERATION,
-    SHUFFLE_REASON_ID,
-    SHUFFLE_REASON_HASH,
-    SHUFFLE_REASON_VNODES,
-    SHUFFLE_REASON_VERSION,
-    SHUFFLE_REASON_SUPERSEDED,
-    SHUFFLE_REASON_BUSY,
-    SHUFFLE_REASON_PROTOCOL,
-    SHUFFLE_REASON_LEAVING,
-    SHUFFLE_REASON_OTHER, /* a Close with an unknown word */
-    SHUFFLE_REASON_LOST, /* a system error or a timeout */
-    SHUFFLE_REASON_COUNT,
+enum shuffle_close_reason {
+    SHUFFLE_CLOSE_NONE, /* the peer closed without a reason */
+    SHUFFLE_CLOSE_CLUSTER,
+    SHUFFLE_CLOSE_GENERATION,
+    SHUFFLE_CLOSE_ID,
+    SHUFFLE_CLOSE_HASH,
+    SHUFFLE_CLOSE_VNODES,
+    SHUFFLE_CLOSE_VERSION,
+    SHUFFLE_CLOSE_SUPERSEDED,
+    SHUFFLE_CLOSE_BUSY,
+    SHUFFLE_CLOSE_PROTOCOL,
+    SHUFFLE_CLOSE_LEAVING,
+    SHUFFLE_CLOSE_OTHER, /* a Close with an unknown word */
+    SHUFFLE_CLOSE_LOST, /* a system error or a timeout */
+    SHUFFLE_CLOSE_COUNT,
 };
 
 enum shuffle_advice {
@@ -33,9 +33,9 @@ enum shuffle_advice {
 
 /* Returns the stable word for a reason. NONE, OTHER and LOST have names that are only used
  * locally. */
-const char *shuffle_reason_word(enum shuffle_reason reason);
+const char *shuffle_close_reason_word(enum shuffle_close_reason reason);
 
 /* Parses the text of a Close; the colon may be missing. */
-enum shuffle_reason shuffle_reason_parse(struct bytes text);
+enum shuffle_close_reason shuffle_close_reason_parse(struct bytes text);
 
-enum shuffle_advice shuffle_reason_advice(enum shuffle_reason reason);
+enum shuffle_advice shuffle_close_reason_advice(enum shuffle_close_reason reason);
