@@ -55,7 +55,8 @@ struct directory_ops {
     int (*rename)(struct directory *d, const char *from, const char *to);
     int (*rename_exclusive)(struct directory *d, const char *from, const char *to);
     int (*remove)(struct directory *d, const char *name);
-    /* Makes the contents of a file, or the names in a directory, durable. */
+    /* Makes the contents of a file, or the names in a directory, durable. Returns ERR_INVALID for
+     * a file whose file system is read-only or cannot sync. */
     int (*sync)(struct directory *d, const char *name);
 };
 
@@ -66,6 +67,12 @@ struct directory {
     void *context; /* The state of any other implementation. */
     int error; /* The errno value of the latest operation that failed. */
 };
+
+/* True if the size and the modification time show no change of a file's contents. */
+static inline bool directory_is_unmodified(struct file_status before, struct file_status after)
+{
+    return before.size == after.size && before.modified_ns == after.modified_ns;
+}
 
 /* Writes "cannot ACTION PATH/NAME: REASON" about the latest failure, and returns ERR_IO. */
 int directory_fail(

@@ -165,7 +165,7 @@ static int sync_file(struct directory *d, const char *name)
     fd = open_file(d, name, O_RDONLY | O_NONBLOCK | O_NOCTTY);
     rc = result(d, fd >= 0 && fsync(fd) == 0);
     descriptor_close(&fd);
-    return rc;
+    return rc != 0 && (d->error == EINVAL || d->error == EROFS) ? ERR_INVALID : rc;
 }
 
 struct directory directory_posix(int fd, const char *path)

@@ -8,7 +8,7 @@
  *   "ws", version 1, flags u8, offset u64, hash u64, line limit u32     (little-endian)
  *
  * A spool deletes its files, so each of them is an input of its own. Its position has a flag, and
- * is followed by the two numbers in the file's name (clients/records/spool/spool_taken_posix.h):
+ * is followed by the two numbers in the file's name (clients/records/spool/spool_format.h):
  *
  *   records before the file u64, serial number u64
  *

@@ -100,7 +100,7 @@ static int verify(struct send_input *f, struct error *err)
     enum resume_result result = resume_verify(&f->resume, &f->rows.input, f->rows.skipped, &reason);
 
     if (result != RESUME_MATCHES && f->options->spool != NULL) {
-        return spool_refuse_changed(f->options->spool, reason.text, err);
+        return spool_queue_refuse_changed(&f->options->spool->queue, reason.text, err);
     }
     switch (result) {
     case RESUME_OTHER_BYTES:
@@ -196,8 +196,8 @@ static int open_spooled(struct send_input *f, struct error *err)
     if (rc != 1) {
         return rc;
     }
-    begin_file(f, spool->shown);
-    file = spool_current(spool);
+    begin_file(f, spool->queue.shown);
+    file = spool_queue_current(&spool->queue);
     resume_begin_file(&f->resume, (struct resume_file){file->begin, file->serial});
     rc = expect_position(f, err);
     set_line_limit(f);
@@ -250,7 +250,7 @@ int send_input_committed(struct send_input *f, uint64_t records, struct error *e
 
     return spool == NULL || weft_source_committed(f->source, &before) != WEFT_OK
                    ? 0
-                   : spool_committed(spool, before + records, err);
+                   : spool_queue_committed(&spool->queue, before + records, err);
 }
 
 int send_input_begin(struct send_input *f, struct bytes sinks, struct error *err)
@@ -272,8 +272,8 @@ static int reject_file(struct send_input *f, int rc)
 {
     struct spool *spool = f->options->spool;
 
-    if (spool != NULL && (records_in_file(f) > 0 || !spool_restore_name(spool))) {
-        f->kept_path = spool->file;
+    if (spool != NULL && (records_in_file(f) > 0 || !spool_queue_restore_name(&spool->queue))) {
+        f->kept_path = spool->queue.file;
     }
     return rc;
 }
@@ -481,7 +481,7 @@ static int next_spooled(struct send_input *f, struct error *err)
     if (f->resume.is_verifying) {
         return verify(f, err); /* It fails, because the file is too short. */
     }
-    rc = f->is_idle ? 0 : spool_end(f->options->spool, records_in_file(f), err);
+    rc = f->is_idle ? 0 : spool_queue_end_file(&f->options->spool->queue, records_in_file(f), err);
     if (atomic_load(&f->options->spool->has_failed)) {
         return error_set(err, ERR_IO, "the pipe stopped before the end of its input");
     }
@@ -580,7 +580,8 @@ int send_input_send(struct send_input *f, struct error *err)
     }
     if (f->is_announcement_due && f->sinks != NULL) {
         f->is_announcement_due = false;
-        f->options->hooks->on_send(f->options->hooks->context, f->source, f->options->spool->file);
+        f->options->hooks->on_send(
+                f->options->hooks->context, f->source, f->options->spool->queue.file);
     }
     while (status > ROWS_MORE && can_process_row(f) && !(sends_one && f->records > sent_before)) {
         if (f->header != NULL) {

@@ -564,8 +564,8 @@ static void print_end(const struct send *s)
         (void)cmd_fail(s->exit, "%s", s->failure.text);
         if (s->files.kept_path != NULL) {
             print_remedy(s);
-        } else if (spool != NULL && spool->remedy[0] != '\0') {
-            cmd_notice("%s", spool->remedy);
+        } else if (spool != NULL && spool->queue.remedy[0] != '\0') {
+            cmd_notice("%s", spool->queue.remedy);
         }
         return;
     }

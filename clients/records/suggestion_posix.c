@@ -147,7 +147,7 @@ char *suggestion(const struct send_input_options *options, size_t index,
         print_command(options, index, rejection, out);
     } else if (magic->command != NULL) {
         (void)fputs("; replace it with the output of ", out);
-        print_converter(options->spool->shown, rejection, out);
+        print_converter(options->spool->queue.shown, rejection, out);
     }
     (void)fclose(out);
     if (size > bytes_max) {

@@ -9,14 +9,11 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "base/keyring.h"
-
 enum {
     FILE_MODE = 0666,
 };
 
 static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
-static const char NEW_SOURCE_FILE[] = SPOOL_SOURCE_FILE ".new";
 
 /* statfs(2) lists most of these magic numbers. Older kernel headers do not define all of them. */
 enum spool_leases spool_directory_leases_of(uint32_t type)
@@ -83,56 +80,4 @@ int spool_directory_lock(int fd, const char *path, int *lock_fd, struct error *e
     *lock_fd = openat(fd, LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, FILE_MODE);
     return *lock_fd < 0 ? spool_directory_fail(path, "create", LOCK_FILE, err)
                         : lock(*lock_fd, path, err);
-}
-
-/* The name is written to another file first, so that a crash cannot leave an empty one. */
-int spool_directory_store_source(int fd, const char *path, const char *source, struct error *err)
-{
-    int file = openat(fd, NEW_SOURCE_FILE, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-    bool ok = file >= 0 && write(file, source, strlen(source)) == (ssize_t)strlen(source) &&
-              fsync(file) == 0 && renameat(fd, NEW_SOURCE_FILE, fd, SPOOL_SOURCE_FILE) == 0 &&
-              fsync(fd) == 0;
-    int rc = ok ? 0
-                : error_set(err, ERR_IO,
-                          "cannot write %.300s/" SPOOL_SOURCE_FILE
-                          ": %s; the directory must be writable, because its files are removed "
-                          "after they are sent",
-                          path, strerror(errno));
-
-    if (file >= 0) {
-        (void)close(file);
-    }
-    return rc;
-}
-
-static int create_source(int fd, const char *path, char *source, struct error *err)
-{
-    uint8_t id[SHUFFLE_GENERATED_NAME_BYTES / 2];
-
-    keyring_random(id, sizeof(id));
-    for (size_t i = 0; i < sizeof(id); i++) {
-        (void)snprintf(source + 2 * i, 3, "%02x", id[i]);
-    }
-    return spool_directory_store_source(fd, path, source, err);
-}
-
-int spool_directory_load_source(
-        int fd, const char *path, char source[static SHUFFLE_STAGE_MAX + 1], struct error *err)
-{
-    int file = openat(fd, SPOOL_SOURCE_FILE, O_RDONLY | O_CLOEXEC);
-    ssize_t size = file < 0 ? -1 : read(file, source, SHUFFLE_STAGE_MAX);
-
-    if (file >= 0) {
-        (void)close(file);
-    }
-    if (size < 0) {
-        return errno == ENOENT ? create_source(fd, path, source, err)
-                               : spool_directory_fail(path, "read", SPOOL_SOURCE_FILE, err);
-    }
-    source[size] = '\0';
-    return shuffle_wire_is_stage(bytes_text(source))
-                   ? 0
-                   : error_set(err, ERR_INVALID,
-                             "%.300s/" SPOOL_SOURCE_FILE " does not contain a valid source name",
-                             path);
 }

@@ -1,15 +1,9 @@
-/* Directory-level operations of a spool: locking, and the stored name of its source.
+/* Directory-level operations of a spool: locking, and the leases of its file system.
  *
  * Each function takes an open directory. Its `path` is used only in messages. */
 #pragma once
 
-#include "base/error.h"
-#include "shuffle/wire/wire.h"
-
-/* Holds the source's name. The names of the spool's other bookkeeping files begin with it. */
-#define SPOOL_SOURCE_FILE ".source"
-/* The names of files that are being sent begin with this prefix. */
-#define SPOOL_TAKEN_PREFIX ".sent-"
+#include "clients/records/spool/spool_format.h"
 
 /* What a file lease reveals about the writers of a file. */
 enum spool_leases {
@@ -31,10 +25,3 @@ int spool_directory_fail(const char *path, const char *action, const char *name,
  * otherwise it is -1. Returns 0, ERR_DENIED if another command holds the lock, or ERR_IO if the
  * file system cannot lock. */
 int spool_directory_lock(int fd, const char *path, int *lock_fd, struct error *err);
-
-/* Reads the source's name. If the directory has none, stores a new random name. */
-int spool_directory_load_source(
-        int fd, const char *path, char source[static SHUFFLE_STAGE_MAX + 1], struct error *err);
-
-/* Stores the source's name durably, replacing any other. */
-int spool_directory_store_source(int fd, const char *path, const char *source, struct error *err);

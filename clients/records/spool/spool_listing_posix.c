@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/files/directory_posix.h"
 #include "base/files/entries_posix.h"
 #include "base/xmalloc.h"
 #include "clients/protocol/client_posix.h"
@@ -22,18 +23,6 @@ enum {
     EMPTY_S = 24 * 60 * 60,
     OPEN_FLAGS = O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY,
 };
-
-struct spool_version spool_listing_version(const struct stat *file)
-{
-    return (struct spool_version){.size = (uint64_t)file->st_size,
-            .modified_ns =
-                    (uint64_t)file->st_mtim.tv_sec * 1000000000 + (uint64_t)file->st_mtim.tv_nsec};
-}
-
-bool spool_listing_same_version(struct spool_version a, struct spool_version b)
-{
-    return a.size == b.size && a.modified_ns == b.modified_ns;
-}
 
 bool spool_listing_is_blocked(const struct spool_entry *entry)
 {
@@ -103,7 +92,7 @@ static void append(struct spool_listing *l, const char *name, enum spool_state s
  * for the next listing. Returns 0 or an errno. */
 static int read_entries(struct spool_listing *l, DIR *list)
 {
-    char last[SPOOL_NAME_BYTES] = "";
+    char last[DIRECTORY_NAME_BYTES] = "";
     const struct dirent *found;
 
     while ((found = next_entry(list)) != NULL) {
@@ -158,16 +147,16 @@ static void inherit(struct spool_listing *l, const struct spool_listing *old)
 
 /* --- examining files --- */
 
-/* Updates the entry's version. A `stable_ms` of 0 means that this version is new. */
+/* Updates the entry's status. A `stable_ms` of 0 means that the file is new or has changed. */
 static enum spool_state observe(struct spool_entry *entry, const struct stat *file)
 {
-    struct spool_version version = spool_listing_version(file);
+    struct file_status status = directory_posix_status(file);
 
-    if (entry->stable_ms != 0 && !spool_listing_same_version(version, entry->version)) {
+    if (entry->stable_ms != 0 && !directory_is_unmodified(status, entry->status)) {
         entry->has_changed = true;
         entry->stable_ms = 0;
     }
-    entry->version = version;
+    entry->status = status;
     return S_ISREG(file->st_mode)   ? SPOOL_READY
            : S_ISDIR(file->st_mode) ? SPOOL_SUBDIRECTORY
                                     : SPOOL_NOT_REGULAR;
@@ -188,7 +177,7 @@ static enum spool_state explain_failure(int directory, struct spool_entry *entry
                    : SPOOL_GONE;
 }
 
-/* All new versions get the same time, so that they settle together and stay in order. */
+/* All new and changed files get the same time, so that they settle together and stay in order. */
 static void observe_all(struct spool_listing *l, int directory)
 {
     struct stat file;
@@ -279,12 +268,12 @@ static enum spool_state check_complete(
         return SPOOL_BEING_WRITTEN;
     }
     if (lease == 0 && leases == SPOOL_LEASES_COMPLETE) {
-        return l->is_followed && entry->version.size == 0 && !is_stable_for(l, entry, CREATION_MS)
+        return l->is_followed && entry->status.size == 0 && !is_stable_for(l, entry, CREATION_MS)
                        ? SPOOL_JUST_CREATED
                        : SPOOL_READY;
     }
-    if (entry->version.size == 0 &&
-            entry->version.modified_ns / 1000000000 + EMPTY_S > (uint64_t)time(NULL)) {
+    if (entry->status.size == 0 &&
+            entry->status.modified_ns / 1000000000 + EMPTY_S > (uint64_t)time(NULL)) {
         return SPOOL_EMPTY;
     }
     return is_stable_for(l, entry, SPOOL_SETTLE_MS) ? SPOOL_READY

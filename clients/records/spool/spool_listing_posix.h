@@ -12,8 +12,6 @@
  * `job > file` may write nothing for a long time, so the file must be a day old. */
 #pragma once
 
-#include <sys/stat.h>
-
 #include "clients/records/spool/spool_directory_posix.h"
 
 enum {
@@ -43,21 +41,15 @@ enum {
     SPOOL_STATES = SPOOL_NOT_REGULAR + 1
 };
 
-/* Changes whenever a file's contents do. */
-struct spool_version {
-    uint64_t size;
-    uint64_t modified_ns;
-};
-
 struct spool_entry {
     char *name;
     enum spool_state state;
     int error; /* the errno of SPOOL_UNREADABLE and SPOOL_UNMOVABLE */
-    struct spool_version version;
+    struct file_status status;
     uint64_t appeared_ms; /* when the name was first listed */
-    uint64_t stable_ms; /* When `version` was first seen, or 0 if it has not been. */
+    uint64_t stable_ms; /* When this size and modification time were first seen, or 0. */
     uint16_t reported; /* one bit for each state that has been reported */
-    bool has_changed; /* more than one version has been seen */
+    bool has_changed; /* The file has been modified since it was first seen. */
     bool is_initial; /* it was in the first listing */
 };
 
@@ -71,9 +63,6 @@ struct spool_listing {
     size_t count;
     uint64_t listed_ms; /* When the latest refresh began, or 0 before the first. */
 };
-
-struct spool_version spool_listing_version(const struct stat *file);
-bool spool_listing_same_version(struct spool_version a, struct spool_version b);
 
 /* Lists the directory again, leaving out the spool's own files. Returns false and sets errno on
  * failure. */

@@ -22,7 +22,7 @@ bool spool_names_match(const char *name, const char *include)
  * a dot, makes the match fail. No temporary name contains the replacement characters. */
 static bool is_spelled_out(const char *name, size_t begin, size_t end, const char *include)
 {
-    char changed[SPOOL_NAME_BYTES];
+    char changed[DIRECTORY_NAME_BYTES];
 
     (void)snprintf(changed, sizeof(changed), "%s", name);
     for (size_t i = begin; i < end; i++) {
@@ -39,7 +39,7 @@ static bool is_spelled_out(const char *name, size_t begin, size_t end, const cha
 
 bool spool_names_is_temporary(const char *name, const char *include)
 {
-    size_t size = strnlen(name, SPOOL_NAME_BYTES - 1);
+    size_t size = strnlen(name, DIRECTORY_NAME_BYTES - 1);
 
     for (size_t i = 0; i < COUNT_OF(SUFFIXES); i++) {
         size_t suffix = strlen(SUFFIXES[i]);

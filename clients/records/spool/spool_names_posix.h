@@ -1,11 +1,7 @@
 /* Selection of a spool's files by name: hidden files, temporary names and --include. */
 #pragma once
 
-#include <stdbool.h>
-
-enum {
-    SPOOL_NAME_BYTES = 256, /* the longest file name, and its NUL */
-};
+#include "base/files/directory.h"
 
 /* True if `name` matches the shell pattern `include`. NULL matches every name. */
 bool spool_names_match(const char *name, const char *include);

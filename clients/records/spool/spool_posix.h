@@ -1,22 +1,12 @@
 /* A spool directory, whose files are sent exactly once and then removed: `weft send --from DIR`.
  *
- *   NAME ──taken──► .sent-RECORDS-SERIAL-NAME ──its records are committed──► removed
+ * This adaptor decides which file is ready, and hands it to the core in spool_queue.h, which
+ * renames and removes the files and recovers after a crash.
  *
  * The directory is polled, and the regular files of each listing are taken in the order of their
  * names. A producer should write a file under a hidden or temporary name and then rename it. As a
  * safeguard, a file that is still being written is passed over until it is complete, and a file
  * that changes after it was taken is renamed to .kept-… instead of being removed.
- *
- * Crash safety. RECORDS is the number of records that the source sent before the file, so after a
- * crash the next command knows how many records to skip. Before a file's first record is sent,
- * its contents are synced, and its rename is either synced or covered by a durable plan
- * (spool_plan_posix.h). The directory is synced before files are removed, so the oldest
- * taken file always has its new name on disk.
- *
- * A taken file may be changed or removed while no command runs. The next command therefore trusts
- * RECORDS only for files with committed records, and numbers each later file again when it opens
- * that file. The caller verifies the committed part of a file by its position
- * (clients/formats/resume.h).
  *
  * If the path stops leading to the open directory, that directory is listed one last time. A
  * follower then moves to the directory at the path, but only after every taken file is committed,
@@ -27,13 +17,14 @@
 
 #include <stdatomic.h>
 
+#include "clients/records/spool/spool_queue.h"
 #include "clients/records/spool/spool_report_posix.h"
 #include "clients/records/spool/spool_schedule_posix.h"
-#include "clients/records/spool/spool_taken_posix.h"
 
 struct spool {
     const char *path; /* borrowed */
     int fd; /* the directory, which is locked */
+    struct directory directory; /* The operations on `fd`. The owner may wrap them. */
     int lock_fd; /* A lock file, or -1 if none is needed. */
     int wake_fd; /* an eventfd, readable after spool_wake */
     char source[SHUFFLE_STAGE_MAX + 1]; /* the source's name */
@@ -60,28 +51,16 @@ struct spool {
     struct error obstacle; /* why the new directory cannot be used, or "" */
     bool is_exhausted; /* no file is left to take, and none will arrive */
 
-    /* Files that are taken. */
-    struct spool_taken taken;
-    size_t opened; /* The number of taken files that have been opened. */
-    uint64_t committed; /* records committed under the source's name */
-    uint64_t to_skip; /* committed records not yet found in the taken files */
-    size_t planned; /* upcoming files that the plan covers */
-    size_t streak; /* files taken since the last unexpected obstacle */
-    bool needs_sync; /* a rename may not be on disk yet */
-    uint64_t kept; /* files that changed after they were taken */
-
-    /* For messages: the path of the current file, now and before it was taken. */
-    char file[SPOOL_NAME_BYTES * 2];
-    char shown[SPOOL_NAME_BYTES * 2];
-    /* What the user can do about the latest error, if its message has no room for that, or "". */
-    char remedy[SPOOL_NAME_BYTES * 6];
+    /* Files that are taken. The owner tells the queue what it has read and what is committed. */
+    struct spool_queue queue;
+    int opened_fd; /* The file that spool_next is about to return. */
 };
 
 /* The value of a spool that is not open. spool_close accepts it. */
 #define SPOOL_CLOSED ((struct spool){.fd = -1, .lock_fd = -1, .wake_fd = -1})
 
 /* Creates the directory if it is missing. `name` is the source's name; if it is NULL, the
- * directory stores a random one. */
+ * directory stores a random one. An open spool must not be moved in memory. */
 int spool_open(struct spool *s, const char *path, const char *name, struct error *err);
 void spool_close(struct spool *s);
 
@@ -95,23 +74,6 @@ int spool_next(struct spool *s, int *fd, struct error *err);
 
 /* Shortens a poll timeout (-1 = none) to the time until spool_next should be called again. */
 int spool_wait_ms(const struct spool *s, int timeout_ms);
-
-/* Returns the file that spool_next has opened last. */
-const struct spool_file *spool_current(const struct spool *s);
-
-/* Fails because the committed part of the current file has changed, as `reason` describes. */
-int spool_refuse_changed(struct spool *s, const char *reason, struct error *err);
-
-/* Gives the current file its name back. Returns false if some of its records may be committed,
- * or if the name is in use or unknown. */
-bool spool_restore_name(struct spool *s);
-
-/* Reports that the current file has been read to its end, and contained `records` records. */
-int spool_end(struct spool *s, uint64_t records, struct error *err);
-
-/* Reports that `records` records are committed under the source's name, and removes the files that
- * held them. */
-int spool_committed(struct spool *s, uint64_t records, struct error *err);
 
 /* The source has ended. If the directory stores the source's name, this removes it, so that the
  * next command counts as another source. */

@@ -9,13 +9,13 @@ enum {
     CHANGED_ENTRIES_PER_MS = 50,
 };
 
-bool spool_schedule_is_due(struct spool_schedule *s, struct spool_version version, uint64_t now_ms)
+bool spool_schedule_is_due(struct spool_schedule *s, struct file_status status, uint64_t now_ms)
 {
     if (now_ms < s->earliest_ms) {
         return false;
     }
-    if (!spool_listing_same_version(version, s->version)) {
-        *s = (struct spool_schedule){.version = version};
+    if (!directory_is_unmodified(status, s->status)) {
+        *s = (struct spool_schedule){.status = status};
     }
     return now_ms >= s->latest_ms;
 }

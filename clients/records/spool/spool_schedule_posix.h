@@ -14,15 +14,15 @@ enum {
 
 /* A zeroed schedule is due at once. Times are monotonic. */
 struct spool_schedule {
-    struct spool_version version; /* the directory's version at the latest listing */
+    struct file_status status; /* the directory's status at the latest listing */
     uint64_t earliest_ms; /* no listing is due before this time */
     /* A listing is due at this time, even without a change. */
     uint64_t latest_ms;
     uint64_t pause_ms;
 };
 
-/* True if the directory, which now has this version, should be listed. */
-bool spool_schedule_is_due(struct spool_schedule *s, struct spool_version version, uint64_t now_ms);
+/* True if the directory, which now has this status, should be listed. */
+bool spool_schedule_is_due(struct spool_schedule *s, struct file_status status, uint64_t now_ms);
 
 /* Plans the next listing after `l` has turned out to contain nothing to send. */
 void spool_schedule_pause(struct spool_schedule *s, const struct spool_listing *l, uint64_t now_ms);
