@@ -70,6 +70,21 @@ void json_add_addr(struct json_object *object, const char *name, const struct ad
     json_add_text_or_null(object, name, addr->family == ADDR_NONE ? "" : addr_format(addr, text));
 }
 
+void json_add_bytes_or_null(struct json_object *object, const char *name, struct bytes text)
+{
+    if (text.size > 0) {
+        json_add_bytes(object, name, text);
+    } else {
+        json_add(object, name, NULL);
+    }
+}
+
+void json_add_number_or_null(
+        struct json_object *object, const char *name, bool is_known, uint64_t number)
+{
+    json_add(object, name, is_known ? json_object_new_uint64(number) : NULL);
+}
+
 struct json_object *json_add_object(struct json_object *object, const char *name)
 {
     json_add(object, name, json_object_new_object());

@@ -22,6 +22,11 @@ void json_add_text_or_null(struct json_object *object, const char *name, const c
 void json_add_digits_or_null(struct json_object *object, const char *name, uint64_t number);
 void json_add_addr(struct json_object *object, const char *name, const struct addr *addr);
 
+/* These add null in place of an empty text and of a number that is not known, respectively. */
+void json_add_bytes_or_null(struct json_object *object, const char *name, struct bytes text);
+void json_add_number_or_null(
+        struct json_object *object, const char *name, bool is_known, uint64_t number);
+
 /* These functions add an empty object or array and return it. The parent owns the result. */
 struct json_object *json_add_object(struct json_object *object, const char *name);
 struct json_object *json_add_array(struct json_object *object, const char *name);

@@ -169,76 +169,66 @@ static uint64_t oldest_age_ms(const struct batch_usage *backlog)
 
 /* --- the report --- */
 
-static void put_text(struct writer *w, const char *prefix, const char *text)
-{
-    json_write(w, prefix);
-    json_write_text(w, bytes_text(text));
-}
-
-static void put_number(struct writer *w, const char *prefix, uint64_t number)
-{
-    json_write(w, prefix);
-    json_write_number(w, number);
-}
-
-/* A failure of the sink takes precedence, because a full disk may also fail the program. */
-static void put_error(struct writer *w, const char *directory, const struct status_facts *facts)
+/* A failure of the sink takes precedence, because a full disk may also fail the program. The report
+ * borrows its error from `facts`, or from `disk_full`, which receives the text for a full disk. */
+static void add_error(struct request_report *report, const struct status_facts *facts,
+        const char *directory, struct error *disk_full)
 {
     uint64_t now_ms = client_now_ms();
     const struct status_series *series =
             &facts->series[facts->series[STATUS_SINK].ends_ms > now_ms ? STATUS_SINK
                                                                        : STATUS_PROGRAM];
-    struct error full;
 
     if (series->ends_ms > now_ms) {
-        (void)error_set(&full, 0, "the disk that holds %.300s is full", directory);
-        put_text(w, ",\"error\":", series->is_disk_full ? full.text : series->latest.text);
-        put_text(w, ",\"error_kind\":", series->is_disk_full ? "disk" : "program");
-        put_number(w, ",\"error_ms\":", now_ms - series->began_ms);
+        (void)error_set(disk_full, 0, "the disk that holds %.300s is full", directory);
+        request_report_set_error(report,
+                bytes_text(series->is_disk_full ? disk_full->text : series->latest.text),
+                series->is_disk_full);
+        report->progress.error_ms = now_ms - series->began_ms;
     }
 }
 
-static void put_subject(struct writer *w, const struct status_reporter *r)
+static struct request_report build_report(
+        const struct status_reporter *r, const struct status_facts *facts)
 {
     const struct status_subject *subject = &r->subject;
+    struct request_report report = request_report_empty();
 
-    put_text(w, ",\"key\":", subject->stage);
-    put_text(w, ",\"directory\":", r->directory);
-    put_text(w, ",\"kind\":", subject->kind);
-    if (subject->to != NULL) {
-        put_text(w, ",\"to\":", subject->to);
-    }
+    report.directory = bytes_text(r->directory);
+    report.kind = bytes_text(subject->kind);
+    report.to = bytes_text(subject->to != NULL ? subject->to : "");
     if (subject->partition.count != 0) {
-        put_number(w, ",\"partition\":", subject->partition.index);
-        put_number(w, ",\"partitions\":", subject->partition.count);
+        report.progress.partition = subject->partition.index;
+        report.progress.partitions = subject->partition.count;
     }
+    if (subject->batches == NULL || r->is_backlog_known) {
+        report.progress.batches = r->backlog.files;
+        report.progress.bytes = r->backlog.bytes;
+        report.progress.oldest_ms = oldest_age_ms(&r->backlog);
+    }
+    if (facts->text.text[0] != '\0') {
+        report.status_ms = client_now_ms() - facts->text_since_ms;
+    }
+    report.progress.records = facts->records;
+    report.progress.failures = facts->failures;
+    report.worker = facts->worker > 1 ? facts->worker : REQUEST_UNKNOWN;
+    report.reported_failures = r->reported_failures > 0 ? r->reported_failures : REQUEST_UNKNOWN;
+    return report;
 }
 
 static void queue_report(struct status_reporter *r, const struct status_facts *facts)
 {
     char json[REPORT_BYTES];
     struct writer w = writer_of(json, sizeof(json));
+    struct request_report report = build_report(r, facts);
+    struct error disk_full;
 
-    json_write(&w, "{\"cmd\":\"status\"");
-    put_subject(&w, r);
-    put_text(&w, ",\"value\":", facts->text.text);
-    if (facts->text.text[0] != '\0') {
-        put_number(&w, ",\"status_ms\":", client_now_ms() - facts->text_since_ms);
-    }
-    if (facts->worker > 1) {
-        put_number(&w, ",\"worker\":", facts->worker);
-    }
-    put_number(&w, ",\"records\":", facts->records);
-    if (r->subject.batches == NULL || r->is_backlog_known) {
-        put_number(&w, ",\"batches\":", r->backlog.files);
-        put_number(&w, ",\"bytes\":", r->backlog.bytes);
-        put_number(&w, ",\"oldest_ms\":", oldest_age_ms(&r->backlog));
-    }
-    put_error(&w, r->directory, facts);
-    put_number(&w, ",\"failures\":", facts->failures);
-    if (r->reported_failures > 0) {
-        put_number(&w, ",\"reported_failures\":", r->reported_failures);
-    }
+    add_error(&report, facts, r->directory, &disk_full);
+    json_write(&w, "{\"cmd\":\"status\",\"key\":");
+    json_write_text(&w, bytes_text(r->subject.stage));
+    json_write(&w, ",\"value\":");
+    json_write_text(&w, bytes_text(facts->text.text));
+    request_report_write(&w, report, REQUEST_REPORT_STATUS);
     json_write(&w, facts->is_final ? ",\"is_final\":true}" : "}");
     client_call_json(&r->node, writer_bytes(&w));
 }

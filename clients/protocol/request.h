@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "clients/protocol/request_report.h"
 
 enum {
     REQUEST_KEYS_MAX = 64, /* The most rows that the answer to `keys` can have. */
@@ -44,37 +45,6 @@ enum {
     REQUEST_SECRET_BYTES = 256, /* room for a cluster key and a comment */
 };
 
-/* The value of a number that a report leaves out. */
-#define REQUEST_UNKNOWN UINT64_MAX
-
-/* The numbers in a sink's report. Each may be REQUEST_UNKNOWN. */
-struct request_progress {
-    uint64_t partition;
-    uint64_t partitions;
-    uint64_t records; /* Records that the process has committed since it started. */
-    uint64_t batches; /* Committed batches that the program has not finished. */
-    uint64_t bytes; /* The size of those batches. */
-    uint64_t oldest_ms; /* The age of the oldest of those batches. */
-    uint64_t error_ms; /* The time since the first failure of the current series. */
-    uint64_t failures; /* Failures since the process started. */
-};
-
-/* The optional fields of REQUEST_STATUS, with which a sink reports its backlog and its errors.
- * They are parsed, but request_format does not write them. */
-struct request_report {
-    struct bytes directory; /* Empty if the request contains no report. */
-    struct bytes kind;
-    struct bytes to; /* The stage to which a pipe sends. */
-    struct bytes error; /* Empty unless the program is failing. */
-    struct request_progress progress;
-    uint64_t worker; /* Distinguishes sinks that share a directory. It may be REQUEST_UNKNOWN. */
-    uint64_t status_ms; /* The age of the request's `value`, or REQUEST_UNKNOWN. */
-    /* How many of `failures` were in earlier reports of this process, or REQUEST_UNKNOWN. */
-    uint64_t reported_failures;
-    bool is_disk_error;
-    bool is_final; /* The job has ended, so the report can be dropped. */
-};
-
 struct request {
     enum request_command command;
     struct bytes key;
@@ -95,6 +65,7 @@ struct request {
     bool all;
     bool dead;
     bool force;
+    /* For REQUEST_STATUS. It is parsed, but request_format does not write it. */
     struct request_report report;
 
     void *document; /* The parsed json-c object, from which the strings above are borrowed. */

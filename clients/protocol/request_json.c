@@ -4,7 +4,6 @@
 
 #include "base/hash.h"
 #include "base/keyring.h"
-#include "base/macros.h"
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
 #include "shuffle/wire/wire.h"
@@ -107,30 +106,28 @@ static int read_hash(struct request *r, struct json_object *object, struct error
                              "string of digits from 0 to 2^64-1");
 }
 
-static int read_numbers(
-        struct request_report *report, struct json_object *object, struct error *err)
+static int read_report_field(struct request_report *report,
+        const struct request_report_field *field, struct json_object *value, struct error *err)
 {
-    struct request_progress *p = &report->progress;
-    const struct {
-        const char *name;
-        uint64_t *number;
-    } fields[] = {{"partition", &p->partition}, {"partitions", &p->partitions},
-            {"records", &p->records}, {"batches", &p->batches}, {"bytes", &p->bytes},
-            {"oldest_ms", &p->oldest_ms}, {"error_ms", &p->error_ms}, {"failures", &p->failures},
-            {"worker", &report->worker}, {"status_ms", &report->status_ms},
-            {"reported_failures", &report->reported_failures}};
+    int64_t number = json_object_get_int64(value);
 
-    for (size_t i = 0; i < COUNT_OF(fields); i++) {
-        struct json_object *value = json_field(object, fields[i].name);
-        int64_t number = json_object_get_int64(value);
-
-        if (value != NULL && (!json_object_is_type(value, json_type_int) || number < 0 ||
-                                     number > REPORT_NUMBER_MAX)) {
-            return error_set(err, ERR_INVALID, "\"%s\" must be a whole number from 0 to 2^53-1",
-                    fields[i].name);
+    if (field->is_text) {
+        if (!json_object_is_type(value, json_type_string)) {
+            return error_set(err, ERR_INVALID, "\"%s\" must be a string", field->name);
         }
-        *fields[i].number = value == NULL ? REQUEST_UNKNOWN : (uint64_t)number;
+        *request_report_text(report, field) = json_string(value);
+        return 0;
     }
+    if (!json_object_is_type(value, json_type_int) || number < 0 || number > REPORT_NUMBER_MAX) {
+        return error_set(
+                err, ERR_INVALID, "\"%s\" must be a whole number from 0 to 2^53-1", field->name);
+    }
+    *request_report_number(report, field) = (uint64_t)number;
+    return 0;
+}
+
+static int check_partition(struct request_progress *p, struct error *err)
+{
     if (p->partitions == 0 ||
             (p->partition == REQUEST_UNKNOWN && p->partitions == REQUEST_UNKNOWN)) {
         p->partition = p->partitions = REQUEST_UNKNOWN;
@@ -145,30 +142,26 @@ static int read_numbers(
 int request_read_report(
         struct request_report *report, struct json_object *object, struct error *err)
 {
-    static const char *const texts[] = {"directory", "kind", "to", "error", "error_kind"};
+    const struct request_report_field *field = NULL;
 
-    for (size_t i = 0; i < COUNT_OF(texts); i++) {
-        struct json_object *value = json_field(object, texts[i]);
+    *report = request_report_empty();
+    while ((field = request_report_next_field(REQUEST_REPORT_STATUS, field)) != NULL) {
+        struct json_object *value = json_field(object, field->name);
 
-        if (value != NULL && !json_object_is_type(value, json_type_string)) {
-            return error_set(err, ERR_INVALID, "\"%s\" must be a string", texts[i]);
+        if (value != NULL && read_report_field(report, field, value, err) != 0) {
+            return ERR_INVALID;
         }
     }
-    *report = (struct request_report){
-            .directory = json_text(object, "directory"),
-            .kind = json_text(object, "kind"),
-            .to = json_text(object, "to"),
-            .error = json_text(object, "error"),
-            .is_disk_error = bytes_equal_text(json_text(object, "error_kind"), "disk"),
-            .is_final = json_flag(object, "is_final"),
-    };
+    /* Any kind of error other than "disk", including none, is an error of the program. */
+    request_report_set_error(report, report->error, request_report_has_disk_error(report));
+    report->is_final = json_flag(object, "is_final");
     if (report->directory.size > 0 && report->directory.data[0] != '/') {
         return error_set(err, ERR_INVALID, "\"directory\" must be an absolute path");
     }
     if (report->to.size > 0 && !shuffle_wire_is_stage(report->to)) {
         return error_set(err, ERR_INVALID, "\"to\" must be the name of a stage");
     }
-    return read_numbers(report, object, err);
+    return check_partition(&report->progress, err);
 }
 
 static int read_fields(struct request *r, struct json_object *object, struct error *err)

@@ -31,7 +31,7 @@ void node_check_backlog(struct node *n);
 struct json_object *node_read_backlog(const struct node *n, const struct gossip_member *m);
 
 /* Adds the fields of a report to a JSON object. Unknown values are null. */
-void node_add_report_fields(struct json_object *row, const struct request_report *report);
+void node_add_report_fields(struct json_object *row, struct request_report report);
 
 /* Returns true if this node has a stale report of the stage, or any member has published one. */
 bool node_knows_stale_report(const struct node *n, struct bytes stage);

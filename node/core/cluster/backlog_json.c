@@ -31,27 +31,18 @@ enum {
 
 /* --- publishing --- */
 
-static void write_text(struct writer *w, const char *field, struct bytes text)
+/* Returns as much of the text as takes at most QUOTED_BYTES as a JSON string. */
+static struct bytes shorten(struct bytes text)
 {
-    char quoted[QUOTED_BYTES];
-    struct writer trial = {.failed = true};
+    for (;;) {
+        char quoted[QUOTED_BYTES];
+        struct writer trial = writer_of(quoted, sizeof(quoted));
 
-    while (text.size > 0 && trial.failed) {
-        trial = writer_of(quoted, sizeof(quoted));
         json_write_text(&trial, text);
+        if (!trial.failed) {
+            return text;
+        }
         text = bytes_trim_partial_utf8(bytes_of(text.data, text.size * 7 / 8));
-    }
-    if (!trial.failed) {
-        json_write(w, field);
-        writer_put(w, writer_bytes(&trial));
-    }
-}
-
-static void write_number(struct writer *w, const char *field, uint64_t number)
-{
-    if (number != REQUEST_UNKNOWN) {
-        json_write(w, field);
-        json_write_number(w, number);
     }
 }
 
@@ -59,18 +50,15 @@ static void write_report(struct writer *w, const struct node *n, const struct no
 {
     struct request_report now = node_report_now(n, report);
 
-    write_text(w, "{\"stage\":", bytes_text(report->stage));
-    write_text(w, ",\"directory\":", now.directory);
-    write_text(w, ",\"kind\":", now.kind);
-    write_text(w, ",\"to\":", now.to);
-    write_number(w, ",\"partition\":", now.progress.partition);
-    write_number(w, ",\"partitions\":", now.progress.partitions);
-    write_number(w, ",\"batches\":", now.progress.batches);
-    write_number(w, ",\"bytes\":", now.progress.bytes);
-    write_number(w, ",\"oldest_ms\":", now.progress.oldest_ms);
-    write_text(w, ",\"error\":", now.error);
-    write_number(w, ",\"error_ms\":", now.progress.error_ms);
-    json_write(w, now.is_disk_error ? ",\"error_kind\":\"disk\"" : "");
+    now.directory = shorten(now.directory);
+    now.kind = shorten(now.kind);
+    now.error = shorten(now.error);
+    if (!report->is_disk_error) {
+        now.error_kind = bytes_text(""); /* This saves room, and readers assume "program". */
+    }
+    json_write(w, "{\"stage\":");
+    json_write_text(w, bytes_text(report->stage));
+    request_report_write(w, now, REQUEST_REPORT_GOSSIP);
     json_write(w, node_report_is_stale(n, report) ? ",\"is_stale\":true}" : "}");
 }
 
@@ -160,37 +148,19 @@ static void update_entry(
 
 /* --- reading --- */
 
-static void add_text(struct json_object *row, const char *name, struct bytes text)
+void node_add_report_fields(struct json_object *row, struct request_report report)
 {
-    if (text.size == 0) {
-        json_add(row, name, NULL);
-    } else {
-        json_add_bytes(row, name, text);
+    const struct request_report_field *field = NULL;
+
+    while ((field = request_report_next_field(REQUEST_REPORT_INFO, field)) != NULL) {
+        if (field->is_text) {
+            json_add_bytes_or_null(row, field->name, *request_report_text(&report, field));
+        } else {
+            uint64_t number = *request_report_number(&report, field);
+
+            json_add_number_or_null(row, field->name, number != REQUEST_UNKNOWN, number);
+        }
     }
-}
-
-static void add_number(struct json_object *row, const char *name, uint64_t number)
-{
-    json_add(row, name, number == REQUEST_UNKNOWN ? NULL : json_object_new_uint64(number));
-}
-
-void node_add_report_fields(struct json_object *row, const struct request_report *report)
-{
-    const char *error_kind = report->is_disk_error ? "disk" : "program";
-
-    add_text(row, "directory", report->directory);
-    add_text(row, "kind", report->kind);
-    add_text(row, "to", report->to);
-    add_number(row, "partition", report->progress.partition);
-    add_number(row, "partitions", report->progress.partitions);
-    add_number(row, "records", report->progress.records);
-    add_number(row, "batches", report->progress.batches);
-    add_number(row, "bytes", report->progress.bytes);
-    add_number(row, "oldest_ms", report->progress.oldest_ms);
-    add_text(row, "error", report->error);
-    json_add_text_or_null(row, "error_kind", report->error.size > 0 ? error_kind : "");
-    add_number(row, "error_ms", report->progress.error_ms);
-    add_number(row, "failures", report->progress.failures);
 }
 
 static uint64_t silence_of(const struct node *n, const struct gossip_member *m)
@@ -264,7 +234,7 @@ static void read_entry(const struct node *n, const struct gossip_member *m, cons
         report.progress = node_age_progress(report.progress, silence_ms);
         row = json_append_object(rows);
         json_add_bytes(row, "stage", stage);
-        node_add_report_fields(row, &report);
+        node_add_report_fields(row, report);
         json_add_flag(row, "is_stale", !is_running || json_flag(item, "is_stale"));
     }
     json_close(published);

@@ -69,14 +69,14 @@ static uint64_t age_ms(const struct node *n, uint64_t since_ms)
 
 struct request_report node_report_now(const struct node *n, const struct node_report *report)
 {
-    return (struct request_report){
-            .directory = bytes_text(report->directory),
-            .kind = bytes_text(report->kind),
-            .to = bytes_text(report->to),
-            .error = bytes_text(report->error),
-            .is_disk_error = report->is_disk_error,
-            .progress = node_age_progress(report->progress, age_ms(n, report->received_ms)),
-    };
+    struct request_report now = request_report_empty();
+
+    now.directory = bytes_text(report->directory);
+    now.kind = bytes_text(report->kind);
+    now.to = bytes_text(report->to);
+    request_report_set_error(&now, bytes_text(report->error), report->is_disk_error);
+    now.progress = node_age_progress(report->progress, age_ms(n, report->received_ms));
+    return now;
 }
 
 struct node_stage_backlog node_sum_reports(
@@ -271,7 +271,7 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     copy_text(report->to, sizeof(report->to), latest->to);
     copy_text(report->status, sizeof(report->status), r->value);
     copy_text(report->error, sizeof(report->error), latest->error);
-    report->is_disk_error = latest->is_disk_error && latest->error.size > 0;
+    report->is_disk_error = request_report_has_disk_error(latest);
     report->progress = latest->progress;
     if (latest->error.size == 0) {
         report->progress.error_ms = REQUEST_UNKNOWN;

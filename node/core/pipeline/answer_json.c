@@ -8,27 +8,13 @@
 #include "node/core/cluster/trouble.h"
 #include "node/core/pipeline/diagnose.h"
 
-static void add_number_if(struct json_object *row, const char *name, bool is_known, uint64_t value)
-{
-    json_add(row, name, is_known ? json_object_new_uint64(value) : NULL);
-}
-
-static void add_bytes_or_null(struct json_object *row, const char *name, struct bytes text)
-{
-    if (text.size > 0) {
-        json_add_bytes(row, name, text);
-    } else {
-        json_add(row, name, NULL);
-    }
-}
-
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {
     struct bytes name =
             id == 0 ? bytes_text("") : pipeline_cut_text(node_value_of(n, id, "node:name"));
 
     json_add_digits_or_null(row, "node", id);
-    add_bytes_or_null(row, "name", bytes_is_utf8(name) ? name : bytes_text(""));
+    json_add_bytes_or_null(row, "name", bytes_is_utf8(name) ? name : bytes_text(""));
 }
 
 static void add_node(
@@ -48,17 +34,17 @@ static void add_sink(
 {
     add_identity(row, n, sink->node);
     json_add_flag(row, "live", sink->presence != PIPELINE_DEAD && sink->presence != PIPELINE_LEFT);
-    add_bytes_or_null(row, "kind", sink->kind);
-    add_bytes_or_null(row, "to", sink->to);
-    add_number_if(row, "partition", sink->has_partition, sink->partition);
-    add_bytes_or_null(row, "directory", sink->directory);
-    add_number_if(row, "records", sink->has_records, sink->records);
-    add_number_if(row, "age_ms", sink->has_records, sink->age_ms);
-    add_number_if(row, "batches", sink->has_backlog, sink->backlog.batches);
-    add_number_if(row, "bytes", sink->has_backlog, sink->backlog.bytes);
-    add_number_if(row, "oldest_ms", sink->has_backlog, sink->backlog.oldest_ms);
-    add_bytes_or_null(row, "error", sink->error);
-    add_number_if(row, "error_ms", sink->error.size > 0, sink->error_ms);
+    json_add_bytes_or_null(row, "kind", sink->kind);
+    json_add_bytes_or_null(row, "to", sink->to);
+    json_add_number_or_null(row, "partition", sink->has_partition, sink->partition);
+    json_add_bytes_or_null(row, "directory", sink->directory);
+    json_add_number_or_null(row, "records", sink->has_records, sink->records);
+    json_add_number_or_null(row, "age_ms", sink->has_records, sink->age_ms);
+    json_add_number_or_null(row, "batches", sink->has_backlog, sink->backlog.batches);
+    json_add_number_or_null(row, "bytes", sink->has_backlog, sink->backlog.bytes);
+    json_add_number_or_null(row, "oldest_ms", sink->has_backlog, sink->backlog.oldest_ms);
+    json_add_bytes_or_null(row, "error", sink->error);
+    json_add_number_or_null(row, "error_ms", sink->error.size > 0, sink->error_ms);
     json_add_flag(row, "is_stale", sink->is_stale);
     json_add_flag(row, "is_missing", sink->is_missing);
 }
@@ -157,18 +143,19 @@ static void add_stage(struct json_object *object, const struct node *n,
     pipeline_diagnose(n, view, stage, &diagnosis);
     json_add_text(object, "name", stage->name);
     json_add_text(object, "mode", stage->is_exactly_once ? "exactly-once" : "at-most-once");
-    add_number_if(object, "partitions", stage->partitions > 0, stage->partitions);
+    json_add_number_or_null(object, "partitions", stage->partitions > 0, stage->partitions);
     json_add_text(object, "state", pipeline_state_name(diagnosis.state));
     json_add_text_or_null(object, "cause", diagnosis.cause);
     json_add_digits_or_null(object, "cause_node", diagnosis.node);
-    add_bytes_or_null(object, "error", newest_error(stage));
+    json_add_bytes_or_null(object, "error", newest_error(stage));
     json_add_number(object, "sources", stage->total.sources);
     json_add_number(object, "sinks", stage->total.sinks);
     json_add_number(object, "records_in", stage->total.records_in);
     json_add_number(object, "records_out", stage->total.records_out);
     json_add_digits(object, "counters_id", stage->counters_id);
     json_add_digits_or_null(object, "last_commit_epoch", stage->last_commit_epoch);
-    add_number_if(object, "last_commit_ms", stage->last_commit_epoch != 0, stage->last_commit_ms);
+    json_add_number_or_null(
+            object, "last_commit_ms", stage->last_commit_epoch != 0, stage->last_commit_ms);
     add_backlog(object, stage);
     left_out += add_nodes(json_add_array(object, "nodes"), n, stage, limit);
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);

@@ -239,13 +239,11 @@ static void add_commits(struct json_object *object, const struct node *n)
 static void add_report(
         struct json_object *row, const struct node *n, const struct node_report *report)
 {
-    struct request_report now = node_report_now(n, report);
-
     json_add_text(row, "stage", report->stage);
     json_add_text(row, "status", report->status);
     json_add_number(row, "age_ms", n->now_ms - report->received_ms + report->status_ms);
     json_add_number(row, "report_age_ms", n->now_ms - report->received_ms);
-    node_add_report_fields(row, &now);
+    node_add_report_fields(row, node_report_now(n, report));
     json_add_flag(row, "is_stale", node_report_is_stale(n, report));
     json_add_flag(row, "is_gone", report->client == LOCAL_NO_CLIENT);
 }

@@ -1,0 +1,75 @@
+/* The report of an exactly-once sink: its directory, its backlog and its latest error.
+ *
+ * A report occurs as JSON in the request `status` (docs/requests.md), in the rows of `info`, and in
+ * the KV entries with which nodes gossip about backlogs. One table of fields describes all three
+ * forms. To add a field, give it a member here and a row in that table. */
+#pragma once
+
+#include "base/writer.h"
+
+/* The value of a number that a report leaves out. A text that is left out is empty. */
+#define REQUEST_UNKNOWN UINT64_MAX
+
+/* The numbers that a node keeps. Each may be REQUEST_UNKNOWN. */
+struct request_progress {
+    uint64_t partition;
+    uint64_t partitions;
+    uint64_t records; /* Records that the process has committed since it started. */
+    uint64_t batches; /* Committed batches that the program has not finished. */
+    uint64_t bytes; /* The size of those batches. */
+    uint64_t oldest_ms; /* The age of the oldest of those batches. */
+    uint64_t error_ms; /* The time since the first failure of the current series. */
+    uint64_t failures; /* Failures since the process started. */
+};
+
+/* All texts are borrowed. */
+struct request_report {
+    struct bytes directory; /* Empty if the request contains no report. */
+    struct bytes kind;
+    struct bytes to; /* The stage to which a pipe sends. */
+    struct bytes error; /* Empty unless the program is failing. */
+    struct bytes error_kind; /* "disk" or "program", or empty if there is no error. */
+    struct request_progress progress;
+    uint64_t worker; /* Distinguishes sinks that share a directory. It may be REQUEST_UNKNOWN. */
+    uint64_t status_ms; /* The age of the request's `value`, or REQUEST_UNKNOWN. */
+    /* How many of `failures` were in earlier reports of this process, or REQUEST_UNKNOWN. */
+    uint64_t reported_failures;
+    bool is_final; /* The job has ended, so the report can be dropped. Only requests contain it. */
+};
+
+/* The JSON forms of a report. Each contains all fields of the forms before it. */
+enum request_report_form {
+    REQUEST_REPORT_GOSSIP,
+    REQUEST_REPORT_INFO,
+    REQUEST_REPORT_STATUS,
+};
+
+struct request_report_field {
+    const char *name;
+    enum request_report_form form; /* The first form that contains the field. */
+    bool is_text; /* The member is a struct bytes if this is set, and otherwise a uint64_t. */
+    size_t offset; /* The member's offset in struct request_report. */
+};
+
+/* Iterates over the fields of a form, in the order in which they are written. Start with `field`
+ * set to NULL. Returns NULL after the last field. */
+const struct request_report_field *request_report_next_field(
+        enum request_report_form form, const struct request_report_field *field);
+
+/* These functions return the member of `report` that a field describes. */
+struct bytes *request_report_text(
+        struct request_report *report, const struct request_report_field *field);
+uint64_t *request_report_number(
+        struct request_report *report, const struct request_report_field *field);
+
+/* Returns a report that leaves out every field. */
+struct request_report request_report_empty(void);
+
+/* Sets `error`, which may be empty, and the `error_kind` that belongs to it. */
+void request_report_set_error(struct request_report *report, struct bytes error, bool is_disk);
+bool request_report_has_disk_error(const struct request_report *report);
+
+/* Appends the fields of a form to a JSON object that is open and already has a field. It omits
+ * empty texts and unknown numbers. */
+void request_report_write(
+        struct writer *w, struct request_report report, enum request_report_form form);
