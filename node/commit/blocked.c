@@ -189,26 +189,14 @@ static bool is_any_lost_attached(const struct commit *c)
     return false;
 }
 
-/* Tells the sink's node that the sink was declared lost. A new placement would tell that node as
- * well, but there is none as long as the stage has no other sink. */
-static void report_lost(struct commit *c, const struct commit_lost *lost)
-{
-    uint8_t packed[SHUFFLE_SINK_BYTES];
-    struct writer w = writer_of(packed, sizeof(packed));
-    struct shuffle_cut_placement placement = {.stage = bytes_text(lost->stage)};
-
-    shuffle_wire_put_sink(&w, &lost->sink);
-    placement.sinks.packed = writer_bytes(&w);
-    commit_message_send(c, lost->sink.node,
-            &(struct control_commit){
-                    .step = CONTROL_WANT, .placements = &placement, .placements_count = 1});
-}
-
+/* Tells the node of each lost sink that is still attached. A new placement would tell that node
+ * as well, but there is none as long as the stage has no other sink. */
 static void report_attached_lost(struct commit *c)
 {
     for (size_t i = 0; i < c->lost_count; i++) {
         if (is_attached(c, &c->lost[i])) {
-            report_lost(c, &c->lost[i]);
+            commit_message_send_lost_sink(
+                    c, c->lost[i].sink.node, bytes_text(c->lost[i].stage), &c->lost[i].sink);
         }
     }
 }

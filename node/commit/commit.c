@@ -171,35 +171,26 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     members_changed(c, now_ms);
 }
 
-void commit_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want)
-{
-    uint64_t leader = commit_participants_find_leader(c);
-
-    if (leader != 0) {
-        commit_message_send(c, leader, want);
-    }
-    if (leader != c->options.id && c->unanswered_since_ms == 0) {
-        c->unanswered_since_ms = now_ms;
-    }
-    commit_tick(c, now_ms);
-}
-
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
-    commit_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
+    commit_message_ask_leader(
+            c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
+    commit_tick(c, now_ms);
 }
 
 void commit_request_epoch(struct commit *c, uint64_t now_ms)
 {
-    commit_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+    commit_message_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+    commit_tick(c, now_ms);
 }
 
 void commit_request_stage(
         struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms)
 {
-    commit_ask_leader(c, now_ms,
+    commit_message_ask_leader(c, now_ms,
             &(struct control_commit){
                     .step = CONTROL_WANT, .stage = stage, .interval_ms = interval_ms});
+    commit_tick(c, now_ms);
 }
 
 void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_ms)
@@ -218,15 +209,8 @@ void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_
 void commit_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    uint8_t packed[SHUFFLE_SINK_BYTES];
-    struct writer w = writer_of(packed, sizeof(packed));
-    struct shuffle_cut_placement lost = {.stage = stage};
-    const struct control_commit message = {
-            .step = CONTROL_WANT, .placements = &lost, .placements_count = 1};
-
-    shuffle_wire_put_sink(&w, sink);
-    lost.sinks.packed = writer_bytes(&w);
-    commit_ask_leader(c, now_ms, &message);
+    commit_message_report_lost_sink(c, now_ms, stage, sink);
+    commit_tick(c, now_ms);
 }
 
 /* --- time and state --- */

@@ -160,7 +160,8 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
 
     *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);
     if (code == 0 && (has_voter || may_force)) {
-        commit_ask_leader(c, now_ms, &want);
+        commit_message_ask_leader(c, now_ms, &want);
+        commit_tick(c, now_ms);
     } else if (code == 0 && !commit_roster_is_confirmed(c)) {
         /* This node may have missed the epoch that confirms the new roster. */
         commit_request_outcome(c, now_ms, c->roster.epoch + 1);

@@ -72,12 +72,19 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
     return (c->agenda.due & (unsigned)reason) != 0;
 }
 
-/* --- commit.c: life cycle and timers --- */
-
-/* Sends WANT to the leader. */
-void commit_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want);
-
 /* --- message.c: actions and messages --- */
+
+/* Sends a request to the leader, if there is one, and starts to wait for its answer. */
+void commit_message_ask_leader(
+        struct commit *c, uint64_t now_ms, const struct control_commit *want);
+
+/* Tells the peer that the sink is lost. */
+void commit_message_send_lost_sink(
+        struct commit *c, uint64_t peer, struct bytes stage, const struct shuffle_sink_id *sink);
+
+/* Like commit_message_ask_leader, for the report that a sink is lost. */
+void commit_message_report_lost_sink(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Queues an action, and copies everything that it points to. */
 void commit_message_emit_action(struct commit *c, struct commit_action action);

@@ -213,3 +213,47 @@ struct control_commit commit_message_read_value(struct commit *c, const struct c
     (void)ok;
     return msg;
 }
+
+/* Returns the leader, or 0, and starts to measure how long it takes to answer. */
+static uint64_t await_leader(struct commit *c, uint64_t now_ms)
+{
+    uint64_t leader = commit_participants_find_leader(c);
+
+    if (leader != c->options.id && c->unanswered_since_ms == 0) {
+        c->unanswered_since_ms = now_ms;
+    }
+    return leader;
+}
+
+void commit_message_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want)
+{
+    uint64_t leader = await_leader(c, now_ms);
+
+    if (leader != 0) {
+        commit_message_send(c, leader, want);
+    }
+}
+
+void commit_message_send_lost_sink(
+        struct commit *c, uint64_t peer, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    uint8_t packed[SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(packed, sizeof(packed));
+    struct shuffle_cut_placement lost = {.stage = stage};
+
+    shuffle_wire_put_sink(&w, sink);
+    lost.sinks.packed = writer_bytes(&w);
+    commit_message_send(c, peer,
+            &(struct control_commit){
+                    .step = CONTROL_WANT, .placements = &lost, .placements_count = 1});
+}
+
+void commit_message_report_lost_sink(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    uint64_t leader = await_leader(c, now_ms);
+
+    if (leader != 0) {
+        commit_message_send_lost_sink(c, leader, stage, sink);
+    }
+}

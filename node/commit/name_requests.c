@@ -197,8 +197,9 @@ struct shuffle_names commit_name_requests_plan(struct commit *c)
 
 static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
 {
-    commit_ask_leader(c, now_ms,
+    commit_message_ask_leader(c, now_ms,
             &(struct control_commit){.step = CONTROL_WANT, .names = wanted, .names_count = 1});
+    commit_tick(c, now_ms);
 }
 
 void commit_request_source_name(struct commit *c, uint64_t now_ms,

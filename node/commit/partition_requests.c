@@ -25,7 +25,7 @@ enum {
 static void send_requests(
         struct commit *c, uint64_t now_ms, const struct shuffle_partition *requests, size_t count)
 {
-    commit_ask_leader(c, now_ms,
+    commit_message_ask_leader(c, now_ms,
             &(struct control_commit){.step = CONTROL_WANT,
                     .history = c->roster.history,
                     .release_epoch = c->partitions.release_epoch,
@@ -203,7 +203,7 @@ static void wait_for_history(struct commit *c, uint64_t now_ms, const struct com
         return;
     }
     explain_delay(c, now_ms, claim);
-    commit_request_epoch(c, now_ms);
+    commit_message_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
 }
 
 /* Tells the worker why its claim is not granted, and returns whether to ask the leader for it. */
@@ -265,7 +265,8 @@ static bool release_abandoned(struct commit *c, uint64_t now_ms)
                 entry->holder.node == c->options.id && find_claim(c, entry) == NULL) {
             reported = entry;
             if (may_request(c)) {
-                commit_report_lost_sink(c, now_ms, bytes_text(entry->stage), &entry->holder);
+                commit_message_report_lost_sink(
+                        c, now_ms, bytes_text(entry->stage), &entry->holder);
             }
         }
     }
@@ -280,8 +281,6 @@ void commit_partition_requests_tick(struct commit *c, uint64_t now_ms)
     if (now_ms < c->claims.review_ms) {
         return;
     }
-    /* Sending a request ticks the core again, so the timer is cleared first. */
-    c->claims.review_ms = DEADLINE_NEVER;
     is_pending = release_abandoned(c, now_ms);
     for (size_t i = 0; i < c->claims.count; i++) {
         const struct commit_claim *claim = &c->claims.items[i];
@@ -384,6 +383,7 @@ static void request_forgetting(
     forget->forgotten_count = c->forgotten.count;
     forget->forgotten_gaps = c->forgotten.gaps;
     send_requests(c, now_ms, &request, 1);
+    commit_tick(c, now_ms);
 }
 
 /* Returns whether an epoch was decided since the command began, and otherwise asks for one. Only a
