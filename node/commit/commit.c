@@ -165,7 +165,9 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
                 !commit_blocked_is_silent(c, id)) {
             commit_agenda_add(c, COMMIT_DUE_CUT);
         }
-        commit_keeper_learn(c, now_ms, &entry->facts);
+        if (commit_keeper_learn(c, &entry->facts)) {
+            commit_disk_mark_dirty(c, now_ms);
+        }
         commit_history_on_member_changed(c, now_ms, entry);
     }
     members_changed(c, now_ms);

@@ -78,27 +78,37 @@ static void answer_step(struct commit *c, uint64_t to, enum control_step step)
     }
 }
 
-void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error)
+struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, const char *error)
 {
+    const struct commit_answer none = {.to = 0};
+    const struct commit_answer answer = c->disk.running_answer;
+
     assert(c->disk.is_storing);
     c->disk.is_storing = false;
     c->disk.is_failing = error != NULL;
+    c->disk.running_answer = none;
     if (error == NULL) {
         /* If another answer is waiting for the next write, this answer is dropped. It would be
          * built from the current state, which is not on disk yet. */
-        if (c->disk.running_answer.to != 0 && c->disk.next_answer.to == 0) {
-            answer_step(c, c->disk.running_answer.to, c->disk.running_answer.step);
-        }
-    } else {
-        commit_message_emit_action(
-                c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
-        c->disk.retry_ms = now_ms + STORE_RETRY_MS;
-        c->disk.is_dirty = true;
-        if (c->disk.next_answer.to == 0) {
-            c->disk.next_answer = c->disk.running_answer;
-        }
+        return c->disk.next_answer.to == 0 ? answer : none;
     }
-    c->disk.running_answer.to = 0;
+    commit_message_emit_action(
+            c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
+    c->disk.retry_ms = now_ms + STORE_RETRY_MS;
+    c->disk.is_dirty = true;
+    if (c->disk.next_answer.to == 0) {
+        c->disk.next_answer = answer;
+    }
+    return none;
+}
+
+void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error)
+{
+    struct commit_answer answer = commit_disk_end_write(c, now_ms, error);
+
+    if (answer.to != 0) {
+        answer_step(c, answer.to, answer.step);
+    }
     commit_tick(c, now_ms);
 }
 

@@ -121,6 +121,10 @@ struct control_commit commit_message_read_value(struct commit *c, const struct c
 /* Notes that the state has changed, and stores it as soon as possible. */
 void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms);
 
+/* Completes the running write. Returns the answer that may now be sent, whose `to` is 0 if there is
+ * none. */
+struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, const char *error);
+
 void commit_disk_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_disk_deadline_ms(const struct commit *c);
 
@@ -184,9 +188,20 @@ uint64_t commit_leader_deadline_ms(const struct commit *c);
 
 /* --- proposal.c: when to propose an epoch, and what it contains --- */
 
-/* Proposes the next epoch if there is a reason for one, or begins the election that has to precede
- * it. This node must be the leader, with no phase running. */
-void commit_proposal_begin(struct commit *c, uint64_t now_ms);
+/* What the leader should do next. */
+enum commit_proposal {
+    COMMIT_PROPOSE_NOTHING,
+    /* An epoch is needed but this node has no term yet, or the voters must change. */
+    COMMIT_PROPOSE_ELECTION,
+    /* `lead.value` is the next epoch, and its cut has to be written first. */
+    COMMIT_PROPOSE_CUT,
+    /* `lead.value` is the next epoch. It has no cut, so the voters can accept it at once. */
+    COMMIT_PROPOSE_VALUE,
+};
+
+/* Chooses the next epoch, if there is a reason for one. This node must be the leader, with no phase
+ * running, and must then begin the phase that the result asks for. */
+enum commit_proposal commit_proposal_choose(struct commit *c, uint64_t now_ms);
 
 /* Handles a member's request for an epoch, a source name, a partition or the removal of voters. */
 void commit_proposal_on_want(
@@ -396,8 +411,9 @@ uint64_t commit_keeper_choose(
 /* Returns a member of an earlier release that has a disk, or 0. */
 uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live);
 
-/* Adopts the keeper that a member publishes, if it is from a later epoch. */
-void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle_member *member);
+/* Adopts the keeper that a member publishes, if it is from a later epoch. Returns whether it has,
+ * in which case the state must be stored. */
+bool commit_keeper_learn(struct commit *c, const struct shuffle_member *member);
 void commit_keeper_publish(struct commit *c);
 
 /* --- blocked.c: blocked stages and silent members --- */

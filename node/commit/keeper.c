@@ -153,17 +153,17 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why)
 
 /* --- gossip --- */
 
-void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle_member *member)
+bool commit_keeper_learn(struct commit *c, const struct shuffle_member *member)
 {
     const struct shuffle_member_epochs *known = &member->epochs;
 
     if (c->roster.history != 0 || known->history != 0 || !compat_publishes_epochs(member) ||
             known->epoch <= c->keeper_epoch || known->keeper == c->options.id) {
-        return;
+        return false;
     }
     c->keeper = known->keeper;
     c->keeper_epoch = known->epoch;
-    commit_disk_mark_dirty(c, now_ms);
+    return true;
 }
 
 /* Publishes the current keeper, or the proposed keeper if this node has accepted a value that

@@ -122,6 +122,23 @@ void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms)
     }
 }
 
+static void begin_next_phase(struct commit *c, uint64_t now_ms)
+{
+    switch (commit_proposal_choose(c, now_ms)) {
+    case COMMIT_PROPOSE_NOTHING:
+        break;
+    case COMMIT_PROPOSE_ELECTION:
+        commit_phases_begin_election(c, now_ms);
+        break;
+    case COMMIT_PROPOSE_CUT:
+        commit_phases_begin_cut(c, now_ms);
+        break;
+    case COMMIT_PROPOSE_VALUE:
+        commit_phases_begin_accepting(c, now_ms);
+        break;
+    }
+}
+
 void commit_leader_tick(struct commit *c, uint64_t now_ms)
 {
     struct commit_lead *lead = &c->lead;
@@ -152,7 +169,7 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
     case COMMIT_PHASE_FOLLOWING:
     case COMMIT_PHASE_IDLE:
         if (commit_proposal_is_due(c) && now_ms >= lead->next_proposal_ms) {
-            commit_proposal_begin(c, now_ms);
+            begin_next_phase(c, now_ms);
         }
         break;
     case COMMIT_PHASE_CUTTING:

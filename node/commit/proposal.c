@@ -129,8 +129,9 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
     return commit_message_copy_value(c, &c->lead.value, &value);
 }
 
-/* Proposes the next epoch. An epoch that grants or removes names or partitions has no cut. */
-static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
+/* Prepares the next epoch. An epoch that grants or removes names or partitions has no cut. */
+static enum commit_proposal propose(
+        struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
     struct shuffle_names names = commit_name_requests_plan(c);
     bool changes_tables = names.count > 0 || plan->partitions.count > 0;
@@ -168,12 +169,12 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
         /* A cut was wanted, but every stage is skipped. */
         commit_agenda_remove(c, COMMIT_DUE_CUT);
         commit_agenda_remove(c, COMMIT_DUE_STAGES);
-        return;
+        return COMMIT_PROPOSE_NOTHING;
     }
     if (!has_value) {
         /* The value does not fit into a message. It may later, when there are fewer sinks. */
         c->lead.next_proposal_ms = now_ms + COMMIT_RETRANSMIT_MS;
-        return;
+        return COMMIT_PROPOSE_NOTHING;
     }
     c->lead.attempts++;
     if (c->lead.term_progress == COMMIT_ELECTED) {
@@ -181,14 +182,13 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     }
     c->lead.change = COMMIT_KEEPS_ROSTER;
     if (has_cut) {
-        commit_phases_begin_cut(c, now_ms);
-    } else {
-        /* A wanted cut stays due if this epoch had to precede it. */
-        if (!commit_term_is_new(c) && !changes_tables) {
-            commit_agenda_remove(c, COMMIT_DUE_CUT);
-        }
-        commit_phases_begin_accepting(c, now_ms);
+        return COMMIT_PROPOSE_CUT;
     }
+    /* A wanted cut stays due if this epoch had to precede it. */
+    if (!commit_term_is_new(c) && !changes_tables) {
+        commit_agenda_remove(c, COMMIT_DUE_CUT);
+    }
+    return COMMIT_PROPOSE_VALUE;
 }
 
 /* Reviews the roster if that is due, and returns whether it has to change. A change needs a new
@@ -203,31 +203,27 @@ static bool review_roster(struct commit *c)
     return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
 }
 
-/* Proposes the next epoch if one is needed. If this node has no term yet, or the voters must
- * change, it holds an election instead and proposes at a later tick. */
-void commit_proposal_begin(struct commit *c, uint64_t now_ms)
+enum commit_proposal commit_proposal_choose(struct commit *c, uint64_t now_ms)
 {
+    enum commit_proposal proposal = COMMIT_PROPOSE_NOTHING;
     struct commit_plan plan;
 
     commit_blocked_update(c, now_ms);
     if (review_roster(c)) {
-        commit_phases_begin_election(c, now_ms);
-        return;
+        return COMMIT_PROPOSE_ELECTION;
     }
     if (plan_next_epoch(c, &plan)) {
-        if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
-            commit_phases_begin_election(c, now_ms);
-        } else {
-            propose(c, now_ms, &plan);
-        }
+        proposal = c->lead.phase == COMMIT_PHASE_FOLLOWING ? COMMIT_PROPOSE_ELECTION
+                                                           : propose(c, now_ms, &plan);
     }
     /* The requests outlast the election that they have caused. Otherwise they are now proposed, or
      * cannot be granted at present. */
-    if (c->lead.phase != COMMIT_PHASE_ELECTING) {
+    if (proposal != COMMIT_PROPOSE_ELECTION) {
         shuffle_partitions_clear(&c->requested_partitions);
     }
     shuffle_partitions_clear(&plan.partitions);
     free(plan.memory);
+    return proposal;
 }
 
 /* --- requests of members --- */
