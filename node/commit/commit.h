@@ -60,7 +60,7 @@
 #pragma once
 
 #include "base/error.h"
-#include "node/commit/state.h"
+#include "node/commit/state/state.h"
 
 /* Why a source name has left the table. */
 enum commit_removal {

@@ -601,7 +601,7 @@ bool commit_waiting_explain(
 
 /* --- stages.c: the stages that take part in commits --- */
 
-/* Lists the admitted stages (node/commit/stages.h), and returns their number. */
+/* Lists the admitted stages (node/commit/state/stages.h), and returns their number. */
 size_t commit_stages_list(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
 
 /* --- placement.c: which sinks own a stage --- */

@@ -1,7 +1,7 @@
 /* The tables of the commit core at their limits, in clusters too large for a quick simulation. */
 #include "base/xmalloc.h"
 #include "node/commit/internal.h"
-#include "node/commit/stages.h"
+#include "node/commit/state/stages.h"
 #include "tests/cmocka.h"
 
 struct leader {

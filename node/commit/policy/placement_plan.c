@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
-#include "node/commit/stages.h"
+#include "node/commit/state/stages.h"
 
 enum {
     PLAN_BYTES = 4 * SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES,

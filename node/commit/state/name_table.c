@@ -2,7 +2,7 @@
  *
  * The table changes only through decided epochs, so all nodes hold the same table at the same
  * epoch. An epoch without a cut grants names to sources and removes names
- * (node/commit/name_requests.c). An epoch with a cut updates the record count and the position
+ * (node/commit/policy/name_plan.c). An epoch with a cut updates the record count and the position
  * of each name whose source took part in the cut. */
 #include "node/commit/internal.h"
 

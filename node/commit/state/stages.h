@@ -6,7 +6,7 @@
  * stage never displaces one that is running. The other stages wait, and take no part in cuts.
  *
  * The placement of a stage without sinks stays in the table until a new stage needs its slot
- * (node/commit/placement.c). commit_stages_list returns the admitted stages. */
+ * (node/commit/policy/placement_plan.c). commit_stages_list returns the admitted stages. */
 #pragma once
 
 #include "node/commit/commit.h"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/commit/stages.h"
+#include "node/commit/state/stages.h"
 
 enum {
     /* Shorter waits are not reported. */

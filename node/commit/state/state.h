@@ -31,7 +31,7 @@ enum {
 
 /* A keeper id that no node has. Values that carry a roster use it as their keeper. A leader of Weft
  * 0.2 or 0.3 does not understand rosters, but waits for the keeper's promise, so this id stops it
- * from deciding epochs (node/commit/keeper.c). */
+ * from deciding epochs (node/commit/policy/keeper.c). */
 #define COMMIT_KEEPER_FENCE UINT64_MAX
 
 /* Published as its history by a node whose log contradicts that of the history that it would

@@ -16,7 +16,7 @@
 
 #include "base/array.h"
 #include "base/xmalloc.h"
-#include "node/commit/stages.h"
+#include "node/commit/state/stages.h"
 
 enum {
     /* The interval at which the reports and the silent members are checked. */

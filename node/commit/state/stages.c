@@ -1,4 +1,4 @@
-#include "node/commit/stages.h"
+#include "node/commit/state/stages.h"
 
 #include "node/commit/internal.h"
 

@@ -2,7 +2,7 @@
  * sinks to sync the records before the cut, and then reports success or failure to the leader. */
 #include "node/commit/internal.h"
 
-#include "node/commit/stages.h"
+#include "node/commit/state/stages.h"
 
 enum {
     /* The interval at which a failing disk is reported to the leader. */

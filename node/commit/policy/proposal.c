@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#include "node/commit/stages.h"
+#include "node/commit/state/stages.h"
 
 static bool is_outcome_wanted(const struct commit *c)
 {
