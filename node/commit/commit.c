@@ -1,8 +1,33 @@
 /* Life cycle of the commit core, what the node reports to it, and its timers. */
-#include "node/commit/internal.h"
+#include "node/commit/commit.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/deadline.h"
+#include "base/error.h"
+#include "node/commit/acceptor/acceptor.h"
+#include "node/commit/acceptor/disk.h"
+#include "node/commit/acceptor/local_cut.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/diagnosis/waiting.h"
+#include "node/commit/leader/leader_events.h"
+#include "node/commit/learner/catch_up.h"
+#include "node/commit/learner/learner.h"
+#include "node/commit/partition_claims.h"
+#include "node/commit/policy/blocked.h"
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/voters.h"
+#include "node/commit/state/action_queue.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/name_table.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/placement_table.h"
+#include "node/commit/state/stages.h"
+#include "node/commit/state/value.h"
+#include "node/control/compat.h"
 
 enum {
     /* How long a node waits for a missing placement before it requests the leader's state. */
@@ -29,7 +54,7 @@ static bool restore(struct commit *c, const char *stored)
          commit_log_merge(&c->log, state.log) &&
          (state.accepted.size == 0 ||
                  (control_read_commit(&c->memory, state.accepted, &accepted) &&
-                         commit_message_copy_value(c, &c->acceptor.accepted, &accepted)));
+                         commit_value_set(c, &c->acceptor.accepted, &accepted)));
     if (ok) {
         c->acceptor.promised = commit_term_of(&state);
         commit_roster_read(&c->roster, &state);
@@ -37,8 +62,8 @@ static bool restore(struct commit *c, const char *stored)
         commit_self(c)->epochs.disk = state.disk;
         c->keeper = state.keeper;
         c->keeper_epoch = state.keeper_epoch != 0 ? state.keeper_epoch : state.epoch;
-        commit_decided_replace_placements(c, &state);
-        commit_names_replace(c, &state, 0);
+        commit_placement_table_replace(c, &state);
+        commit_name_table_replace(c, &state, 0);
         commit_partition_table_read(&c->partitions, &state);
         c->startup.may_be_stale = c->placements_count > 0 || c->partitions.changed_epoch != 0;
     }
@@ -88,12 +113,12 @@ int commit_init(struct commit *c, const struct commit_options *options,
 
 void commit_close(struct commit *c)
 {
-    commit_phases_close(&c->lead);
+    commit_leadership_close(&c->lead);
     commit_blocked_close(c);
     stage_reasons_clear(&c->local_cut.blocked);
     stage_reasons_clear(&c->waiting);
     stage_reasons_clear(&c->diagnosis.reported);
-    commit_placement_clear(c);
+    commit_placement_table_clear(c);
     shuffle_members_close(&c->own);
     shuffle_names_clear(&c->named_sources);
     shuffle_names_clear(&c->local_cut.named_sources);
@@ -103,7 +128,7 @@ void commit_close(struct commit *c)
     shuffle_partitions_clear(&c->local_cut.written_partitions);
     free(c->claims.items);
     stage_reasons_clear(&c->diagnosis.source_stages);
-    commit_message_free_value(&c->acceptor.accepted);
+    commit_value_clear(&c->acceptor.accepted);
     control_memory_close(&c->memory);
     free(c->text);
     free(c->log_text);
@@ -117,7 +142,7 @@ void commit_set_generation(struct commit *c, uint64_t generation)
     commit_self(c)->generation = generation;
     /* The other members may still commit the cut, so its outcome is unknown. */
     commit_local_cut_cancel(c, SHUFFLE_OUTCOME_UNKNOWN);
-    commit_phases_close(&c->lead);
+    commit_leadership_close(&c->lead);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
@@ -129,7 +154,7 @@ static void members_changed(struct commit *c, uint64_t now_ms)
     if (c->startup.request_ms == DEADLINE_NEVER) {
         c->startup.request_ms = now_ms + ASK_MS;
     }
-    commit_leader_on_members_changed(c, now_ms);
+    commit_leader_events_on_members_changed(c, now_ms);
     commit_tick(c, now_ms);
 }
 
@@ -156,40 +181,54 @@ void commit_set_sinks(
     members_changed(c, now_ms);
 }
 
+void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
+{
+    commit_partition_claims_set(c, now_ms, claims);
+    commit_tick(c, now_ms);
+}
+
+void commit_on_partitions_installed(
+        struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
+{
+    assert(c->claims.tables_in_transit > 0);
+    c->claims.tables_in_transit--;
+    commit_set_claims(c, now_ms, claims);
+}
+
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
 
     if (c->options.has_disk && entry != NULL) {
         if (entry->facts.epochs.is_waiting && commit_participants_can_commit(c, entry) &&
-                !commit_blocked_is_silent(c, id)) {
+                !commit_participants_is_silent(c, id)) {
             commit_agenda_add(c, COMMIT_DUE_CUT);
         }
         if (commit_keeper_learn(c, &entry->facts)) {
             commit_disk_mark_dirty(c, now_ms);
         }
-        commit_history_on_member_changed(c, now_ms, entry);
+        commit_catch_up_on_member_changed(c, now_ms, entry);
     }
     members_changed(c, now_ms);
 }
 
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
-    commit_message_ask_leader(
+    commit_outbox_ask_leader(
             c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
     commit_tick(c, now_ms);
 }
 
 void commit_request_epoch(struct commit *c, uint64_t now_ms)
 {
-    commit_message_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+    commit_outbox_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
     commit_tick(c, now_ms);
 }
 
 void commit_request_stage(
         struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms)
 {
-    commit_message_ask_leader(c, now_ms,
+    commit_outbox_ask_leader(c, now_ms,
             &(struct control_commit){
                     .step = CONTROL_WANT, .stage = stage, .interval_ms = interval_ms});
     commit_tick(c, now_ms);
@@ -197,10 +236,10 @@ void commit_request_stage(
 
 void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_ms)
 {
-    uint64_t leader = commit_participants_find_leader(c);
+    uint64_t leader = commit_leadership_find_leader(c);
 
     if (leader != 0) {
-        commit_message_send(c, leader,
+        commit_outbox_send(c, leader,
                 &(struct control_commit){.step = CONTROL_WANT,
                         .stage = stage,
                         .interval_ms = interval_ms,
@@ -211,7 +250,70 @@ void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_
 void commit_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    commit_message_report_lost_sink(c, now_ms, stage, sink);
+    commit_outbox_report_lost_sink(c, now_ms, stage, sink);
+    commit_tick(c, now_ms);
+}
+
+/* --- the disk and the cut --- */
+
+void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error)
+{
+    struct commit_answer answer = commit_disk_end_write(c, now_ms, error);
+
+    if (answer.to != 0) {
+        commit_acceptor_send_answer(c, answer.to, answer.step);
+    }
+    commit_tick(c, now_ms);
+}
+
+/* A node with a sink in the cut sends WRITTEN only after its log is on disk. If it restarted
+ * without the latest epochs, it would not know which nodes to ask whether its sinks' files were
+ * committed. */
+void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
+        uint64_t stream_checksum, const struct shuffle_names *names,
+        const struct shuffle_partitions *partitions)
+{
+    if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
+        return;
+    }
+    c->local_cut.is_written = true;
+    c->local_cut.stream_checksum = stream_checksum;
+    commit_name_table_list_changes(c, names);
+    shuffle_partitions_copy(&c->local_cut.written_partitions, partitions);
+    if (c->local_cut.has_sinks && !commit_is_durable(c)) {
+        commit_disk_answer_when_stored(c, now_ms, c->local_cut.leader, CONTROL_WRITTEN);
+    } else {
+        commit_local_cut_send_written(c);
+    }
+    commit_tick(c, now_ms);
+}
+
+void commit_on_cut_failed(
+        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct stage_reasons *blocked)
+{
+    if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
+        return;
+    }
+    c->local_cut.keepalive_ms = DEADLINE_NEVER;
+    if (c->local_cut.can_skip_stages) {
+        commit_report_blocked(c, now_ms, blocked);
+    } else {
+        commit_outbox_send_state(c, c->local_cut.leader, CONTROL_REFUSE, c->local_cut.attempt,
+                "a stage is not ready to commit");
+        commit_tick(c, now_ms);
+    }
+}
+
+void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage_reasons *blocked)
+{
+    uint64_t leader =
+            c->local_cut.cut_id != 0 ? c->local_cut.leader : commit_leadership_find_leader(c);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
+
+    stage_reasons_set(&c->local_cut.blocked, blocked->items, blocked->count);
+    if (entry != NULL && compat_knows_blocked(&entry->facts)) {
+        commit_local_cut_send_blocked(c, leader);
+    }
     commit_tick(c, now_ms);
 }
 
@@ -222,15 +324,15 @@ void commit_report_lost_sink(
  * node therefore assumes that its state is current. */
 static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
-    uint64_t leader = commit_participants_find_leader(c);
+    uint64_t leader = commit_leadership_find_leader(c);
 
     c->startup.request_ms = DEADLINE_NEVER;
-    if (c->startup.has_joined && commit_partitions_request_newer_table(c)) {
+    if (c->startup.has_joined && commit_catch_up_request_newer_table(c)) {
         c->startup.request_ms = now_ms + ASK_MS;
         return;
     }
     if (!c->startup.has_joined || leader == 0 ||
-            (!c->startup.may_be_stale && !commit_placement_is_incomplete(c))) {
+            (!c->startup.may_be_stale && !commit_stages_lack_placement(c))) {
         return;
     }
     if (leader == c->options.id) {
@@ -239,10 +341,10 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
         }
         /* The election for the next epoch will reveal any missed epochs. */
     } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
-        commit_message_request_state(c, leader);
+        commit_outbox_request_state(c, leader);
         c->startup.request_ms = now_ms + ASK_MS;
     } else {
-        commit_decided_confirm_placements(c);
+        commit_learner_confirm_placements(c);
     }
 }
 
@@ -253,7 +355,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
 
     commit_keeper_publish(c);
-    if (commit_participants_find_leader(c) == c->options.id) {
+    if (commit_leadership_find_leader(c) == c->options.id) {
         c->unanswered_since_ms = 0;
     }
     own->partitions_epoch = c->partitions.changed_epoch;
@@ -271,14 +373,14 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     commit_disk_tick(c, now_ms);
     update_published_facts(c, now_ms);
     commit_local_cut_report_disk(c, now_ms);
-    commit_history_tick(c, now_ms);
-    commit_leader_tick(c, now_ms);
+    commit_catch_up_tick(c, now_ms);
+    commit_leader_events_tick(c, now_ms);
     commit_waiting_tick(c, now_ms);
     if (now_ms >= c->startup.request_ms) {
         ask_for_state(c, now_ms);
     }
     commit_local_cut_keep_alive(c, now_ms);
-    commit_partition_requests_tick(c, now_ms);
+    commit_partition_claims_tick(c, now_ms);
 }
 
 uint64_t commit_deadline_ms(const struct commit *c)
@@ -287,7 +389,7 @@ uint64_t commit_deadline_ms(const struct commit *c)
         return DEADLINE_NEVER;
     }
     return deadline_earlier(
-            deadline_earlier(commit_leader_deadline_ms(c), commit_disk_deadline_ms(c)),
+            deadline_earlier(commit_leader_events_deadline_ms(c), commit_disk_deadline_ms(c)),
             deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms));
 }
 
@@ -298,7 +400,7 @@ bool commit_knows_history(const struct commit *c)
 
 bool commit_delays_shutdown(const struct commit *c)
 {
-    uint64_t leader = commit_participants_find_leader(c);
+    uint64_t leader = commit_leadership_find_leader(c);
 
     if (!c->options.has_disk || leader == 0 || leader == c->options.id) {
         return false;

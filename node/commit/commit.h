@@ -25,17 +25,17 @@
  * begins.
  *
  * Quorum. The decided state lists the *voters*, and a majority of them decides the next epoch
- * (roster.h, quorum.c). An epoch without a cut may replace the whole list. A leader that decides,
+ * (roster.h, quorum.h). An epoch without a cut may replace the whole list. A leader that decides,
  * completes or learns such an epoch loses its term, so promises are counted only against the list
- * for which they were collected. The leader maintains the list automatically (voters.c), and need
+ * for which they were collected. The leader maintains the list automatically (voters.h), and need
  * not be on it. A cluster that contains nodes of earlier releases uses their quorum rule instead
- * (keeper.c).
+ * (keeper.h).
  *
- * Participants. Every live node that has a disk and belongs to this node's history (history.c)
+ * Participants. Every live node that has a disk and belongs to this node's history (history.h)
  * takes part in elections and cuts and holds the whole state, whether or not it votes. A stage
  * gets its first placement only when no live, active node lacks a `data_dir`.
  *
- * Blocked stages (blocked.c). A member that does not answer within a second is left out of cuts
+ * Blocked stages (blocked.h). A member that does not answer within a second is left out of cuts
  * until it answers again. Cuts skip a stage while a member reports it as blocked or one of its
  * sinks is on a silent member; its records then go into a later epoch. A stage with slow sinks
  * is cut less often. While a node of Weft 0.2 is live, no stage can be skipped.
@@ -50,86 +50,34 @@
  * its sources and sinks of that stage fail, because others have taken their place.
  *
  * Names. Epochs also maintain the table of source names, with the committed record count and
- * position of each source (names.c).
+ * position of each source (name_table.h).
  *
  * Partitions. A stage with fixed partitions is placed on the sinks that hold them. Epochs grant and
- * release partitions, and record the last epoch in which each had records (partitions.c).
+ * release partitions, and record the last epoch in which each had records (partition_plan.h).
+ *
+ * Layers, from the bottom. A layer calls only the layers that are listed before it.
+ *
+ *   tables/      the log, the roster and the partition table, as plain data structures
+ *   state/       struct commit, the decided state, the participants, and the queue of actions
+ *   policy/      quorums, and what to propose; it cannot reach the outbox, so it sends nothing
+ *   diagnosis/   why stages wait, and what an operator can do
+ *   acceptor/    promises and acceptances, the disk, this node's part in a cut, and the outbox
+ *   learner/     applying decided epochs, and catching up
+ *   leader/      the phases of a term, and the requests of members
+ *   this folder  the entry points, which alone call commit_tick, and this node's own requests
  *
  * This is a core: it takes calls and returns actions, and has no clock or I/O. Messages to this
  * node are sent like those to any other. Times are monotonic milliseconds. */
 #pragma once
 
-#include "base/error.h"
-#include "node/commit/state/state.h"
-
-/* Why a source name has left the table. */
-enum commit_removal {
-    /* An operator has removed it with `weft forget source`. */
-    COMMIT_FORGOTTEN,
-    /* It was evicted to make room for another name. */
-    COMMIT_EVICTED,
-    /* It was removed in an epoch that this node has missed, so the reason is unknown. */
-    COMMIT_REMOVED_IN_MISSED_EPOCH,
-};
-
-enum commit_action_type {
-    /* Send `text` as a CONTROL frame to `peer`, which may be this node. */
-    COMMIT_SEND,
-    /* Replace the stored state with `text`, and then call commit_on_stored. */
-    COMMIT_STORE,
-    /* Begin the cut of `message`, a PREPARE_CUT. Report the result with commit_on_cut_written or
-     * commit_on_cut_failed. */
-    COMMIT_CUT,
-    /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. If `message` is not
-     * NULL, its placements are now in force. */
-    COMMIT_OUTCOME,
-    /* No cut of this node has ended. If `message` is not NULL, its placements are now in force. */
-    COMMIT_INSTALL_PLACEMENTS,
-    /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for
-     * the stages in `spared`. */
-    COMMIT_MISSED,
-    /* This node has discarded its history, so no placement is in force any more. */
-    COMMIT_DISCARDED,
-    /* `message` lists the members of the next cut. */
-    COMMIT_MEMBERS,
-    /* A name has a new holder. `name` is its new entry in the table, and `previous_name` is the
-     * entry that it replaces. */
-    COMMIT_NAMED,
-    /* A name has left the table for the reason in `removal`. `name` is its last entry. */
-    COMMIT_NAME_REMOVED,
-    /* `partitions` is the whole partition table, whose holders may have changed. Pass it to the
-     * streams, and then call commit_on_partitions_installed. */
-    COMMIT_INSTALL_PARTITIONS,
-    /* End the local sink that is the holder in the single entry of `partitions`, if it is still
-     * attached. It has been released, or may have been. */
-    COMMIT_SINK_RELEASED,
-    /* The single claim in `partitions` is waiting, for the reason in `text`. */
-    COMMIT_CLAIM_WAITING,
-    /* The single claim in `partitions` cannot be granted, for the reason in `text`. */
-    COMMIT_CLAIM_REFUSED,
-    /* The state could not be stored. Warn the operator with `text`. */
-    COMMIT_STORE_FAILED,
-};
-
-/* The comment on each type says which fields it sets. Pointers are valid until the next call of the
- * core. */
-struct commit_action {
-    enum commit_action_type type;
-    uint64_t peer;
-    uint64_t cut_id;
-    uint64_t epoch;
-    enum shuffle_outcome_code outcome;
-    enum commit_removal removal;
-    const char *text;
-    const struct stage_reason *spared;
-    size_t spared_count;
-    const struct shuffle_name *name;
-    const struct shuffle_name *previous_name;
-    struct shuffle_partitions partitions;
-    /* The message that caused the action. This copy omits the log, the roster's lists, the
-     * partitions, the accepted value and the reason. */
-    const struct control_commit *message;
-};
+/* The node also uses the queries that the following headers declare. */
+#include "node/commit/diagnosis/trouble.h"
+#include "node/commit/diagnosis/waiting.h"
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/quorum.h"
+#include "node/commit/state/action_queue.h"
+#include "node/commit/state/name_table.h"
+#include "node/commit/state/partition_holders.h"
 
 /* Returns ERR_INVALID if `options->stored` is damaged, or ERR_FULL if memory runs out. `members` is
  * borrowed until commit_close. */
@@ -140,24 +88,6 @@ void commit_close(struct commit *c);
 /* Reports that the node has rejoined under a higher generation. This ends its term, and its part in
  * a running cut. */
 void commit_set_generation(struct commit *c, uint64_t generation);
-
-/* Returns the facts about this node that it publishes to the others. */
-static inline struct shuffle_member *commit_self(const struct commit *c)
-{
-    return &c->own.items->facts;
-}
-
-/* Returns whether the disk holds this node's whole state, so that a crash would lose nothing. */
-static inline bool commit_is_durable(const struct commit *c)
-{
-    return !c->disk.is_dirty && !c->disk.is_storing;
-}
-
-/* Returns whether this node has won an election, but no value of its own is decided yet. */
-static inline bool commit_term_is_new(const struct commit *c)
-{
-    return c->lead.term_progress == COMMIT_ELECTED || c->lead.term_progress == COMMIT_OPENING;
-}
 
 /* --- events that the node reports --- */
 
@@ -176,10 +106,6 @@ void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_p
 /* Completes COMMIT_INSTALL_PARTITIONS. `claims` is the list that results from it. */
 void commit_on_partitions_installed(
         struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims);
-
-/* Replaces the list of partitioned stages that have a local source. Such a stage is reported as
- * waiting even if none of its partitions is held. */
-void commit_set_source_stages(struct commit *c, const struct stage_reasons *stages);
 
 /* Reports that the member with that id has changed or was removed from the table. */
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
@@ -280,9 +206,6 @@ int commit_forget_begin(const struct commit *c, struct commit_forget *forget, st
 int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commit_forget *forget,
         bool *is_done, struct error *err);
 
-/* Returns how many named sources of the stage have ended after the epoch `since`. */
-uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since);
-
 /* Asks the leader to decide `epoch`, because a program needs to know its outcome. */
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);
 
@@ -295,14 +218,6 @@ uint64_t commit_deadline_ms(const struct commit *c);
 /* Removes the oldest action from the queue. Returns false if the queue is empty. */
 bool commit_next(struct commit *c, struct commit_action *action);
 
-/* Returns the entries of all partitions of the stage, in order, or NULL if it is not partitioned.
- * They are valid until the next call of the core. */
-const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage);
-
-/* Returns the placement of an exactly-once stage without partitions, or NULL. */
-const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
-        const struct commit *c, struct bytes stage);
-
 /* Returns whether this node has a history or knows a member that has one. It then never starts
  * another history, except in a forced recovery. */
 bool commit_knows_history(const struct commit *c);
@@ -310,27 +225,6 @@ bool commit_knows_history(const struct commit *c);
 /* Returns whether this draining node has to keep running, because the leader has not yet released
  * it from its role as a voter or as the keeper. */
 bool commit_delays_shutdown(const struct commit *c);
-
-/* Returns whether gossip shows that voter as live, with the listed disk id. */
-bool commit_voter_is_present(const struct commit *c, const struct control_node *voter);
-
-/* Returns whether the cluster still follows the rule of earlier releases and cannot switch to
- * voters yet. `why` may be NULL. */
-bool commit_keeper_rule_is_required(const struct commit *c, struct error *why);
-
-enum commit_trouble {
-    COMMIT_TROUBLE_NONE,
-    /* This node cannot write to its data_dir. */
-    COMMIT_TROUBLE_DISK,
-    /* Too few of the nodes that decide epochs are live. */
-    COMMIT_TROUBLE_MAJORITY,
-    /* A live node belongs to another history. */
-    COMMIT_TROUBLE_HISTORY,
-};
-
-/* Returns what an operator has to repair, and describes it in `why`. A node that has never been
- * needed for a commit has no trouble. */
-enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why);
 
 /* Asserts the invariants. */
 void commit_check(const struct commit *c);

@@ -2,54 +2,21 @@
  *
  * The node that received the command checks it against gossip, and repeats a request to the leader
  * until the roster no longer lists the nodes. While a majority of the voters is present, an
- * ordinary epoch removes the absent ones (node/commit/policy/voters.c).
+ * ordinary epoch removes the absent ones (node/commit/policy/voters.h).
  *
  * Without a majority only a forced recovery helps. The leader holds an election in which all
  * responding participants take the place of the majority. It thereby obtains the longest log among
  * them, completes any cut that one of them has accepted, and starts a new history. Epochs that
  * only the absent voters knew are lost. */
-#include "node/commit/internal.h"
+#include "node/commit/commit.h"
 
-enum {
-    /* The leader drops a request that is not repeated for this long. */
-    REQUEST_MS = 2000,
-};
+#include <inttypes.h>
 
-/* --- at the leader --- */
-
-/* The requesting node has checked the command against its own roster, so the leader accepts the
- * request only if it has the same roster. This also keeps a delayed copy of the request from
- * forcing a second recovery. */
-void commit_forget_on_request(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
-{
-    if (want->roster_epoch > c->roster.epoch) {
-        commit_message_request_state(c, from);
-        return;
-    }
-    if (want->history != c->roster.history || want->roster_epoch != c->roster.epoch) {
-        commit_message_send_state(c, from, CONTROL_STATE, 0, "");
-        return;
-    }
-    if (c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
-        return;
-    }
-    c->forgetting.mode = want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
-    c->forgetting.until_ms = now_ms + REQUEST_MS;
-    commit_agenda_add(c, COMMIT_DUE_ROSTER);
-}
-
-void commit_forget_cancel(struct commit *c)
-{
-    c->forgetting.mode = COMMIT_FORGETS_NOTHING;
-}
-
-bool commit_forget_needs_force(const struct commit *c)
-{
-    return c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !commit_quorum_is_possible(c);
-}
-
-/* --- at the requesting node --- */
+#include "base/error.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/quorum.h"
+#include "node/commit/state/participants.h"
 
 static bool is_given_up(const struct commit_forget *forget, uint64_t id)
 {
@@ -160,7 +127,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
 
     *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);
     if (code == 0 && (has_voter || may_force)) {
-        commit_message_ask_leader(c, now_ms, &want);
+        commit_outbox_ask_leader(c, now_ms, &want);
         commit_tick(c, now_ms);
     } else if (code == 0 && !commit_roster_is_confirmed(c)) {
         /* This node may have missed the epoch that confirms the new roster. */

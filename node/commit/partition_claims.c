@@ -1,16 +1,22 @@
-/* The requests that a node sends to the leader about partitions: claims, releases and `weft forget`.
- *
- * The node compares the claims of its workers with the decided table, and repeats a request for as
- * long as they differ. It claims only partitions that its table shows as free, so a worker that
- * waits for a held partition causes no messages and no epochs. Claims and releases go straight to
- * the leader, so a stage resumes without waiting for gossip. */
-#include "node/commit/internal.h"
+#include "node/commit/partition_claims.h"
 
+#include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/deadline.h"
+#include "base/error.h"
 #include "base/xmalloc.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/diagnosis/waiting.h"
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/partition_plan.h"
+#include "node/commit/state/action_queue.h"
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/partition_holders.h"
+#include "node/commit/state/wait_reason.h"
 
 enum {
     REPEAT_MS = 250,
@@ -18,14 +24,12 @@ enum {
     QUIET_MS = 1000,
     /* The time that gossip needs to show that a sink without a partition has exited. */
     GOSSIP_MS = 3000,
-    /* The time for which `weft forget` waits for the release of a worker that has just exited. */
-    RELEASE_MS = 2000,
 };
 
-static void send_requests(
+void commit_partition_claims_send(
         struct commit *c, uint64_t now_ms, const struct shuffle_partition *requests, size_t count)
 {
-    commit_message_ask_leader(c, now_ms,
+    commit_outbox_ask_leader(c, now_ms,
             &(struct control_commit){.step = CONTROL_WANT,
                     .history = c->roster.history,
                     .release_epoch = c->partitions.release_epoch,
@@ -51,7 +55,8 @@ static const struct commit_claim *find_claim(
     return NULL;
 }
 
-void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
+void commit_partition_claims_set(
+        struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
 {
     struct commit_claim *items = xcalloc(claims->count + 1, sizeof(*items));
 
@@ -66,15 +71,6 @@ void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_p
     c->claims.items = items;
     c->claims.count = claims->count;
     c->claims.review_ms = now_ms;
-    commit_tick(c, now_ms);
-}
-
-void commit_on_partitions_installed(
-        struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
-{
-    assert(c->claims.tables_in_transit > 0);
-    c->claims.tables_in_transit--;
-    commit_set_claims(c, now_ms, claims);
 }
 
 static bool is_granted(const struct commit *c, const struct shuffle_partition *claim)
@@ -95,14 +91,14 @@ static bool may_request(const struct commit *c)
 
 static void emit_wait(struct commit *c, struct shuffle_partition claim, const char *why)
 {
-    commit_message_emit_action(
+    commit_action_queue_push(
             c, (struct commit_action){
                        .type = COMMIT_CLAIM_WAITING, .partitions = {&claim, 1}, .text = why});
 }
 
 static void emit_refusal(struct commit *c, struct shuffle_partition claim, const char *why)
 {
-    commit_message_emit_action(
+    commit_action_queue_push(
             c, (struct commit_action){
                        .type = COMMIT_CLAIM_REFUSED, .partitions = {&claim, 1}, .text = why});
 }
@@ -110,7 +106,7 @@ static void emit_refusal(struct commit *c, struct shuffle_partition claim, const
 /* Explains a claim that nothing is known to prevent, once it has waited for a while. */
 static void explain_delay(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
 {
-    uint64_t leader = commit_participants_find_leader(c);
+    uint64_t leader = commit_leadership_find_leader(c);
     char why[STAGE_REASON_BYTES];
 
     if (now_ms < claim->since_ms + QUIET_MS) {
@@ -134,7 +130,7 @@ static void explain_wait_for_node(
 {
     char why[STAGE_REASON_BYTES];
 
-    commit_waiting_describe(wait, why);
+    commit_wait_reason_describe(wait, why);
     emit_wait(c, *claim, why);
 }
 
@@ -203,14 +199,15 @@ static void wait_for_history(struct commit *c, uint64_t now_ms, const struct com
         return;
     }
     explain_delay(c, now_ms, claim);
-    commit_message_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+    commit_outbox_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
 }
 
 /* Tells the worker why its claim is not granted, and returns whether to ask the leader for it. */
 static bool review_claim(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
 {
     const struct shuffle_partition *wanted = &claim->partition;
-    struct commit_obstacle obstacle = commit_partitions_find_obstacle(c, &c->partitions, wanted);
+    struct commit_obstacle obstacle =
+            commit_partition_plan_find_obstacle(c, &c->partitions, wanted);
 
     if (!may_request(c) || !commit_self(c)->active) {
         explain_delay(c, now_ms, claim);
@@ -265,15 +262,14 @@ static bool release_abandoned(struct commit *c, uint64_t now_ms)
                 entry->holder.node == c->options.id && find_claim(c, entry) == NULL) {
             reported = entry;
             if (may_request(c)) {
-                commit_message_report_lost_sink(
-                        c, now_ms, bytes_text(entry->stage), &entry->holder);
+                commit_outbox_report_lost_sink(c, now_ms, bytes_text(entry->stage), &entry->holder);
             }
         }
     }
     return reported != NULL;
 }
 
-void commit_partition_requests_tick(struct commit *c, uint64_t now_ms)
+void commit_partition_claims_tick(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_partitions wanted = {.items = NULL};
     bool is_pending;
@@ -295,155 +291,8 @@ void commit_partition_requests_tick(struct commit *c, uint64_t now_ms)
     }
     if (wanted.count > 0) {
         c->claims.were_sent = true;
-        send_requests(c, now_ms, wanted.items, wanted.count);
+        commit_partition_claims_send(c, now_ms, wanted.items, wanted.count);
     }
     shuffle_partitions_clear(&wanted);
     c->claims.review_ms = is_pending ? now_ms + REPEAT_MS : DEADLINE_NEVER;
-}
-
-/* --- forgetting --- */
-
-/* Returns an entry that the command covers and that a worker holds, or NULL. */
-static const struct shuffle_partition *find_held(
-        const struct shuffle_partition *first, const struct commit_partition_forget *forget)
-{
-    for (uint32_t i = 0; i < first->count; i++) {
-        if ((forget->is_whole_stage || i == forget->index) && commit_partition_is_held(&first[i])) {
-            return &first[i];
-        }
-    }
-    return NULL;
-}
-
-static bool is_forgotten(
-        const struct shuffle_partition *first, const struct commit_partition_forget *forget)
-{
-    return first == NULL || first->count != forget->count ||
-           (!forget->is_whole_stage && first[forget->index].epoch == 0);
-}
-
-/* Returns whether this node has seen all changes since the command's latest request. */
-static bool has_seen_all_changes(
-        const struct commit *c, const struct commit_partition_forget *forget)
-{
-    return c->forgotten.gaps == forget->forgotten_gaps &&
-           c->forgotten.count - forget->forgotten_count <= COMMIT_FORGOTTEN_MAX;
-}
-
-/* Returns whether an epoch since the command's latest request has carried the command out. */
-static bool has_taken_effect(const struct commit *c, const struct commit_partition_forget *forget)
-{
-    for (uint64_t n = c->forgotten.count;
-            n > forget->forgotten_count && c->forgotten.count - n < COMMIT_FORGOTTEN_MAX; n--) {
-        const struct shuffle_partition *change =
-                &c->forgotten.changes[(n - 1) % COMMIT_FORGOTTEN_MAX];
-
-        if (strcmp(change->stage, forget->stage) == 0 &&
-                (change->count == 0 ||
-                        (!forget->is_whole_stage && change->index == forget->index))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static int check_forgetting(const struct commit *c, const struct shuffle_partition *first,
-        const struct commit_partition_forget *forget, struct error *err)
-{
-    uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_partitions);
-
-    if (first == NULL) {
-        return error_set(err, ERR_NOT_FOUND, "the stage %s has no partitions", forget->stage);
-    }
-    if (!forget->is_whole_stage && forget->index >= first->count) {
-        return error_set(err, ERR_NOT_FOUND,
-                "the stage %s has no partition %" PRIu32 "; its partitions are 0 to %" PRIu32,
-                forget->stage, forget->index, first->count - 1);
-    }
-    if (outdated != 0) {
-        return error_set(err, ERR_INVALID,
-                "node %" PRIu64
-                " runs a version of Weft that does not support partitions; upgrade it first",
-                outdated);
-    }
-    return 0;
-}
-
-static void request_forgetting(
-        struct commit *c, uint64_t now_ms, struct commit_partition_forget *forget)
-{
-    struct shuffle_partition request = {.index = 0};
-
-    memcpy(request.stage, forget->stage, sizeof(request.stage));
-    if (!forget->is_whole_stage) {
-        request.index = forget->index;
-        request.count = forget->count;
-    }
-    forget->is_requested = true;
-    forget->forgotten_count = c->forgotten.count;
-    forget->forgotten_gaps = c->forgotten.gaps;
-    send_requests(c, now_ms, &request, 1);
-    commit_tick(c, now_ms);
-}
-
-/* Returns whether an epoch was decided since the command began, and otherwise asks for one. Only a
- * new epoch proves that this node's table is current. */
-static bool has_current_table(
-        struct commit *c, uint64_t now_ms, struct commit_partition_forget *forget)
-{
-    if (forget->fresh_epoch == 0) {
-        forget->fresh_epoch = commit_log_head(&c->log) + 1;
-    }
-    if (commit_log_head(&c->log) < forget->fresh_epoch) {
-        commit_request_outcome(c, now_ms, forget->fresh_epoch);
-        return false;
-    }
-    if (forget->refuse_ms == 0) {
-        forget->refuse_ms = now_ms + RELEASE_MS;
-    }
-    return true;
-}
-
-int commit_forget_partitions(struct commit *c, uint64_t now_ms,
-        struct commit_partition_forget *forget, bool *is_done, struct error *err)
-{
-    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(forget->stage));
-    const struct shuffle_partition *held;
-    int code;
-
-    *is_done = forget->is_requested && (has_taken_effect(c, forget) || is_forgotten(first, forget));
-    if (*is_done) {
-        return 0;
-    }
-    if (forget->is_requested && !has_seen_all_changes(c, forget)) {
-        return error_set(err, ERR_INVALID,
-                "this node has missed some commits, and cannot tell whether the command took "
-                "effect; stop the workers of stage %s, and run it again",
-                forget->stage);
-    }
-    if (!c->options.has_disk) {
-        return error_set(err, ERR_INVALID,
-                "this node has no node.data_dir, so it does not know the partitions; run the "
-                "command on another node");
-    }
-    if (!has_current_table(c, now_ms, forget)) {
-        return 0;
-    }
-    code = check_forgetting(c, first, forget, err);
-    if (code != 0) {
-        return code;
-    }
-    forget->count = first->count;
-    held = find_held(first, forget);
-    if (held != NULL && now_ms >= forget->refuse_ms) {
-        return error_set(err, ERR_INVALID,
-                "a worker on node %" PRIu64 " holds partition %" PRIu32 "/%" PRIu32
-                " of stage %s; stop it first",
-                held->holder.node, held->index, held->count, held->stage);
-    }
-    *is_done = held == NULL && is_forgotten(first, forget);
-    if (held == NULL && !*is_done) {
-        request_forgetting(c, now_ms, forget);
-    }
-    return 0;
 }

@@ -297,7 +297,7 @@ struct control_commit {
      * `count` is 0. */
     const struct shuffle_partition *partitions;
     size_t partitions_count;
-    /* The node whose disk alone holds the decisions, or 0 (node/commit/policy/keeper.c). */
+    /* The node whose disk alone holds the decisions, or 0 (node/commit/policy/keeper.h). */
     uint64_t keeper;
     /* The remaining fields of this group are the roster (node/commit/tables/roster.h). */
     uint64_t history;

@@ -1,18 +1,19 @@
-/* The Paxos acceptor, and the dispatch of incoming messages. A promise or an acceptance must be on
- * disk before the leader learns of it, so disk.c sends those answers once the write has
- * succeeded. */
-#include "node/commit/internal.h"
+#include "node/commit/acceptor/acceptor.h"
+
+#include "node/commit/acceptor/disk.h"
+#include "node/commit/acceptor/local_cut.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/value.h"
 
 /* Rejects a leader's request. The refusal carries this node's state, from which the leader can tell
  * the cause. */
 static void refuse(struct commit *c, uint64_t leader, uint64_t attempt)
 {
-    commit_message_send_state(c, leader, CONTROL_REFUSE, attempt, "");
+    commit_outbox_send_state(c, leader, CONTROL_REFUSE, attempt, "");
 }
 
-/* Returns whether the value is for the epoch after this node's latest one, in the same history. If
- * it is not, the caller answers with this node's state, so that the node that lags can catch up. */
-static bool continues_state(const struct commit *c, const struct control_commit *value)
+bool commit_acceptor_is_next(const struct commit *c, const struct control_commit *value)
 {
     return value->epoch == commit_log_head(&c->log) + 1 &&
            commit_history_of_proposer(value) == c->roster.history;
@@ -23,12 +24,12 @@ static bool continues_state(const struct commit *c, const struct control_commit 
 static bool may_take_part(const struct commit *c, const struct control_commit *msg)
 {
     return commit_compare_terms(commit_term_of(msg), c->acceptor.promised) >= 0 &&
-           continues_state(c, msg);
+           commit_acceptor_is_next(c, msg);
 }
 
 /* A node with a history promises only to leaders of that history. Leaders of earlier releases send
  * no history, and learn from the refusal that they can no longer decide. */
-static void on_elect(
+void commit_acceptor_on_elect(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *elect)
 {
     if (commit_compare_terms(commit_term_of(elect), c->acceptor.promised) < 0 ||
@@ -40,7 +41,7 @@ static void on_elect(
     commit_disk_answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
 }
 
-static void on_prepare(
+void commit_acceptor_on_prepare(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare)
 {
     uint64_t cut_id = commit_cut_id(prepare->proposer, prepare->generation, prepare->attempt);
@@ -60,10 +61,10 @@ static void on_prepare(
     commit_local_cut_begin(c, now_ms, from, prepare);
 }
 
-static void on_accept(
+void commit_acceptor_on_accept(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *value)
 {
-    if (!may_take_part(c, value) || !commit_message_copy_value(c, &c->acceptor.accepted, value)) {
+    if (!may_take_part(c, value) || !commit_value_set(c, &c->acceptor.accepted, value)) {
         refuse(c, from, value->attempt);
         return;
     }
@@ -71,23 +72,7 @@ static void on_accept(
     commit_disk_answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
 }
 
-static void on_decided(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *value)
-{
-    bool is_newer = value->epoch > commit_log_head(&c->log);
-
-    if (is_newer && commit_history_of_proposer(value) == c->roster.history &&
-            commit_compare_terms(commit_term_of(value), c->lead.term) != 0) {
-        commit_phases_yield(c, value->round);
-    }
-    if (continues_state(c, value)) {
-        commit_decided_apply(c, now_ms, value);
-    } else if (is_newer) {
-        commit_message_request_state(c, from);
-    }
-}
-
-static void on_cancel(struct commit *c, const struct control_commit *cancel)
+void commit_acceptor_on_cancel(struct commit *c, const struct control_commit *cancel)
 {
     if (c->local_cut.cut_id ==
             commit_cut_id(cancel->proposer, cancel->generation, cancel->attempt)) {
@@ -95,73 +80,23 @@ static void on_cancel(struct commit *c, const struct control_commit *cancel)
     }
 }
 
-/* Handles a STATE. If it contains epochs that this node lacks, another leader has decided them, so
- * this node gives up any term of its own. */
-static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *state)
+void commit_acceptor_send_answer(struct commit *c, uint64_t to, enum control_step step)
 {
-    if (state->history == c->roster.history && state->epoch > commit_log_head(&c->log)) {
-        commit_phases_yield(c, state->round);
-    }
-    commit_decided_catch_up(c, now_ms, state);
-}
+    const struct control_commit accepted = {.step = CONTROL_ACCEPTED,
+            .round = c->acceptor.accepted.term.round,
+            .term_leader = c->acceptor.accepted.term.leader,
+            .epoch = c->acceptor.accepted.epoch,
+            .disk = commit_self(c)->epochs.disk};
 
-/* A BLOCKED from a member lists the stages that it cannot cut. A BLOCKED from the leader lists all
- * waiting stages. */
-static void on_blocked(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
-{
-    if (commit_participants_find_leader(c) == c->options.id) {
-        commit_leader_receive(c, now_ms, from, msg);
-    } else {
-        commit_waiting_on_report(c, now_ms, msg);
-        commit_message_emit_members(c, msg);
+    if (to != c->acceptor.promised.leader) {
+        /* This node has promised a higher term to another leader in the meantime. */
+        return;
     }
-}
-
-bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
-        struct bytes text)
-{
-    struct control_commit msg;
-
-    if (!control_read_commit(memory, text, &msg)) {
-        return false;
+    if (step == CONTROL_PROMISE) {
+        commit_outbox_send_state(c, to, step, 0, "");
+    } else if (step == CONTROL_WRITTEN) {
+        commit_local_cut_send_written(c);
+    } else if (c->acceptor.accepted.text != NULL) {
+        commit_outbox_send(c, to, &accepted);
     }
-    if (!c->options.has_disk) {
-        return true;
-    }
-    if (from == commit_participants_find_leader(c)) {
-        c->unanswered_since_ms = 0;
-    }
-    switch (msg.step) {
-    case CONTROL_ELECT:
-        on_elect(c, now_ms, from, &msg);
-        break;
-    case CONTROL_PREPARE_CUT:
-        on_prepare(c, now_ms, from, &msg);
-        break;
-    case CONTROL_ACCEPT:
-        on_accept(c, now_ms, from, &msg);
-        break;
-    case CONTROL_DECIDED:
-        on_decided(c, now_ms, from, &msg);
-        break;
-    case CONTROL_CANCEL:
-        on_cancel(c, &msg);
-        break;
-    case CONTROL_STATE:
-        on_member_state(c, now_ms, &msg);
-        break;
-    case CONTROL_BLOCKED:
-        on_blocked(c, now_ms, from, &msg);
-        break;
-    case CONTROL_PROMISE:
-    case CONTROL_WRITTEN:
-    case CONTROL_ACCEPTED:
-    case CONTROL_REFUSE:
-    case CONTROL_WANT:
-        commit_leader_receive(c, now_ms, from, &msg);
-        break;
-    }
-    commit_tick(c, now_ms);
-    return true;
 }

@@ -1,8 +1,16 @@
-/* The participant's side of a cut. When the leader sends PREPARE_CUT, this node asks its local
- * sinks to sync the records before the cut, and then reports success or failure to the leader. */
-#include "node/commit/internal.h"
+#include "node/commit/acceptor/local_cut.h"
 
+#include <assert.h>
+
+#include "base/deadline.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/state/action_queue.h"
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
+#include "node/commit/state/wait_reason.h"
+#include "node/control/compat.h"
 
 enum {
     /* The interval at which a failing disk is reported to the leader. */
@@ -26,7 +34,7 @@ struct commit_action commit_local_cut_end(struct commit *c, enum shuffle_outcome
 void commit_local_cut_cancel(struct commit *c, enum shuffle_outcome_code outcome)
 {
     if (c->local_cut.cut_id != 0) {
-        commit_message_emit_action(c, commit_local_cut_end(c, outcome));
+        commit_action_queue_push(c, commit_local_cut_end(c, outcome));
     }
 }
 
@@ -37,14 +45,14 @@ static bool has_sinks(const struct commit *c, const struct control_commit *prepa
 
     for (size_t i = 0; i < self->sinks_count; i++) {
         if (!commit_skips_stage(prepare, self->sinks[i].stage) &&
-                commit_placement_find(c, self->sinks[i].stage) != NULL) {
+                commit_placement_table_find(c, self->sinks[i].stage) != NULL) {
             return true;
         }
     }
     for (size_t i = 0; i < c->claims.count; i++) {
         struct bytes stage = bytes_text(c->claims.items[i].partition.stage);
 
-        if (!commit_skips_stage(prepare, stage) && commit_placement_find(c, stage) != NULL) {
+        if (!commit_skips_stage(prepare, stage) && commit_placement_table_find(c, stage) != NULL) {
             return true;
         }
     }
@@ -67,7 +75,7 @@ void commit_local_cut_begin(
     c->local_cut.can_skip_stages = prepare->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
     c->local_cut.keepalive_ms =
             c->local_cut.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
-    commit_message_emit_action(c, (struct commit_action){.type = COMMIT_CUT, .message = prepare});
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_CUT, .message = prepare});
 }
 
 void commit_local_cut_send_written(struct commit *c)
@@ -85,7 +93,7 @@ void commit_local_cut_send_written(struct commit *c)
 
     if (c->local_cut.cut_id != 0 && c->local_cut.is_written) {
         c->local_cut.keepalive_ms = DEADLINE_NEVER;
-        commit_message_send(c, c->local_cut.leader, &written);
+        commit_outbox_send(c, c->local_cut.leader, &written);
     }
 }
 
@@ -101,69 +109,18 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
 
     stage_reasons_set(&waits, c->local_cut.blocked.items, c->local_cut.blocked.count);
     for (size_t i = 0; c->disk.is_failing && i < self->sinks_count; i++) {
-        commit_waiting_add(&waits, self->sinks[i].stage,
+        commit_wait_reason_add(&waits, self->sinks[i].stage,
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     for (size_t i = 0; c->disk.is_failing && i < c->claims.count; i++) {
-        commit_waiting_add(&waits, bytes_text(c->claims.items[i].partition.stage),
+        commit_wait_reason_add(&waits, bytes_text(c->claims.items[i].partition.stage),
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     commit_stages_trim(c, &waits);
     blocked.blocked_stages = waits.items;
     blocked.blocked_stages_count = waits.count;
-    commit_message_send(c, to, &blocked);
+    commit_outbox_send(c, to, &blocked);
     stage_reasons_clear(&waits);
-}
-
-/* A node with a sink in the cut sends WRITTEN only after its log is on disk. If it restarted
- * without the latest epochs, it would not know which nodes to ask whether its sinks' files were
- * committed. */
-void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
-        uint64_t stream_checksum, const struct shuffle_names *names,
-        const struct shuffle_partitions *partitions)
-{
-    if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
-        return;
-    }
-    c->local_cut.is_written = true;
-    c->local_cut.stream_checksum = stream_checksum;
-    commit_names_list_changes(c, names);
-    shuffle_partitions_copy(&c->local_cut.written_partitions, partitions);
-    if (c->local_cut.has_sinks && !commit_is_durable(c)) {
-        commit_disk_answer_when_stored(c, now_ms, c->local_cut.leader, CONTROL_WRITTEN);
-    } else {
-        commit_local_cut_send_written(c);
-    }
-    commit_tick(c, now_ms);
-}
-
-void commit_on_cut_failed(
-        struct commit *c, uint64_t now_ms, uint64_t cut_id, const struct stage_reasons *blocked)
-{
-    if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
-        return;
-    }
-    c->local_cut.keepalive_ms = DEADLINE_NEVER;
-    if (c->local_cut.can_skip_stages) {
-        commit_report_blocked(c, now_ms, blocked);
-    } else {
-        commit_message_send_state(c, c->local_cut.leader, CONTROL_REFUSE, c->local_cut.attempt,
-                "a stage is not ready to commit");
-        commit_tick(c, now_ms);
-    }
-}
-
-void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage_reasons *blocked)
-{
-    uint64_t leader =
-            c->local_cut.cut_id != 0 ? c->local_cut.leader : commit_participants_find_leader(c);
-    const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
-
-    stage_reasons_set(&c->local_cut.blocked, blocked->items, blocked->count);
-    if (entry != NULL && compat_knows_blocked(&entry->facts)) {
-        commit_local_cut_send_blocked(c, leader);
-    }
-    commit_tick(c, now_ms);
 }
 
 /* A node with sinks cannot send WRITTEN while its disk fails, so the leader has to skip their
@@ -175,7 +132,7 @@ void commit_local_cut_report_disk(struct commit *c, uint64_t now_ms)
     /* A failure is reported periodically for as long as it lasts, and a recovery only once. */
     bool must_report_failure = is_blocked && now_ms >= c->local_cut.disk_report_ms;
     bool must_report_recovery = !is_blocked && c->local_cut.disk_report_ms != 0;
-    uint64_t leader = commit_participants_find_leader(c);
+    uint64_t leader = commit_leadership_find_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
 
     if (must_report_failure || must_report_recovery) {

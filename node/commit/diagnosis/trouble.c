@@ -1,7 +1,14 @@
-/* Faults that stop commits until an operator acts, described for `weft health` and the log. */
-#include "node/commit/internal.h"
+#include "node/commit/diagnosis/trouble.h"
 
+#include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
+
+#include "base/error.h"
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/quorum.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/participants.h"
 
 enum {
     IDS_BYTES = CONTROL_VOTERS_MAX * sizeof(" 18446744073709551615"),

@@ -1,12 +1,16 @@
-/* Explains why exactly-once stages get no epochs, for `weft info`, waiting programs and the log.
- * The leader knows the reasons for all stages, and reports them to the other nodes once a
- * second. */
-#include "node/commit/internal.h"
+#include "node/commit/diagnosis/waiting.h"
 
 #include <stdio.h>
 #include <string.h>
 
+#include "base/error.h"
+#include "node/commit/diagnosis/trouble.h"
+#include "node/commit/policy/quorum.h"
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
+#include "node/commit/state/wait_reason.h"
 
 enum {
     /* Shorter waits are not reported. */
@@ -17,36 +21,6 @@ enum {
     /* Longer reasons could be cut when the name of the stage is appended. */
     REASON_BYTES_MAX = STAGE_REASON_BYTES - 32,
 };
-
-/* Each text follows the words "waiting for node N". */
-static const char *const wait_texts[] = {
-        [COMMIT_WAIT_DISK_FAILING] = ", which cannot write to its node.data_dir; check that disk",
-        [COMMIT_WAIT_NODE_SILENT] =
-                ", which is not responding; weft health on that node may show why",
-        [COMMIT_WAIT_LEADER_SILENT] = ", the leader, which is not responding",
-        [COMMIT_WAIT_SINK_SILENT] = ", which has a sink and is not responding",
-        [COMMIT_WAIT_NODE_UNABLE] =
-                ", which cannot commit: it has no node.data_dir, or runs an older version of Weft",
-        [COMMIT_WAIT_NAMES_UNSUPPORTED] =
-                " to be upgraded: its version of Weft does not support named sources",
-        [COMMIT_WAIT_PARTITIONS_UNSUPPORTED] =
-                " to be upgraded: its version of Weft does not support partitions",
-};
-
-void commit_waiting_describe(struct commit_wait wait, char text[static STAGE_REASON_BYTES])
-{
-    assert(wait.reason != COMMIT_WAIT_NONE);
-    (void)snprintf(text, STAGE_REASON_BYTES, "waiting for node %" PRIu64 "%s", wait.node,
-            wait_texts[wait.reason]);
-}
-
-void commit_waiting_add(struct stage_reasons *waits, struct bytes stage, struct commit_wait wait)
-{
-    char text[STAGE_REASON_BYTES];
-
-    commit_waiting_describe(wait, text);
-    stage_reasons_add(waits, stage, "%s", text);
-}
 
 /* Returns a participant whose answer the leader still needs, or 0. */
 static uint64_t find_unanswered(const struct commit *c)
@@ -72,7 +46,7 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
     uint64_t unanswered = find_unanswered(c);
 
     if (c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS) {
-        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_participants_find_leader(c)};
+        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_leadership_find_leader(c)};
     }
     if (is_stuck && c->disk.is_failing) {
         return (struct commit_wait){COMMIT_WAIT_DISK_FAILING, c->options.id};
@@ -108,7 +82,7 @@ bool commit_waiting_explain(
     if (wait.reason == COMMIT_WAIT_NONE) {
         return false;
     }
-    commit_waiting_describe(wait, text);
+    commit_wait_reason_describe(wait, text);
     return true;
 }
 
@@ -161,7 +135,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     struct stage_reasons found = {.items = NULL};
     struct bytes names[COMMIT_STAGES_MAX];
     size_t count = commit_stages_list(c, names);
-    uint64_t unable = commit_placement_find_unable_node(c);
+    uint64_t unable = commit_participants_find_unable_node(c);
     char text[STAGE_REASON_BYTES];
     bool has_obstacle = (count > 0 || c->partitions.entries.count > 0) &&
                         commit_waiting_explain(c, now_ms, text);
@@ -180,8 +154,8 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
         add_reason(&found, c->diagnosis.reported.items[i].stage, &c->diagnosis.reported.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
-        if (commit_placement_find(c, names[i]) == NULL) {
-            commit_waiting_add(
+        if (commit_placement_table_find(c, names[i]) == NULL) {
+            commit_wait_reason_add(
                     &found, names[i], (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, unable});
         }
     }

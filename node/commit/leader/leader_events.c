@@ -1,5 +1,20 @@
-/* The leader's event handlers: messages, changes of membership, and timers. */
-#include "node/commit/internal.h"
+#include "node/commit/leader/leader_events.h"
+
+#include "base/deadline.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/leader/phases.h"
+#include "node/commit/leader/stall_watch.h"
+#include "node/commit/leader/wants.h"
+#include "node/commit/learner/catch_up.h"
+#include "node/commit/policy/blocked.h"
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/proposal.h"
+#include "node/commit/policy/quorum.h"
+#include "node/commit/policy/voters.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/value.h"
 
 /* --- answers --- */
 
@@ -23,7 +38,7 @@ static void on_refuse(
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, from);
 
     if (lacks_state(c, refusal)) {
-        commit_message_send_state(c, from, CONTROL_STATE, 0, "");
+        commit_outbox_send_state(c, from, CONTROL_STATE, 0, "");
     }
     if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
         return;
@@ -37,17 +52,17 @@ static void on_refuse(
         commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
     }
     if (commit_history_is_foreign_state(c, refusal)) {
-        commit_decided_catch_up(c, now_ms, refusal);
+        commit_catch_up_adopt(c, now_ms, refusal);
     } else if ((is_same_history && refusal->epoch > head) ||
                commit_compare_terms(commit_term_of(refusal), c->lead.term) > 0) {
-        commit_phases_yield(c, refusal->round);
-        commit_decided_catch_up(c, now_ms, refusal);
+        commit_leadership_yield(c, refusal->round);
+        commit_catch_up_adopt(c, now_ms, refusal);
     } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && refusal->epoch < head && entry != NULL &&
                commit_participants_include(c, entry) && commit_quorum_must_ask(c, from)) {
         /* The member lacked epochs. It can accept the value now that the state is on its way. */
-        const struct control_commit value = commit_message_read_value(c, &c->lead.value);
+        const struct control_commit value = commit_value_read(c, &c->lead.value);
 
-        commit_message_send(c, from, &value);
+        commit_outbox_send(c, from, &value);
     }
 }
 
@@ -60,7 +75,7 @@ static void on_blocked(
     }
 }
 
-void commit_leader_receive(
+void commit_leader_events_receive(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
 {
     switch (msg->step) {
@@ -83,7 +98,7 @@ void commit_leader_receive(
         on_blocked(c, now_ms, from, msg);
         break;
     case CONTROL_WANT:
-        commit_proposal_on_want(c, now_ms, from, msg);
+        commit_wants_receive(c, now_ms, from, msg);
         break;
     case CONTROL_ELECT:
     case CONTROL_PREPARE_CUT:
@@ -107,7 +122,7 @@ static bool is_gone(const struct commit *c, const struct commit_participant *par
                    entry->facts.generation != participant->generation);
 }
 
-void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms)
+void commit_leader_events_on_members_changed(struct commit *c, uint64_t now_ms)
 {
     if (c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_keeper_is_vacant(c) &&
             commit_quorum_is_reached(c)) {
@@ -139,28 +154,28 @@ static void begin_next_phase(struct commit *c, uint64_t now_ms)
     }
 }
 
-void commit_leader_tick(struct commit *c, uint64_t now_ms)
+void commit_leader_events_tick(struct commit *c, uint64_t now_ms)
 {
     struct commit_lead *lead = &c->lead;
 
-    if (commit_participants_find_leader(c) != c->options.id) {
+    if (commit_leadership_find_leader(c) != c->options.id) {
         if (lead->phase == COMMIT_PHASE_CUTTING) {
             commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
         }
         if (lead->phase != COMMIT_PHASE_FOLLOWING) {
-            commit_phases_step_down(c);
+            commit_leadership_step_down(c);
         }
         commit_blocked_reset(c);
         return;
     }
-    commit_blocked_tick(c, now_ms);
+    commit_stall_watch_tick(c, now_ms);
     if (now_ms >= c->forgetting.until_ms) {
-        commit_forget_cancel(c);
+        commit_leadership_drop_forget_order(c);
     }
     switch (lead->phase) {
     case COMMIT_PHASE_ELECTING:
     case COMMIT_PHASE_ACCEPTING:
-        if (!lead->is_forced && commit_forget_needs_force(c)) {
+        if (!lead->is_forced && commit_voters_need_force(c)) {
             commit_phases_begin_election(c, now_ms);
         } else if (now_ms >= lead->retransmit_ms) {
             commit_phases_retransmit(c, now_ms);
@@ -199,7 +214,7 @@ static uint64_t next_step_ms(const struct commit *c)
     return DEADLINE_NEVER;
 }
 
-uint64_t commit_leader_deadline_ms(const struct commit *c)
+uint64_t commit_leader_events_deadline_ms(const struct commit *c)
 {
     return deadline_earlier(c->blocked.next_check_ms, next_step_ms(c));
 }

@@ -1,9 +1,22 @@
-/* The three phases in which a leader collects answers: election, cut and acceptance. */
-#include "node/commit/internal.h"
+#include "node/commit/leader/phases.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/xmalloc.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/learner/catch_up.h"
+#include "node/commit/learner/learner.h"
+#include "node/commit/policy/blocked.h"
+#include "node/commit/policy/quorum.h"
+#include "node/commit/policy/voters.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/lost_sinks.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/partition_holders.h"
+#include "node/commit/state/value.h"
+#include "node/control/compat.h"
 
 enum {
     ROUND_RANDOM_BITS = 24,
@@ -19,45 +32,16 @@ static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_ph
     commit_blocked_schedule_check(c, now_ms);
 }
 
-void commit_phases_close(struct commit_lead *lead)
-{
-    free(lead->participants);
-    free(lead->value.text);
-    shuffle_names_clear(&lead->named_sources);
-    shuffle_partitions_clear(&lead->written_partitions);
-    *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};
-}
-
 /* Sends the message to the participants that have not answered. The message, or its answer, may be
  * lost with a connection, so it is repeated. */
 static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (!c->lead.participants[i].has_answered) {
-            commit_message_send(c, c->lead.participants[i].id, msg);
+            commit_outbox_send(c, c->lead.participants[i].id, msg);
         }
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
-}
-
-void commit_phases_step_down(struct commit *c)
-{
-    uint64_t attempts = c->lead.attempts;
-
-    commit_phases_close(&c->lead);
-    c->lead.attempts = attempts;
-    commit_agenda_add(c, COMMIT_DUE_PLAN);
-    commit_agenda_add(c, COMMIT_DUE_ROSTER);
-}
-
-void commit_phases_yield(struct commit *c, uint64_t round)
-{
-    if (c->highest_round < round) {
-        c->highest_round = round;
-    }
-    if (c->lead.phase != COMMIT_PHASE_FOLLOWING) {
-        commit_phases_step_down(c);
-    }
 }
 
 /* --- election --- */
@@ -92,11 +76,11 @@ static uint64_t next_round(const struct commit *c)
 
 void commit_phases_begin_election(struct commit *c, uint64_t now_ms)
 {
-    commit_phases_step_down(c);
+    commit_leadership_step_down(c);
     commit_agenda_remove(c, COMMIT_DUE_ROSTER); /* The end of the election reviews the roster. */
     c->highest_round = next_round(c);
     c->lead.term = (struct commit_term){c->highest_round, c->options.id};
-    c->lead.is_forced = commit_forget_needs_force(c);
+    c->lead.is_forced = commit_voters_need_force(c);
     begin_phase(c, now_ms, COMMIT_PHASE_ELECTING, COMMIT_WITH_SILENT);
     send_elect(c, now_ms);
 }
@@ -115,7 +99,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.term_progress = COMMIT_ELECTED;
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
-        struct control_commit msg = commit_message_read_value(c, value);
+        struct control_commit msg = commit_value_read(c, value);
 
         /* A forced recovery only rescues records. Completing a change of the voters could restore
          * a majority, and continue a history that the absent voters may have continued too. */
@@ -124,7 +108,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
         }
         msg.round = c->lead.term.round;
         msg.term_leader = c->lead.term.leader;
-        (void)commit_message_copy_value(c, value, &msg);
+        (void)commit_value_set(c, value, &msg);
         commit_phases_begin_accepting(c, now_ms);
     }
 }
@@ -149,7 +133,7 @@ static void note_accepted(struct commit *c, struct bytes text)
     if (best->text == NULL || msg.epoch > best->epoch ||
             (msg.epoch == best->epoch &&
                     commit_compare_terms(commit_term_of(&msg), best->term) > 0)) {
-        (void)commit_message_copy_value(c, best, &msg);
+        (void)commit_value_set(c, best, &msg);
     }
 }
 
@@ -167,7 +151,7 @@ void commit_phases_on_promise(
             !commit_participants_count_answer(&c->lead, from, promise->disk)) {
         return;
     }
-    commit_decided_catch_up(c, now_ms, promise);
+    commit_catch_up_adopt(c, now_ms, promise);
     if (c->lead.phase != COMMIT_PHASE_ELECTING) {
         /* The promise contained a new roster or keeper, which has ended this term. */
         return;
@@ -183,12 +167,12 @@ void commit_phases_on_promise(
 /* The next attempt begins after `pause_ms`. */
 void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 {
-    struct control_commit msg = commit_message_read_value(c, &c->lead.value);
+    struct control_commit msg = commit_value_read(c, &c->lead.value);
 
     assert(c->lead.phase == COMMIT_PHASE_CUTTING);
     msg.step = CONTROL_CANCEL;
     for (size_t i = 0; i < c->lead.participants_count; i++) {
-        commit_message_send(c, c->lead.participants[i].id, &msg);
+        commit_outbox_send(c, c->lead.participants[i].id, &msg);
     }
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms + pause_ms;
@@ -200,7 +184,7 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit prepare = commit_message_read_value(c, &c->lead.value);
+    struct control_commit prepare = commit_value_read(c, &c->lead.value);
     size_t count = c->lead.participants_count;
     uint64_t *ids = xcalloc(count, sizeof(*ids));
 
@@ -234,6 +218,70 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
     send_prepare(c, now_ms);
 }
 
+/* Collects, at the leader, the changed names that a WRITTEN reports. */
+static void collect_names(struct commit *c, const struct control_commit *written)
+{
+    for (size_t i = 0; i < written->names_count; i++) {
+        shuffle_names_set(&c->lead.named_sources, &written->names[i]);
+    }
+}
+
+/* Adds the collected names to the leader's value. Returns false if they do not fit, or if a
+ * participant's release does not support names. */
+static bool add_names_to_value(struct commit *c)
+{
+    struct control_commit msg;
+
+    if (c->lead.named_sources.count == 0) {
+        return true;
+    }
+    msg = commit_value_read(c, &c->lead.value);
+    msg.names = c->lead.named_sources.items;
+    msg.names_count = c->lead.named_sources.count;
+    return msg.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
+           commit_value_set(c, &c->lead.value, &msg);
+}
+
+/* Collects, at the leader, the partitions that a WRITTEN reports. */
+static void collect_partitions(struct commit *c, const struct control_commit *written)
+{
+    for (size_t i = 0; i < written->partitions_count; i++) {
+        struct shuffle_partition entry = written->partitions[i];
+
+        entry.epoch = written->epoch;
+        shuffle_partitions_append(&c->lead.written_partitions, &entry);
+    }
+}
+
+static bool is_from_holder(const struct commit *c, const struct shuffle_partition *written)
+{
+    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(written->stage));
+
+    return first != NULL && first->count == written->count && commit_partition_is_held(written) &&
+           shuffle_wire_is_same_sink(&first[written->index].holder, &written->holder);
+}
+
+/* Adds the collected partitions to the leader's value. Returns false if they do not fit, or if a
+ * sink has written to a partition that it does not hold. */
+static bool add_partitions_to_value(struct commit *c)
+{
+    const struct shuffle_partitions *written = &c->lead.written_partitions;
+    struct control_commit msg;
+
+    if (written->count == 0) {
+        return true;
+    }
+    for (size_t i = 0; i < written->count; i++) {
+        if (!is_from_holder(c, &written->items[i])) {
+            return false;
+        }
+    }
+    msg = commit_value_read(c, &c->lead.value);
+    msg.partitions = written->items;
+    msg.partitions_count = written->count;
+    return written->count <= CONTROL_PARTITIONS_MAX && commit_value_set(c, &c->lead.value, &msg);
+}
+
 /* Returns whether the answer is for this term and for the epoch that is being decided. */
 static bool is_current(const struct commit *c, const struct control_commit *msg)
 {
@@ -255,13 +303,12 @@ void commit_phases_on_written(
         return;
     }
     lead->stream_checksum += written->stream_checksum;
-    commit_names_collect(c, written);
-    commit_partitions_collect(c, written);
+    collect_names(c, written);
+    collect_partitions(c, written);
     if (lead->answers < lead->participants_count) {
         return;
     }
-    if (lead->stream_checksum == 0 && commit_names_add_to_value(c) &&
-            commit_partitions_add_to_value(c)) {
+    if (lead->stream_checksum == 0 && add_names_to_value(c) && add_partitions_to_value(c)) {
         commit_phases_begin_accepting(c, now_ms);
     } else {
         commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
@@ -272,7 +319,7 @@ void commit_phases_on_written(
 
 void commit_phases_decide(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit value = commit_message_read_value(c, &c->lead.value);
+    struct control_commit value = commit_value_read(c, &c->lead.value);
 
     assert(c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_quorum_is_reached(c));
     value.step = CONTROL_DECIDED;
@@ -283,26 +330,26 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     c->lead.next_proposal_ms = now_ms;
     if (value.has_cut) {
         commit_blocked_on_decided(c, now_ms);
-        commit_placement_remove_lost(c, now_ms);
+        commit_lost_sinks_expire(c, now_ms);
     }
     commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (c->lead.participants[i].id != c->options.id) {
-            commit_message_send(c, c->lead.participants[i].id, &value);
+            commit_outbox_send(c, c->lead.participants[i].id, &value);
         }
     }
-    commit_decided_apply(c, now_ms, &value);
+    commit_learner_apply(c, now_ms, &value);
 }
 
 static void send_accept(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit value = commit_message_read_value(c, &c->lead.value);
+    const struct control_commit value = commit_value_read(c, &c->lead.value);
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
 
         if (!participant->has_answered && commit_quorum_must_ask(c, participant->id)) {
-            commit_message_send(c, participant->id, &value);
+            commit_outbox_send(c, participant->id, &value);
         }
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;

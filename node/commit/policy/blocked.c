@@ -1,26 +1,19 @@
-/* The leader skips blocked stages and leaves silent members out of cuts, so that the other stages can
- * proceed.
- *
- *   blocked stage   A member reports it, with the reason, and repeats the report every second.
- *   silent member   It has not answered for a second. The stages of its sinks are skipped.
- *   slow stage      Its sinks were late in a cut. They then sync in advance, and report the
- *                   stage as blocked meanwhile (shuffle/cut/pace.h). If they are late again,
- *                   the next cut gives them more time.
- *   lost sink       A source or the leader has declared it lost, so it is never used again. If
- *                   it is still attached, the leader tells its node to detach it. Its program then
- *                   attaches as a new sink. */
-#include "node/commit/internal.h"
+#include "node/commit/policy/blocked.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
-#include "base/xmalloc.h"
+#include "base/deadline.h"
+#include "node/commit/state/lost_sinks.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
+#include "node/commit/state/value.h"
+#include "node/commit/state/wait_reason.h"
+#include "node/control/compat.h"
 
 enum {
-    /* The interval at which the reports and the silent members are checked. */
-    WATCH_MS = 1000,
     /* A member is silent after this time without an answer or a keepalive. */
     SILENT_MS = 1000,
     /* The sinks of a member that is silent for this long are declared lost. */
@@ -57,7 +50,7 @@ void commit_blocked_close(struct commit *c)
 void commit_blocked_schedule_check(struct commit *c, uint64_t now_ms)
 {
     if (c->blocked.next_check_ms == DEADLINE_NEVER) {
-        c->blocked.next_check_ms = now_ms + WATCH_MS;
+        c->blocked.next_check_ms = now_ms + COMMIT_WATCH_MS;
     }
 }
 
@@ -66,21 +59,6 @@ void commit_blocked_schedule_check(struct commit *c, uint64_t now_ms)
 void commit_blocked_clear_silent(struct commit *c)
 {
     c->blocked.silent_count = 0;
-}
-
-void commit_blocked_note_connected(struct commit *c)
-{
-    c->blocked.is_isolated = false;
-}
-
-bool commit_blocked_is_silent(const struct commit *c, uint64_t id)
-{
-    for (size_t i = 0; i < c->blocked.silent_count; i++) {
-        if (c->blocked.silent[i].id == id) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static void remove_silent(struct commit *c, size_t i)
@@ -106,7 +84,7 @@ void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from)
 
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
-    if (!commit_blocked_is_silent(c, id)) {
+    if (!commit_participants_is_silent(c, id)) {
         c->blocked.silent =
                 array_grow(c->blocked.silent, c->blocked.silent_count, sizeof(*c->blocked.silent));
         c->blocked.silent[c->blocked.silent_count++] = (struct commit_silent){id, now_ms};
@@ -136,9 +114,7 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
     return c->blocked.silent_count > before;
 }
 
-/* Forgets the silent members that have died or left, and declares the sinks of a member lost once
- * it has been silent for too long. */
-static void check_silent(struct commit *c, uint64_t now_ms)
+void commit_blocked_check_silent(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->blocked.silent_count;) {
         const struct shuffle_member_entry *entry =
@@ -159,7 +135,7 @@ static void check_silent(struct commit *c, uint64_t now_ms)
             for (size_t m = 0; m < c->blocked.silent_count; m++) {
                 if (c->blocked.silent[m].id == sink.node &&
                         now_ms >= c->blocked.silent[m].since_ms + SILENT_LOST_MS) {
-                    commit_placement_add_lost(c, now_ms, bytes_text(placement->stage), &sink);
+                    commit_lost_sinks_add(c, now_ms, bytes_text(placement->stage), &sink);
                 }
             }
         }
@@ -168,37 +144,14 @@ static void check_silent(struct commit *c, uint64_t now_ms)
 
 /* --- lost sinks --- */
 
-/* Returns whether the lost sink's node still publishes it. A sink that was declared lost during an
- * outage may not have noticed, and may still be attached. */
-static bool is_attached(const struct commit *c, const struct commit_lost *lost)
-{
-    const struct shuffle_member_entry *entry = commit_participants_find_node(c, lost->sink.node);
-
-    return entry != NULL && commit_participants_include(c, entry) &&
-           entry->facts.generation == lost->sink.generation &&
-           commit_stages_sink_number(&entry->facts, bytes_text(lost->stage)) == lost->sink.number;
-}
-
 static bool is_any_lost_attached(const struct commit *c)
 {
     for (size_t i = 0; i < c->lost_count; i++) {
-        if (is_attached(c, &c->lost[i])) {
+        if (commit_lost_sinks_is_attached(c, &c->lost[i])) {
             return true;
         }
     }
     return false;
-}
-
-/* Tells the node of each lost sink that is still attached. A new placement would tell that node
- * as well, but there is none as long as the stage has no other sink. */
-static void report_attached_lost(struct commit *c)
-{
-    for (size_t i = 0; i < c->lost_count; i++) {
-        if (is_attached(c, &c->lost[i])) {
-            commit_message_send_lost_sink(
-                    c, c->lost[i].sink.node, bytes_text(c->lost[i].stage), &c->lost[i].sink);
-        }
-    }
 }
 
 /* --- slow stages --- */
@@ -241,7 +194,7 @@ static void note_late(struct commit *c, struct bytes stage)
 /* Returns whether the stage is blocked, or rests during the latest cut. */
 static bool is_skipped(const struct commit *c, const char *stage)
 {
-    const struct commit_placement *placement = commit_placement_find(c, bytes_text(stage));
+    const struct commit_placement *placement = commit_placement_table_find(c, bytes_text(stage));
 
     return stage_reasons_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL ||
            (placement != NULL && placement->demand.is_resting);
@@ -325,7 +278,7 @@ static bool apply_report_to_cut(
         return false;
     }
     participant->heard_ms = now_ms;
-    value = commit_message_read_value(c, &c->lead.value);
+    value = commit_value_read(c, &c->lead.value);
     for (size_t i = 0; i < msg->blocked_stages_count; i++) {
         if (commit_skips_stage(&value, msg->blocked_stages[i].stage)) {
             continue;
@@ -370,8 +323,8 @@ static void add_silent_sinks(const struct commit *c, struct stage_reasons *found
         for (size_t k = 0; k < shuffle_wire_sinks_count(&placement->sinks); k++) {
             uint64_t node = shuffle_wire_sink_at(&placement->sinks, k).node;
 
-            if (commit_blocked_is_silent(c, node)) {
-                commit_waiting_add(found, bytes_text(placement->stage),
+            if (commit_participants_is_silent(c, node)) {
+                commit_wait_reason_add(found, bytes_text(placement->stage),
                         (struct commit_wait){COMMIT_WAIT_SINK_SILENT, node});
             }
         }
@@ -391,7 +344,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
         if (stage_reasons_find(&found, c->blocked.skipped_stages.items[i].stage) == NULL) {
             /* The stage is no longer skipped, and may have records to commit. */
-            commit_proposal_include_stage(c, c->blocked.skipped_stages.items[i].stage);
+            commit_placement_table_mark_due(c, c->blocked.skipped_stages.items[i].stage);
             commit_agenda_add(c, COMMIT_DUE_CUT);
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         }
@@ -400,7 +353,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     if (c->blocked.next_check_ms == DEADLINE_NEVER &&
             (c->blocked.skipped_stages.count > 0 || c->blocked.silent_count > 0 ||
                     is_any_lost_attached(c))) {
-        c->blocked.next_check_ms = now_ms + WATCH_MS;
+        c->blocked.next_check_ms = now_ms + COMMIT_WATCH_MS;
     }
 }
 
@@ -415,93 +368,4 @@ bool commit_blocked_has_stage_to_cut(const struct commit *c)
         }
     }
     return false;
-}
-
-/* --- every second --- */
-
-/* Probes the silent members with the ELECT of the current term, which they answer with a
- * promise. */
-static void probe_silent(struct commit *c)
-{
-    const struct control_commit elect = commit_phases_make_elect_message(c);
-
-    for (size_t i = 0; i < c->blocked.silent_count; i++) {
-        commit_message_send(c, c->blocked.silent[i].id, &elect);
-    }
-}
-
-/* Each member sees in its own table which partitions are missing, and a report about them would
- * outlast their return. */
-static void add_waits_to_report(const struct commit *c, struct stage_reasons *waits)
-{
-    for (size_t i = 0; i < c->waiting.count; i++) {
-        const struct stage_reason *wait = &c->waiting.items[i];
-        const struct shuffle_partition *first = commit_find_partitions(c, wait->stage);
-
-        if (first == NULL || commit_partition_count_held(first) == first->count) {
-            stage_reasons_add(waits, wait->stage, "%.*s", (int)wait->text.size,
-                    (const char *)wait->text.data);
-        }
-    }
-}
-
-/* Sends the waiting stages to all members. The report also lists the members of the next cut, so
- * that a stage that was held up by a silent member can proceed. */
-static void report_waiting(struct commit *c)
-{
-    uint64_t *ids = xcalloc(c->members->count + 1, sizeof(*ids));
-    struct control_commit blocked = {.step = CONTROL_BLOCKED,
-            .round = c->lead.term.round,
-            .term_leader = c->lead.term.leader,
-            .epoch = commit_log_head(&c->log),
-            .members = ids};
-    struct stage_reasons waits = {.items = NULL};
-
-    add_waits_to_report(c, &waits);
-    commit_stages_trim(c, &waits);
-    blocked.blocked_stages = waits.items;
-    blocked.blocked_stages_count = waits.count;
-    for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
-
-        if (commit_participants_include(c, entry) &&
-                !commit_blocked_is_silent(c, entry->facts.id)) {
-            ids[blocked.members_count++] = entry->facts.id;
-        }
-    }
-    for (size_t i = 0; i < c->members->count; i++) {
-        const struct shuffle_member_entry *entry = &c->members->items[i];
-
-        if (commit_participants_include(c, entry) && compat_knows_blocked(&entry->facts)) {
-            commit_message_send(c, entry->facts.id, &blocked);
-        }
-    }
-    commit_message_emit_members(c, &blocked);
-    stage_reasons_clear(&waits);
-    free(ids);
-}
-
-void commit_blocked_tick(struct commit *c, uint64_t now_ms)
-{
-    bool was_waiting = c->waiting.count > 0;
-
-    if (now_ms >= c->blocked.review_ms) {
-        c->blocked.review_ms = DEADLINE_NEVER;
-        commit_agenda_add(c, COMMIT_DUE_ROSTER);
-    }
-    if (now_ms < c->blocked.next_check_ms) {
-        return;
-    }
-    c->blocked.next_check_ms = DEADLINE_NEVER;
-    check_silent(c, now_ms);
-    report_attached_lost(c);
-    commit_blocked_update(c, now_ms);
-    commit_waiting_update(c, now_ms);
-    if (was_waiting || c->waiting.count > 0) {
-        report_waiting(c);
-        c->blocked.next_check_ms = now_ms + WATCH_MS;
-    }
-    if (c->lead.phase >= COMMIT_PHASE_IDLE) {
-        probe_silent(c);
-    }
 }

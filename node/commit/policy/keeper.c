@@ -1,22 +1,13 @@
-/* The quorum rule of Weft 0.2 and 0.3, which applies until the cluster has a history.
- *
- * With `expect` = N, an epoch is decided when more than N / 2 nodes have stored it. Without
- * `expect`, the leader's disk decides alone. That node is then the *keeper*, and another leader
- * needs its promise, so the stages wait while the keeper is down. An epoch without a cut relieves
- * a keeper that is leaving, or that no stage needs any more. Where there is no keeper, a node
- * becomes one when all live nodes have stored that. Nodes also learn the keeper from gossip, and
- * publish that they know it, so a node without a connection to the leader holds up nobody.
- *
- * The switch. The leader starts a history, under this rule, once at least `expect` nodes are active
- * and gossip lists no node of those releases. They drop the fields that they do not know, but they
- * all wait for the keeper. Values with a roster therefore name COMMIT_KEEPER_FENCE as the keeper,
- * which stops every old leader that learns them. The exception is an unchanged list with a single
- * voter, which names that voter. It allows a rollback on the last node that was stopped. There is
- * no such exception while a stage is partitioned, because an old leader would give its keys to any
- * sink. */
-#include "node/commit/internal.h"
+#include "node/commit/policy/keeper.h"
 
-#include <stdio.h>
+#include <assert.h>
+#include <inttypes.h>
+
+#include "base/error.h"
+#include "node/commit/policy/partition_plan.h"
+#include "node/commit/policy/placement_plan.h"
+#include "node/commit/state/participants.h"
+#include "node/control/compat.h"
 
 /* --- quorums --- */
 
@@ -107,7 +98,7 @@ uint64_t commit_keeper_choose(
     }
     return next->voters_count == 1 && next->history == c->roster.history &&
                            commit_roster_has_same_voters(next, &c->roster) &&
-                           !commit_partitions_remain_after(c, &plan->partitions)
+                           !commit_partition_plan_leaves_any(c, &plan->partitions)
                    ? next->voters[0].id
                    : COMMIT_KEEPER_FENCE;
 }

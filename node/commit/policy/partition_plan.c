@@ -1,47 +1,11 @@
-/* Fixed partitions: how the leader changes the partition table, and how nodes learn the changes.
- * partition_requests.c has the side of the node that asks for a change.
- *
- * An epoch without a cut releases holders that are gone, grants free partitions to the sinks that
- * claim them, and forgets partitions. An epoch with a cut records which partitions had records in
- * it. These rules keep every key with its partition, even if failure detection errs:
- *
- *   - A cut takes place only among nodes that have applied all earlier epochs, and a node ends a
- *     sink as soon as it learns of its release. So once a release is decided, that sink commits
- *     nothing more, and the epoch that the next holder is told is final.
- *   - A stage is placed only while all its partitions are held (placement.c). The old placement
- *     stays meanwhile, but its sources have lost a sink, so they commit nothing.
- *   - A sink is released with all its partitions, and is never granted one again. A sink that stays
- *     in the placement therefore keeps its keys, and no uncommitted record is left at the wrong
- *     sink. For this purpose every request carries the latest release that its sender has acted on,
- *     and the leader drops a request that predates a release. */
-#include "node/commit/internal.h"
+#include "node/commit/policy/partition_plan.h"
 
 #include <string.h>
 
-const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage)
-{
-    return commit_partition_table_find(&c->partitions, stage);
-}
-
-const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
-        const struct commit *c, struct bytes stage)
-{
-    const struct commit_placement *placement = commit_placement_find(c, stage);
-
-    return placement != NULL && placement->sinks.owners.size == 0 &&
-                           commit_find_partitions(c, stage) == NULL
-                   ? &placement->sinks
-                   : NULL;
-}
-
-bool commit_partitions_is_holder_gone(const struct commit *c, const struct shuffle_partition *entry)
-{
-    const struct shuffle_member_entry *node = commit_participants_find_node(c, entry->holder.node);
-
-    return node == NULL || !commit_participants_include(c, node) ||
-           node->facts.generation != entry->holder.generation ||
-           commit_placement_is_sink_lost(c, bytes_text(entry->stage), &entry->holder);
-}
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/partition_holders.h"
+#include "node/control/compat.h"
 
 /* --- whether a claim can be granted --- */
 
@@ -67,7 +31,7 @@ static uint64_t find_unpartitioned_sink(const struct commit *c, struct bytes sta
 static struct commit_obstacle find_obstacle_to_new_stage(const struct commit *c,
         const struct commit_partition_table *table, const struct shuffle_partition *claim)
 {
-    uint64_t unable = commit_placement_find_unable_node(c);
+    uint64_t unable = commit_participants_find_unable_node(c);
     uint64_t unpartitioned = find_unpartitioned_sink(c, bytes_text(claim->stage));
 
     if (!commit_partition_table_has_room(table, claim->count)) {
@@ -83,7 +47,7 @@ static struct commit_obstacle find_obstacle_to_new_stage(const struct commit *c,
             .kind = c->roster.history == 0 ? COMMIT_OBSTACLE_NO_HISTORY : COMMIT_OBSTACLE_NONE};
 }
 
-struct commit_obstacle commit_partitions_find_obstacle(const struct commit *c,
+struct commit_obstacle commit_partition_plan_find_obstacle(const struct commit *c,
         const struct commit_partition_table *table, const struct shuffle_partition *claim)
 {
     const struct shuffle_partition *first =
@@ -117,11 +81,12 @@ static bool is_listed(const struct shuffle_partitions *list, const struct shuffl
     return false;
 }
 
-void commit_partitions_on_want(struct commit *c, uint64_t from, const struct control_commit *want)
+void commit_partition_plan_add_requests(
+        struct commit *c, uint64_t from, const struct control_commit *want)
 {
     struct shuffle_partitions *requests = &c->requested_partitions;
 
-    if (commit_participants_find_leader(c) != c->options.id || want->history != c->roster.history ||
+    if (commit_leadership_find_leader(c) != c->options.id || want->history != c->roster.history ||
             want->release_epoch < c->partitions.release_epoch) {
         return;
     }
@@ -155,7 +120,7 @@ static void plan_releases(const struct commit *c, struct draft *draft)
     for (size_t i = 0; i < c->partitions.entries.count; i++) {
         struct shuffle_partition entry = c->partitions.entries.items[i];
 
-        if (commit_partition_is_held(&entry) && commit_partitions_is_holder_gone(c, &entry)) {
+        if (commit_partition_is_held(&entry) && commit_partition_holders_is_gone(c, &entry)) {
             entry.holder = (struct shuffle_sink_id){.node = entry.holder.node};
             add_change(draft, entry);
         }
@@ -167,9 +132,9 @@ static void plan_claim(const struct commit *c, struct draft *draft, struct shuff
     const struct shuffle_partition *first =
             commit_partition_table_find(&draft->table, bytes_text(claim.stage));
 
-    if (!commit_partitions_is_holder_gone(c, &claim) &&
-            !commit_blocked_is_silent(c, claim.holder.node) &&
-            commit_partitions_find_obstacle(c, &draft->table, &claim).kind ==
+    if (!commit_partition_holders_is_gone(c, &claim) &&
+            !commit_participants_is_silent(c, claim.holder.node) &&
+            commit_partition_plan_find_obstacle(c, &draft->table, &claim).kind ==
                     COMMIT_OBSTACLE_NONE) {
         claim.epoch = first == NULL ? 0 : first[claim.index].epoch;
         add_change(draft, claim);
@@ -199,7 +164,7 @@ static void plan_forgetting(struct draft *draft, const struct shuffle_partition 
 
 /* Releases get an epoch of their own, which invalidates the pending requests. Either list of
  * changes therefore fits into a message. */
-struct shuffle_partitions commit_partitions_plan(const struct commit *c)
+struct shuffle_partitions commit_partition_plan_make(const struct commit *c)
 {
     struct shuffle_partitions changes = {.items = NULL};
     struct draft draft = {.changes = &changes};
@@ -221,7 +186,7 @@ struct shuffle_partitions commit_partitions_plan(const struct commit *c)
     return changes;
 }
 
-bool commit_partitions_remain_after(
+bool commit_partition_plan_leaves_any(
         const struct commit *c, const struct shuffle_partitions *changes)
 {
     struct commit_partition_table table = {.changed_epoch = 0};
@@ -234,151 +199,4 @@ bool commit_partitions_remain_after(
     remain = table.entries.count > 0;
     commit_partition_table_clear(&table);
     return remain;
-}
-
-/* --- partitions with records in a cut --- */
-
-void commit_partitions_collect(struct commit *c, const struct control_commit *written)
-{
-    for (size_t i = 0; i < written->partitions_count; i++) {
-        struct shuffle_partition entry = written->partitions[i];
-
-        entry.epoch = written->epoch;
-        shuffle_partitions_append(&c->lead.written_partitions, &entry);
-    }
-}
-
-static bool is_from_holder(const struct commit *c, const struct shuffle_partition *written)
-{
-    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(written->stage));
-
-    return first != NULL && first->count == written->count && commit_partition_is_held(written) &&
-           shuffle_wire_is_same_sink(&first[written->index].holder, &written->holder);
-}
-
-bool commit_partitions_add_to_value(struct commit *c)
-{
-    const struct shuffle_partitions *written = &c->lead.written_partitions;
-    struct control_commit msg;
-
-    if (written->count == 0) {
-        return true;
-    }
-    for (size_t i = 0; i < written->count; i++) {
-        if (!is_from_holder(c, &written->items[i])) {
-            return false;
-        }
-    }
-    msg = commit_message_read_value(c, &c->lead.value);
-    msg.partitions = written->items;
-    msg.partitions_count = written->count;
-    return written->count <= CONTROL_PARTITIONS_MAX &&
-           commit_message_copy_value(c, &c->lead.value, &msg);
-}
-
-/* --- decided epochs --- */
-
-void commit_partitions_install(struct commit *c)
-{
-    c->claims.tables_in_transit++;
-    c->diagnosis.update_ms = 0; /* A partition that was missing may be held now. */
-    commit_message_emit_action(c, (struct commit_action){.type = COMMIT_INSTALL_PARTITIONS,
-                                          .partitions = c->partitions.entries});
-}
-
-/* Ends the sink of the entry or claim, if it belongs to this node and holds no partition now. */
-static void end_sink_unless_holder(struct commit *c, struct shuffle_partition entry)
-{
-    if (commit_partition_is_held(&entry) && entry.holder.node == c->options.id &&
-            !commit_partition_table_has_holder(
-                    &c->partitions, bytes_text(entry.stage), &entry.holder)) {
-        commit_message_emit_action(
-                c, (struct commit_action){.type = COMMIT_SINK_RELEASED, .partitions = {&entry, 1}});
-    }
-}
-
-/* In epochs that this node has not seen, any of its sinks may have been granted a partition and
- * released again. Such a sink must not repeat its claim, so its workers attach as a new sink. */
-static void end_sinks_that_may_be_released(struct commit *c)
-{
-    for (size_t i = 0; i < c->claims.count; i++) {
-        end_sink_unless_holder(c, c->claims.items[i].partition);
-    }
-}
-
-/* A change without a last holder forgets a partition or a stage. */
-static void note_forgotten(struct commit *c, const struct control_commit *value)
-{
-    for (size_t i = 0; i < value->partitions_count; i++) {
-        if (value->partitions[i].holder.node == 0) {
-            c->forgotten.changes[c->forgotten.count++ % COMMIT_FORGOTTEN_MAX] =
-                    value->partitions[i];
-        }
-    }
-}
-
-void commit_partitions_apply(struct commit *c, const struct control_commit *value)
-{
-    struct shuffle_partitions before = {.items = NULL};
-    bool changes_holders = value->partitions_count > 0 && !value->has_cut;
-
-    if (changes_holders) {
-        shuffle_partitions_copy(&before, &c->partitions.entries);
-    }
-    commit_partition_table_apply(&c->partitions, value);
-    note_forgotten(c, value);
-    if (c->partitions.release_epoch == value->epoch) {
-        shuffle_partitions_clear(&c->requested_partitions);
-    }
-    for (size_t i = 0; i < before.count; i++) {
-        end_sink_unless_holder(c, before.items[i]);
-    }
-    if (changes_holders) {
-        commit_partitions_install(c);
-    }
-    shuffle_partitions_clear(&before);
-}
-
-void commit_partitions_replace(struct commit *c, const struct control_commit *state)
-{
-    uint64_t release_epoch = c->partitions.release_epoch;
-
-    commit_partition_table_read(&c->partitions, state);
-    if (c->partitions.release_epoch == release_epoch) {
-        return;
-    }
-    c->forgotten.gaps++;
-    shuffle_partitions_clear(&c->requested_partitions);
-    if (c->claims.were_sent) {
-        end_sinks_that_may_be_released(c);
-    }
-}
-
-void commit_partitions_discard(struct commit *c)
-{
-    commit_partition_table_clear(&c->partitions);
-    c->forgotten.gaps++;
-    shuffle_partitions_clear(&c->requested_partitions);
-    if (c->claims.were_sent) {
-        end_sinks_that_may_be_released(c);
-    }
-    commit_partitions_install(c);
-}
-
-bool commit_partitions_request_newer_table(struct commit *c)
-{
-    size_t count = c->members->count;
-
-    /* The members are asked in turn, in case one of them cannot be reached. */
-    for (size_t i = 0; i < count; i++) {
-        const struct shuffle_member_entry *entry = &c->members->items[c->startup.turn++ % count];
-
-        if (commit_participants_include(c, entry) &&
-                entry->facts.epochs.history == c->roster.history &&
-                entry->facts.epochs.partitions_epoch > commit_log_head(&c->log)) {
-            commit_message_request_state(c, entry->facts.id);
-            return true;
-        }
-    }
-    return false;
 }

@@ -1,15 +1,17 @@
-/* When the leader proposes an epoch, and what that epoch contains.
- *
- * Commit intervals are timed by the nodes of the sources (shuffle/cut/demand.h). A request for a
- * stage with its own interval leads to a cut of the due stages alone. Any other reason for a cut
- * also includes all stages that do not have a long interval. The stages that are left out *rest*:
- * the cut skips them like blocked stages, but gives no reason, and nobody reports them as
- * waiting. */
-#include "node/commit/internal.h"
+#include "node/commit/policy/proposal.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
+#include "node/commit/policy/blocked.h"
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/name_plan.h"
+#include "node/commit/policy/partition_plan.h"
+#include "node/commit/policy/placement_plan.h"
+#include "node/commit/policy/voters.h"
+#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
+#include "node/commit/state/value.h"
 
 static bool is_outcome_wanted(const struct commit *c)
 {
@@ -31,8 +33,8 @@ bool commit_proposal_is_due(const struct commit *c)
 /* Plans the next placements and holders, and returns whether there is any reason for an epoch. */
 static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 {
-    commit_placement_plan(c, plan);
-    plan->partitions = commit_partitions_plan(c);
+    commit_placement_plan_make(c, plan);
+    plan->partitions = commit_partition_plan_make(c);
     if (plan->count > 0 || plan->partitions.count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
             !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan)) {
         commit_agenda_add(c, COMMIT_DUE_PLAN);
@@ -44,15 +46,6 @@ static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 }
 
 /* --- resting stages --- */
-
-void commit_proposal_include_stage(struct commit *c, struct bytes stage)
-{
-    struct commit_placement *placement = commit_placement_find_mutable(c, stage);
-
-    if (placement != NULL) {
-        placement->demand.is_due = true;
-    }
-}
 
 static bool has_due_stage(const struct commit *c)
 {
@@ -75,7 +68,7 @@ static void list_skipped_stages(
     c->lead.is_cut_selective = !commit_agenda_has(c, COMMIT_DUE_CUT) && plan->count == 0;
     stage_reasons_set(skipped, c->blocked.skipped_stages.items, c->blocked.skipped_stages.count);
     for (size_t i = 0; i < plan->count; i++) {
-        commit_proposal_include_stage(c, plan->placements[i].stage);
+        commit_placement_table_mark_due(c, plan->placements[i].stage);
     }
     for (size_t i = 0; i < c->placements_count; i++) {
         struct commit_stage_demand *demand = &c->placements[i].demand;
@@ -126,14 +119,14 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
     }
     commit_roster_write(next, &value);
     value.keeper = commit_keeper_choose(c, plan, next);
-    return commit_message_copy_value(c, &c->lead.value, &value);
+    return commit_value_set(c, &c->lead.value, &value);
 }
 
 /* Prepares the next epoch. An epoch that grants or removes names or partitions has no cut. */
 static enum commit_proposal propose(
         struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
-    struct shuffle_names names = commit_name_requests_plan(c);
+    struct shuffle_names names = commit_name_plan_make(c);
     bool changes_tables = names.count > 0 || plan->partitions.count > 0;
     bool has_cut = !changes_tables && must_cut(c, plan);
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
@@ -200,7 +193,7 @@ static bool review_roster(struct commit *c)
         return false;
     }
     commit_agenda_remove(c, COMMIT_DUE_ROSTER);
-    return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
+    return commit_voters_need_force(c) || commit_voters_are_outdated(c);
 }
 
 enum commit_proposal commit_proposal_choose(struct commit *c, uint64_t now_ms)
@@ -224,71 +217,4 @@ enum commit_proposal commit_proposal_choose(struct commit *c, uint64_t now_ms)
     shuffle_partitions_clear(&plan.partitions);
     free(plan.memory);
     return proposal;
-}
-
-/* --- requests of members --- */
-
-/* Returns whether a cut is running of which the member has not yet written its part. */
-static bool is_cutting_for(const struct commit *c, uint64_t from)
-{
-    const struct commit_participant *participant = commit_participants_find(&c->lead, from);
-
-    return c->lead.phase == COMMIT_PHASE_CUTTING && participant != NULL &&
-           !participant->has_answered;
-}
-
-/* Schedules the cut that a member wants, unless the running cut serves the request. */
-static void on_cut_wanted(struct commit *c, uint64_t from, const struct control_commit *want)
-{
-    struct commit_placement *placement =
-            want->stage.size > 0 ? commit_placement_find_mutable(c, want->stage) : NULL;
-
-    if (placement == NULL) {
-        if (!want->is_deferred && (c->lead.is_cut_selective || !is_cutting_for(c, from))) {
-            commit_agenda_add(c, COMMIT_DUE_CUT);
-        }
-        return;
-    }
-    placement->demand.has_long_interval = want->interval_ms > SHUFFLE_COMMIT_MS;
-    if (!want->is_deferred && (placement->demand.is_resting || !is_cutting_for(c, from))) {
-        placement->demand.is_due = true;
-        commit_agenda_add(c, want->interval_ms == 0 ? COMMIT_DUE_CUT : COMMIT_DUE_STAGES);
-    }
-}
-
-/* A WANT has no field that asks for a cut. It does so unless it reports lost sinks, which it lists
- * in `placements`, or asks for source names or partitions. */
-static bool wants_cut(const struct control_commit *want)
-{
-    return want->placements_count == 0 && want->names_count == 0 && want->partitions_count == 0;
-}
-
-void commit_proposal_on_want(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
-{
-    if (want->forgets_voters) {
-        commit_forget_on_request(c, now_ms, from, want);
-        return;
-    }
-    commit_name_requests_add(c, from, want);
-    commit_partitions_on_want(c, from, want);
-    if (wants_cut(want)) {
-        on_cut_wanted(c, from, want);
-    }
-    if (want->epoch > c->agenda.wanted_epoch) {
-        c->agenda.wanted_epoch = want->epoch;
-    }
-    if (want->epoch != 0 && want->epoch <= commit_log_head(&c->log)) {
-        /* The requested epoch is decided already, and the sender has missed it. */
-        commit_message_send_state(c, from, CONTROL_STATE, 0, "");
-    }
-    for (size_t i = 0; i < want->placements_count; i++) {
-        const struct shuffle_cut_placement *lost = &want->placements[i];
-
-        for (size_t k = 0; k < shuffle_wire_sinks_count(&lost->sinks); k++) {
-            struct shuffle_sink_id sink = shuffle_wire_sink_at(&lost->sinks, k);
-
-            commit_placement_add_lost(c, now_ms, lost->stage, &sink);
-        }
-    }
 }

@@ -1,9 +1,11 @@
-/* Quorums: whose answers end an election or decide an epoch.
- *
- * Epoch n + 1 is decided by a majority of the voters in the state after epoch n. There are two
- * epochs for which no such majority exists, and each of them starts a new history: the first epoch
- * of a cluster, and that of a forced recovery. They need every participant that responds. */
-#include "node/commit/internal.h"
+#include "node/commit/policy/quorum.h"
+
+#include <assert.h>
+
+#include "node/commit/policy/keeper.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/participants.h"
+#include "node/control/compat.h"
 
 /* Returns whether every participant has either answered or been silent for a second. */
 static bool has_heard_all(const struct commit *c)
@@ -14,7 +16,7 @@ static bool has_heard_all(const struct commit *c)
                 commit_participants_find_node(c, participant->id);
 
         /* Weft 0.2 sends no keepalives, so its nodes are never found to be silent. */
-        if (!participant->has_answered && !commit_blocked_is_silent(c, participant->id) &&
+        if (!participant->has_answered && !commit_participants_is_silent(c, participant->id) &&
                 entry != NULL && compat_knows_blocked(&entry->facts)) {
             return false;
         }

@@ -1,15 +1,11 @@
-/* The leader's policy for the roster: which nodes vote, and when a node may leave.
- *
- * Agreement does not depend on this policy; only availability does. The leader chooses five voters
- * among five or more candidates and three among three or four, and prefers the current voters.
- * Every node holds the whole state, so a dead or emptied voter is replaced at once. With fewer than
- * three candidates the list stays as it is, unless a graceful departure would cost the majority or
- * an operator has removed a voter. Then the leader becomes the only voter.
- *
- * The roster is chosen at the end of an election, among the nodes that have promised. A node that
- * is live in gossip but cannot be reached, or cannot write to its disk, is thus never made a
- * voter. Gossip only tells the leader that an election is worth holding. */
-#include "node/commit/internal.h"
+#include "node/commit/policy/voters.h"
+
+#include <assert.h>
+
+#include "node/commit/policy/keeper.h"
+#include "node/commit/policy/quorum.h"
+#include "node/commit/state/participants.h"
+#include "node/control/compat.h"
 
 enum {
     /* The smallest number of voters that survives the loss of one. */
@@ -35,7 +31,7 @@ static bool is_responding(const struct commit *c, const struct shuffle_member *f
     const struct commit_participant *participant;
 
     if (c->lead.phase != COMMIT_PHASE_ELECTING) {
-        return !commit_blocked_is_silent(c, facts->id);
+        return !commit_participants_is_silent(c, facts->id);
     }
     participant = commit_participants_find(&c->lead, facts->id);
     return participant != NULL && participant->has_answered &&
@@ -198,4 +194,9 @@ bool commit_voters_need_node(const struct commit *c)
     return commit_quorum_is_possible(c) &&
            !(commit_roster_is_confirmed(c) &&
                    commit_roster_has_leaving(&c->roster, c->options.id, c->options.generation));
+}
+
+bool commit_voters_need_force(const struct commit *c)
+{
+    return c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !commit_quorum_is_possible(c);
 }

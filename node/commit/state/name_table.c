@@ -1,18 +1,15 @@
-/* The replicated table of source names (shuffle/endpoint/named.h).
- *
- * The table changes only through decided epochs, so all nodes hold the same table at the same
- * epoch. An epoch without a cut grants names to sources and removes names
- * (node/commit/policy/name_plan.c). An epoch with a cut updates the record count and the position
- * of each name whose source took part in the cut. */
-#include "node/commit/internal.h"
+#include "node/commit/state/name_table.h"
 
-const struct shuffle_name *commit_names_find(
+#include "node/commit/state/action_queue.h"
+#include "node/commit/state/participants.h"
+
+const struct shuffle_name *commit_name_table_find(
         const struct commit *c, const struct shuffle_name *name)
 {
     return shuffle_names_find(&c->named_sources, name->stage, name->name);
 }
 
-bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name)
+bool commit_name_table_is_held(const struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_member_entry *entry =
             name->node == 0 ? NULL : commit_participants_find_node(c, name->node);
@@ -38,7 +35,7 @@ uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, 
 /* A source that has reported no position yet keeps the position that it resumed from. */
 static void count_source(struct commit *c, struct shuffle_name name)
 {
-    const struct shuffle_name *known = commit_names_find(c, &name);
+    const struct shuffle_name *known = commit_name_table_find(c, &name);
 
     if (known != NULL && name.position.size == 0) {
         name.position = known->position;
@@ -51,7 +48,7 @@ static void count_source(struct commit *c, struct shuffle_name name)
     }
 }
 
-void commit_names_list_changes(struct commit *c, const struct shuffle_names *present)
+void commit_name_table_list_changes(struct commit *c, const struct shuffle_names *present)
 {
     shuffle_names_clear(&c->local_cut.named_sources);
     for (size_t i = 0; i < present->count; i++) {
@@ -68,40 +65,19 @@ void commit_names_list_changes(struct commit *c, const struct shuffle_names *pre
     }
 }
 
-void commit_names_collect(struct commit *c, const struct control_commit *written)
-{
-    for (size_t i = 0; i < written->names_count; i++) {
-        shuffle_names_set(&c->lead.named_sources, &written->names[i]);
-    }
-}
-
-bool commit_names_add_to_value(struct commit *c)
-{
-    struct control_commit msg;
-
-    if (c->lead.named_sources.count == 0) {
-        return true;
-    }
-    msg = commit_message_read_value(c, &c->lead.value);
-    msg.names = c->lead.named_sources.items;
-    msg.names_count = c->lead.named_sources.count;
-    return msg.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
-           commit_message_copy_value(c, &c->lead.value, &msg);
-}
-
 /* --- decided epochs --- */
 
 /* Tells the streams if the name now belongs to another source. */
 static void report_holder(struct commit *c, const struct shuffle_name *name)
 {
-    const struct shuffle_name *known = commit_names_find(c, name);
+    const struct shuffle_name *known = commit_name_table_find(c, name);
     struct shuffle_name pair[2] = {*name, {.stage = name->stage, .name = name->name}};
 
     if (known != NULL) {
         pair[1] = *known;
     }
     if (!shuffle_name_has_same_source(&pair[0], &pair[1])) {
-        commit_message_emit_action(
+        commit_action_queue_push(
                 c, (struct commit_action){
                            .type = COMMIT_NAMED, .name = &pair[0], .previous_name = &pair[1]});
     }
@@ -112,7 +88,7 @@ static void remove_name(
         struct commit *c, const struct shuffle_name *known, enum commit_removal removal)
 {
     if (known != NULL) {
-        commit_message_emit_action(
+        commit_action_queue_push(
                 c, (struct commit_action){
                            .type = COMMIT_NAME_REMOVED, .removal = removal, .name = known});
         shuffle_names_remove(&c->named_sources, (size_t)(known - c->named_sources.items));
@@ -142,7 +118,7 @@ static bool make_room(struct commit *c)
 /* A grant for which there is no room is ignored, and its source requests the name again. */
 static void set_name(struct commit *c, const struct shuffle_name *name)
 {
-    const struct shuffle_name *known = commit_names_find(c, name);
+    const struct shuffle_name *known = commit_name_table_find(c, name);
     struct shuffle_name next = *name;
 
     if (known == NULL && !make_room(c)) {
@@ -162,13 +138,13 @@ static void set_name(struct commit *c, const struct shuffle_name *name)
     shuffle_names_set(&c->named_sources, &next);
 }
 
-void commit_names_apply(struct commit *c, const struct control_commit *value)
+void commit_name_table_apply(struct commit *c, const struct control_commit *value)
 {
     for (size_t i = 0; i < value->names_count; i++) {
         const struct shuffle_name *name = &value->names[i];
 
         if (name->is_removed) {
-            remove_name(c, commit_names_find(c, name),
+            remove_name(c, commit_name_table_find(c, name),
                     name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
             c->removal_epoch = value->epoch;
         } else {
@@ -177,7 +153,7 @@ void commit_names_apply(struct commit *c, const struct control_commit *value)
     }
 }
 
-void commit_names_replace(struct commit *c, const struct control_commit *state, uint64_t head)
+void commit_name_table_replace(struct commit *c, const struct control_commit *state, uint64_t head)
 {
     struct shuffle_names names = {.items = NULL};
 
@@ -204,7 +180,7 @@ void commit_names_replace(struct commit *c, const struct control_commit *state, 
     }
 }
 
-void commit_names_discard(struct commit *c)
+void commit_name_table_discard(struct commit *c)
 {
     while (c->named_sources.count > 0) {
         remove_name(c, &c->named_sources.items[c->named_sources.count - 1],

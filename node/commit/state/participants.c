@@ -1,10 +1,10 @@
-/* The nodes that take part in commits, the leader among them, and the answers that it collects. */
-#include "node/commit/internal.h"
+#include "node/commit/state/participants.h"
 
 #include <stdlib.h>
 
 #include "base/xmalloc.h"
-#include "node/control/leader_choice.h"
+#include "node/commit/state/history.h"
+#include "node/control/compat.h"
 
 /* --- nodes --- */
 
@@ -53,37 +53,6 @@ const struct shuffle_member_entry *commit_participants_find_node(
     return id == c->options.id ? c->own.items : shuffle_members_find(c->members, id);
 }
 
-static bool is_active(const void *node, const void *c)
-{
-    const struct shuffle_member_entry *entry = node;
-
-    return commit_participants_include(c, entry) && entry->facts.active;
-}
-
-static bool is_fit_to_lead(const void *node, const void *c)
-{
-    const struct shuffle_member_entry *entry = node;
-
-    return is_active(entry, c) &&
-           (!compat_publishes_epochs(&entry->facts) || entry->facts.epochs.can_lead);
-}
-
-static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const void *, const void *))
-{
-    const struct control_members others = {
-            c->members->items, c->members->count, sizeof(*c->members->items)};
-
-    return control_leader(others, is_eligible(c->own.items, c) ? c->options.id : 0, is_eligible, c);
-}
-
-/* If no node is fit to lead, the active node with the lowest id tries anyway. */
-uint64_t commit_participants_find_leader(const struct commit *c)
-{
-    uint64_t leader = find_leader(c, is_fit_to_lead);
-
-    return leader != 0 ? leader : find_leader(c, is_active);
-}
-
 uint64_t commit_participants_find_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *))
 {
@@ -95,6 +64,30 @@ uint64_t commit_participants_find_without_feature(
         }
     }
     return 0;
+}
+
+uint64_t commit_participants_find_unable_node(const struct commit *c)
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
+
+        if (entry->is_member && entry->facts.live && entry->facts.active &&
+                !commit_participants_can_commit(c, entry) &&
+                !commit_history_is_foreign(c, &entry->facts)) {
+            return entry->facts.id;
+        }
+    }
+    return 0;
+}
+
+bool commit_participants_is_silent(const struct commit *c, uint64_t id)
+{
+    for (size_t i = 0; i < c->blocked.silent_count; i++) {
+        if (c->blocked.silent[i].id == id) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool commit_participants_can_skip_stages(const struct commit *c)
@@ -116,9 +109,9 @@ void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
         uint64_t id = entry->facts.id;
 
-        if (entry == c->own.items ||
-                (commit_participants_include(c, entry) &&
-                        (audience == COMMIT_WITH_SILENT || !commit_blocked_is_silent(c, id)))) {
+        if (entry == c->own.items || (commit_participants_include(c, entry) &&
+                                             (audience == COMMIT_WITH_SILENT ||
+                                                     !commit_participants_is_silent(c, id)))) {
             lead->participants[lead->participants_count++] = (struct commit_participant){
                     .id = id, .generation = entry->facts.generation, .heard_ms = now_ms};
         }

@@ -6,10 +6,10 @@
  * stage never displaces one that is running. The other stages wait, and take no part in cuts.
  *
  * The placement of a stage without sinks stays in the table until a new stage needs its slot
- * (node/commit/policy/placement_plan.c). commit_stages_list returns the admitted stages. */
+ * (policy/placement_plan.c). commit_stages_list returns the admitted stages. */
 #pragma once
 
-#include "node/commit/commit.h"
+#include "node/commit/state/state.h"
 
 enum {
     /* A new stage is admitted only while all admitted stages together have at most this many
@@ -20,6 +20,9 @@ enum {
 /* Returns the number of the node's committing sink of that stage, or 0 if it has none. */
 uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct bytes stage);
 
+/* Lists the admitted stages , and returns their number. */
+size_t commit_stages_list(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
+
 /* Adds each stage that has a sink but is not among the admitted ones, with the reason. */
 void commit_stages_add_refused(const struct commit *c, const struct bytes *admitted,
         size_t admitted_count, struct stage_reasons *waits);
@@ -27,3 +30,6 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
 /* Shortens the list to the COMMIT_STAGES_MAX stages that a message can carry. Stages with a
  * placement are always kept, because only they can make a cut fail. */
 void commit_stages_trim(const struct commit *c, struct stage_reasons *waits);
+
+/* Returns whether an admitted stage has no placement. */
+bool commit_stages_lack_placement(const struct commit *c);

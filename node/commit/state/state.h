@@ -1,12 +1,13 @@
 /* The state of the commit core. commit.h describes the protocol.
  *
  * struct commit is divided into parts, and most parts name the file that is responsible for them.
- * All files of node/commit share the whole struct. Code in other folders reads some fields directly,
+ * All layers of node/commit share the whole struct. Code outside them reads some fields directly,
  * mainly the decided state, `lost` and `waiting`, and makes changes through commit.h. Times are
  * monotonic milliseconds. */
 #pragma once
 
 #include "base/actions.h"
+#include "base/error.h"
 #include "node/commit/tables/log.h"
 #include "node/commit/tables/partition_table.h"
 #include "node/commit/tables/roster.h"
@@ -27,11 +28,25 @@ enum {
     /* When the table of source names is full, a name is evicted to make room. Names that users have
      * chosen are safe from eviction as long as there are at most this many of them. */
     COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
+    /* The interval at which a member tells the leader that it is still writing its part of a
+     * cut. */
+    COMMIT_KEEPALIVE_MS = 400,
+    /* The interval at which the leader resends unanswered messages. */
+    COMMIT_RETRANSMIT_MS = 1000,
+    /* The pause after a cut that has failed. */
+    COMMIT_CUT_RETRY_MS = 100,
+    /* To evict a source name, the leader sends its entry with `removed` set and with this epoch in
+     * `ended`. Weft 0.3 ignores `removed` and evicts the name that ended earliest. Epoch 1 never has
+     * a cut, so no source really ends that early, and Weft 0.3 evicts the intended name. */
+    COMMIT_EVICTED_EPOCH = 1,
+    /* The number of epochs for which a request to forget a source name waits for the name to be
+     * released. If the name is still held after that, its source is considered to be running. */
+    COMMIT_FORGET_EPOCHS = 4,
 };
 
 /* A keeper id that no node has. Values that carry a roster use it as their keeper. A leader of Weft
  * 0.2 or 0.3 does not understand rosters, but waits for the keeper's promise, so this id stops it
- * from deciding epochs (node/commit/policy/keeper.c). */
+ * from deciding epochs (node/commit/policy/keeper.h). */
 #define COMMIT_KEEPER_FENCE UINT64_MAX
 
 /* Published as its history by a node whose log contradicts that of the history that it would
@@ -251,7 +266,7 @@ struct commit_agenda {
     uint64_t wanted_epoch;
 };
 
-/* A pending `weft forget node`, as the leader sees it (forget.c). */
+/* A pending `weft forget node`, as the leader sees it (wants.c). */
 struct commit_forget_order {
     enum commit_forgetting mode;
     /* When the order expires, unless the requesting node repeats it. */
@@ -326,7 +341,7 @@ struct commit_local_cut {
     bool is_written;
     /* This node's share of the checksum in struct commit_lead. Valid if is_written is set. */
     uint64_t stream_checksum;
-    /* The local source names whose entries the cut changes. commit_names_list_changes fills it. */
+    /* The local source names whose entries the cut changes. commit_name_table_list_changes fills it. */
     struct shuffle_names named_sources;
     /* The local partitions that have records in the cut. Valid if is_written is set. */
     struct shuffle_partitions written_partitions;
@@ -360,7 +375,7 @@ struct commit_claim {
     uint64_t since_ms;
 };
 
-/* This node's claims, whether or not they are granted (partition_requests.c). */
+/* This node's claims, whether or not they are granted (partition_claims.c). */
 struct commit_claims {
     struct commit_claim *items;
     size_t count;
@@ -383,7 +398,7 @@ struct commit_forgotten {
     uint64_t gaps;
 };
 
-/* Contact with members that belong to another history (history.c). */
+/* Contact with members that belong to another history (catch_up.c). */
 struct commit_histories {
     /* When this node next requests the state of such a member, or DEADLINE_NEVER. */
     uint64_t request_ms;
@@ -412,7 +427,7 @@ struct commit {
     /* A table that contains only this node, with its committing sinks. */
     struct shuffle_members own;
 
-    /* --- The decided state: stored on disk, and changed only by learning epochs (decided.c).
+    /* --- The decided state: stored on disk, and changed only by learning epochs (learner.c).
      * Code outside the commit core may read it. --- */
 
     struct commit_log log;
@@ -455,11 +470,11 @@ struct commit {
     struct commit_forget_order forgetting;
     /* The highest round of any term that this node has begun or has yielded to. */
     uint64_t highest_round;
-    /* The source names that the next epoch should grant or remove (name_requests.c). */
+    /* The source names that the next epoch should grant or remove (name_plan.c). */
     struct shuffle_names requested_names;
-    /* The partitions that the next epoch should grant or forget (partitions.c). */
+    /* The partitions that the next epoch should grant or forget (partition_plan.c). */
     struct shuffle_partitions requested_partitions;
-    /* Sinks that must not be placed again (placement.c). A node that does not lead also learns of
+    /* Sinks that must not be placed again (lost_sinks.c). A node that does not lead also learns of
      * its own lost sinks, and detaches them. */
     struct commit_lost lost[COMMIT_LOST_MAX];
     size_t lost_count;
@@ -479,3 +494,68 @@ struct commit {
     char *log_text;
     struct actions actions;
 };
+
+/* Returns the facts about this node that it publishes to the others. */
+static inline struct shuffle_member *commit_self(const struct commit *c)
+{
+    return &c->own.items->facts;
+}
+
+/* Returns whether the disk holds this node's whole state, so that a crash would lose nothing. */
+static inline bool commit_is_durable(const struct commit *c)
+{
+    return !c->disk.is_dirty && !c->disk.is_storing;
+}
+
+/* Returns whether this node has won an election, but no value of its own is decided yet. */
+static inline bool commit_term_is_new(const struct commit *c)
+{
+    return c->lead.term_progress == COMMIT_ELECTED || c->lead.term_progress == COMMIT_OPENING;
+}
+
+static inline struct commit_term commit_term_of(const struct control_commit *msg)
+{
+    return (struct commit_term){.round = msg->round, .leader = msg->term_leader};
+}
+
+/* Returns a negative number if `a` is lower than `b`, 0 if they are equal, and otherwise a positive
+ * number. */
+static inline int commit_compare_terms(struct commit_term a, struct commit_term b)
+{
+    if (a.round != b.round) {
+        return a.round < b.round ? -1 : 1;
+    }
+    return a.leader < b.leader ? -1 : a.leader > b.leader;
+}
+
+/* Returns whether the message's cut skips that stage. */
+static inline bool commit_skips_stage(const struct control_commit *msg, struct bytes stage)
+{
+    for (size_t i = 0; i < msg->skipped_stages_count; i++) {
+        if (bytes_equal(msg->skipped_stages[i].stage, stage)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns whether an epoch has followed the latest change of the roster. */
+static inline bool commit_roster_is_confirmed(const struct commit *c)
+{
+    return c->roster.history == 0 || c->roster.epoch < commit_log_head(&c->log);
+}
+
+static inline void commit_agenda_add(struct commit *c, enum commit_due reason)
+{
+    c->agenda.due |= (unsigned)reason;
+}
+
+static inline void commit_agenda_remove(struct commit *c, enum commit_due reason)
+{
+    c->agenda.due &= ~(unsigned)reason;
+}
+
+static inline bool commit_agenda_has(const struct commit *c, enum commit_due reason)
+{
+    return (c->agenda.due & (unsigned)reason) != 0;
+}

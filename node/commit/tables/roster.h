@@ -5,7 +5,7 @@
  * and stores it with its promises, so a node that has lost its promises is no longer a voter.
  *
  * Every epoch carries the whole roster. State that Weft 0.3 or earlier has written has none; its
- * `history` is 0, and node/commit/policy/keeper.c has the rule for it. */
+ * `history` is 0, and node/commit/policy/keeper.h has the rule for it. */
 #pragma once
 
 #include "node/control/control_json.h"

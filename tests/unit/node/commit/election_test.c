@@ -1,5 +1,7 @@
 /* A leader's election, with promises that the test writes. Whole clusters are in paxos_test.c. */
-#include "node/commit/internal.h"
+#include "node/commit/commit.h"
+#include "node/commit/policy/blocked.h"
+#include "node/commit/state/participants.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -2,7 +2,8 @@
  * the other members. tests/sim covers whole clusters with failures. */
 #include "base/hash.h"
 #include "base/xmalloc.h"
-#include "node/commit/internal.h"
+#include "node/commit/commit.h"
+#include "node/commit/state/placement_table.h"
 #include "shuffle/wire/passed.h"
 #include "tests/cmocka.h"
 
@@ -198,7 +199,7 @@ static const struct shuffle_partition *orders(const struct node *n)
 
 static const struct commit_placement *placement_of_orders(const struct node *n)
 {
-    return commit_placement_find(&n->commit, bytes_text("orders"));
+    return commit_placement_table_find(&n->commit, bytes_text("orders"));
 }
 
 /* Asks for a cut in which the entry has records. */
@@ -450,7 +451,7 @@ TEST_WITH(forgetting_is_not_repeated_after_missed_epochs_but_can_be_run_again, s
     newer.partitions = &entry;
     newer.partitions_count = 1;
     newer.partitions_epoch = newer.release_epoch = commit_log_head(&n->commit.log);
-    commit_partitions_replace(&n->commit, &newer);
+    commit_partition_holders_replace(&n->commit, &newer);
     run(n, 50);
     assert_int_equal(
             commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, &err), ERR_INVALID);

@@ -1,6 +1,11 @@
 /* The tables of the commit core at their limits, in clusters too large for a quick simulation. */
 #include "base/xmalloc.h"
-#include "node/commit/internal.h"
+#include "node/commit/acceptor/disk.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/commit.h"
+#include "node/commit/policy/placement_plan.h"
+#include "node/commit/state/lost_sinks.h"
+#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 #include "tests/cmocka.h"
 
@@ -63,8 +68,8 @@ static void settle(struct commit *c)
     for (int i = 0; i < 10 && changes > 0; i++) {
         struct commit_plan plan;
 
-        commit_placement_plan(c, &plan);
-        commit_placement_set(c, plan.placements, plan.count);
+        commit_placement_plan_make(c, &plan);
+        commit_placement_table_set(c, plan.placements, plan.count);
         changes = plan.count;
         free(plan.memory);
     }
@@ -83,7 +88,7 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_d
     add_nodes(l, nodes, COMMIT_STAGES_MAX);
     settle(&l->commit);
     assert_int_equal(l->commit.placements_count, admitted);
-    assert_true(commit_message_encode_state(&l->commit));
+    assert_true(commit_outbox_encode_state(&l->commit));
     commit_waiting_update(&l->commit, 1);
     assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
     wait = &l->commit.waiting.items[0];
@@ -103,7 +108,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
         shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){id, 1767225600000, 1});
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        commit_placement_set(&l->commit,
+        commit_placement_table_set(&l->commit,
                 &(struct shuffle_cut_placement){
                         l->sinks[i].stage, {.epoch = 1, .packed = writer_bytes(&w)}},
                 1);
@@ -117,7 +122,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
 
     /* A smaller state is stored at the next attempt. */
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        commit_placement_set(&l->commit,
+        commit_placement_table_set(&l->commit,
                 &(struct shuffle_cut_placement){l->sinks[i].stage,
                         {.epoch = 2, .packed = bytes_of(packed, SHUFFLE_SINK_BYTES)}},
                 1);
@@ -159,11 +164,11 @@ TEST_WITH(sink_is_replaced_although_former_sinks_fill_the_table_of_lost_ones, se
     add_nodes(l, 2, 1);
     for (size_t i = 2; i < 2 * COMMIT_STAGES_MAX; i++) {
         sink.node = 2 + i % 2;
-        commit_placement_add_lost(c, 1, l->sinks[i / 2].stage, &sink);
+        commit_lost_sinks_add(c, 1, l->sinks[i / 2].stage, &sink);
     }
     settle(c);
-    commit_placement_add_lost(c, 1, l->sinks[0].stage, &sink);
+    commit_lost_sinks_add(c, 1, l->sinks[0].stage, &sink);
     settle(c);
     assert_int_equal(
-            shuffle_wire_sinks_count(&commit_placement_find(c, l->sinks[0].stage)->sinks), 1);
+            shuffle_wire_sinks_count(&commit_placement_table_find(c, l->sinks[0].stage)->sinks), 1);
 }

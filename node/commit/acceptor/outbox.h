@@ -1,0 +1,29 @@
+/* The messages that this node sends, and the encoding of its state for them and for the disk. */
+#pragma once
+
+#include "node/commit/state/state.h"
+
+/* Sends a message, unless it is too long. */
+void commit_outbox_send(struct commit *c, uint64_t peer, const struct control_commit *msg);
+
+/* Encodes this node's state as a STATE into `c->text`. Returns false if it is too long. */
+bool commit_outbox_encode_state(struct commit *c);
+
+/* Sends this node's state in a STATE, PROMISE or REFUSE. */
+void commit_outbox_send_state(struct commit *c, uint64_t peer, enum control_step step,
+        uint64_t attempt, const char *reason);
+
+/* Requests the peer's state. On the wire this is a REFUSE without an attempt. The peer answers
+ * unless it has fewer epochs than this node. */
+void commit_outbox_request_state(struct commit *c, uint64_t peer);
+
+/* Sends a request to the leader, if there is one, and starts to wait for its answer. */
+void commit_outbox_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want);
+
+/* Tells the peer that the sink is lost. */
+void commit_outbox_send_lost_sink(
+        struct commit *c, uint64_t peer, struct bytes stage, const struct shuffle_sink_id *sink);
+
+/* Like commit_outbox_ask_leader, for the report that a sink is lost. */
+void commit_outbox_report_lost_sink(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);

@@ -1,0 +1,21 @@
+/* Faults that stop commits until an operator acts, described for `weft health` and the log. */
+#pragma once
+
+#include "node/commit/state/state.h"
+
+enum commit_trouble {
+    COMMIT_TROUBLE_NONE,
+    /* This node cannot write to its data_dir. */
+    COMMIT_TROUBLE_DISK,
+    /* Too few of the nodes that decide epochs are live. */
+    COMMIT_TROUBLE_MAJORITY,
+    /* A live node belongs to another history. */
+    COMMIT_TROUBLE_HISTORY,
+};
+
+/* Describes which nodes are missing for a quorum, and what the operator can do. */
+void commit_trouble_explain_quorum(const struct commit *c, struct error *why);
+
+/* Returns what an operator has to repair, and describes it in `why`. A node that has never been
+ * needed for a commit has no trouble. */
+enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why);

@@ -1,0 +1,287 @@
+#include "node/commit/learner/catch_up.h"
+
+#include <assert.h>
+
+#include "base/deadline.h"
+#include "node/commit/acceptor/local_cut.h"
+#include "node/commit/acceptor/outbox.h"
+#include "node/commit/learner/learner.h"
+#include "node/commit/state/action_queue.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/name_table.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/partition_holders.h"
+#include "node/commit/state/placement_table.h"
+#include "node/commit/state/value.h"
+
+enum {
+    /* The interval between requests for the state while this node has no history. */
+    ASK_MS = 500,
+    /* The interval once this node has a history of its own. */
+    ASK_AGAIN_MS = 5000,
+};
+
+/* --- changing to another history --- */
+
+static bool value_has_cut(struct commit *c, struct bytes value)
+{
+    struct control_commit msg;
+
+    return value.size > 0 && control_read_commit(&c->memory, value, &msg) && msg.has_cut;
+}
+
+/* Returns whether there is a cut at `cut_epoch` that only one of the two logs contains. A cut from
+ * before the logs diverged is in both, so neither side would lose it. */
+static bool is_cut_unshared(
+        const struct commit *c, const struct commit_log *other, uint64_t cut_epoch)
+{
+    return cut_epoch != 0 && !commit_log_shares(&c->log, other, cut_epoch);
+}
+
+/* Returns whether this node knows of a cut that the other log lacks. That includes a cut that is
+ * still running here or is only accepted, because other nodes may have decided it. */
+static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
+{
+    return is_cut_unshared(c, other, c->cut_epoch) || c->local_cut.cut_id != 0 ||
+           (c->acceptor.accepted.text != NULL &&
+                   value_has_cut(c, bytes_text(c->acceptor.accepted.text)));
+}
+
+static bool may_discard_state(
+        struct commit *c, const struct control_commit *state, const struct commit_log *log)
+{
+    return !has_cut_to_lose(c, log) &&
+           (c->roster.history == 0 || state->history < c->roster.history ||
+                   is_cut_unshared(c, log, state->cut_epoch) || value_has_cut(c, state->accepted));
+}
+
+/* The node forgets what it has accepted, so it needs a new disk id. */
+static void discard_state(struct commit *c)
+{
+    commit_history_renew_disk_id(c);
+    c->log.count = 0;
+    c->cut_epoch = 0;
+    commit_placement_table_clear(c);
+    commit_name_table_discard(c);
+    commit_partition_holders_discard(c);
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_DISCARDED});
+}
+
+/* Prepares this node to join the history of `state`, and returns false if it must not. On success
+ * this node's log is a prefix of the state's log, possibly because it was discarded, and the caller
+ * must adopt the state. */
+static bool join_history(struct commit *c, const struct control_commit *state)
+{
+    bool is_successor = c->roster.history == 0 || c->roster.history == state->former_history;
+    struct commit_log log = {.count = 0};
+
+    assert(state->history != c->roster.history);
+    if (state->history == 0 || state->history == c->roster.former_history || state->epoch == 0 ||
+            !commit_log_merge(&log, state->log) || commit_log_head(&log) != state->epoch) {
+        return false;
+    }
+    if (!is_successor || !commit_log_extends(&log, &c->log)) {
+        if (!may_discard_state(c, state, &log)) {
+            if (c->roster.history == 0) {
+                commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
+            }
+            return false;
+        }
+        discard_state(c);
+    }
+    commit_value_clear(&c->acceptor.accepted);
+    return true;
+}
+
+/* Returns whether a state of this node's own history contradicts its log. If so, the node is
+ * separated from the others from now on, as if it belonged to another history. */
+static bool separate_if_diverged(struct commit *c, const struct control_commit *state)
+{
+    struct commit_log log = {.count = 0};
+
+    assert(state->history == c->roster.history);
+    if (state->history == 0 || !commit_log_merge(&log, state->log) ||
+            commit_log_head(&log) < commit_log_head(&c->log) || commit_log_extends(&log, &c->log)) {
+        return false;
+    }
+    commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
+    return true;
+}
+
+/* --- adopting a state --- */
+
+/* Ends the local sources and sinks of each stage that was cut without this node after the epoch
+ * `previous_head`. `own_cut_epoch` is the epoch of a later cut in which this node did take part, or
+ * 0 if there is none. */
+static void end_streams_that_missed_a_cut(
+        struct commit *c, uint64_t previous_head, uint64_t own_cut_epoch)
+{
+    struct stage_reason spared[COMMIT_STAGES_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; i < c->placements_count; i++) {
+        const struct commit_placement *placement = &c->placements[i];
+
+        if (placement->cut_epoch <= previous_head || placement->cut_epoch == own_cut_epoch) {
+            spared[count++] = (struct stage_reason){.stage = bytes_text(placement->stage)};
+        }
+    }
+    commit_action_queue_push(c,
+            (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
+}
+
+/* Joins the state's history if it is not this node's own. Returns false if this node cannot join
+ * it, or if the state contradicts this node's log, which separates the node from the others. */
+static bool reconcile_history(struct commit *c, const struct control_commit *state)
+{
+    if (state->history != c->roster.history) {
+        return join_history(c, state);
+    }
+    return !separate_if_diverged(c, state);
+}
+
+/* A state with the same latest epoch as this node proves that the placements are current. */
+static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
+        const struct control_commit *state, bool is_other_history)
+{
+    if (is_other_history && state->partitions_epoch > c->partitions.changed_epoch) {
+        /* An earlier release has rewritten this node's state without partitions and owners. */
+        commit_placement_table_replace(c, state);
+        commit_partition_holders_replace(c, state);
+        c->startup.may_be_stale = true;
+    }
+    if (c->startup.has_joined) {
+        commit_learner_confirm_placements(c);
+    }
+    if (is_other_history) {
+        /* The roster is missing, as when an earlier release has rewritten the state. */
+        commit_learner_finish(c, now_ms, state);
+    }
+}
+
+/* Returns whether this node is still starting and has no cut or streams to end. The leader may
+ * include a node in epochs before that node considers itself joined, so `has_joined` alone does not
+ * tell. */
+static bool is_starting_and_idle(const struct commit *c)
+{
+    return !c->startup.has_joined && c->local_cut.cut_id == 0 &&
+           (c->startup.may_be_stale || c->placements_count == 0);
+}
+
+/* Copies a newer state, but holds its placements back from the streams until they are confirmed. */
+static void adopt_while_starting(struct commit *c, uint64_t now_ms,
+        const struct control_commit *state, uint64_t previous_head)
+{
+    commit_placement_table_replace(c, state);
+    commit_name_table_replace(c, state, previous_head);
+    commit_partition_holders_replace(c, state);
+    c->startup.may_be_stale = true;
+    commit_learner_finish(c, now_ms, state);
+}
+
+/* Ends the running cut with the outcome that the merged log shows, ends the streams that have
+ * missed a cut, and then applies the placements and tables of a newer state. */
+static void adopt_while_running(struct commit *c, uint64_t now_ms,
+        const struct control_commit *state, uint64_t previous_head)
+{
+    enum shuffle_outcome_code outcome =
+            c->local_cut.cut_id == 0
+                    ? SHUFFLE_OUTCOME_UNKNOWN
+                    : commit_log_find(&c->log, c->local_cut.epoch, c->local_cut.cut_id);
+    uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->local_cut.epoch : 0;
+    struct commit_action action = commit_local_cut_end(c, outcome);
+
+    commit_partition_holders_replace(c, state);
+    commit_partition_holders_install(c);
+    commit_placement_table_replace(c, state);
+    if (state->cut_epoch > previous_head && state->cut_epoch != own_cut_epoch &&
+            !c->startup.may_be_stale) {
+        /* The old sinks must end before the new placements, which may name new sinks, take
+         * effect. */
+        commit_action_queue_push(c, action);
+        end_streams_that_missed_a_cut(c, previous_head, own_cut_epoch);
+        action = (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS};
+    }
+    action.message = state;
+    commit_action_queue_push(c, action);
+    commit_name_table_replace(c, state, previous_head);
+    c->startup.may_be_stale = false;
+    commit_learner_finish(c, now_ms, state);
+}
+
+void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct control_commit *state)
+{
+    bool is_other_history = state->history != c->roster.history;
+    uint64_t previous_head;
+
+    if (!reconcile_history(c, state)) {
+        return;
+    }
+    /* Joining a history may discard the log, so its head is read only now. */
+    previous_head = commit_log_head(&c->log);
+    if (state->epoch == previous_head) {
+        learn_from_same_epoch(c, now_ms, state, is_other_history);
+        return;
+    }
+    if (state->epoch < previous_head || !commit_log_merge(&c->log, state->log)) {
+        return;
+    }
+    if (is_starting_and_idle(c)) {
+        adopt_while_starting(c, now_ms, state, previous_head);
+    } else {
+        adopt_while_running(c, now_ms, state, previous_head);
+    }
+}
+
+/* --- requesting a state --- */
+
+/* Requests the state of a member that has another history. The members are asked in turn, in case
+ * one of them cannot be reached. */
+void commit_catch_up_tick(struct commit *c, uint64_t now_ms)
+{
+    size_t count = c->members->count;
+
+    if (now_ms >= c->histories.former_until_ms) {
+        c->histories.former_until_ms = 0;
+    }
+    if (!c->startup.has_joined || now_ms < c->histories.request_ms) {
+        return;
+    }
+    c->histories.request_ms = DEADLINE_NEVER;
+    for (size_t i = 0; i < count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[c->histories.turn++ % count];
+
+        if (commit_history_is_other(c, entry)) {
+            commit_outbox_request_state(c, entry->facts.id);
+            c->histories.request_ms =
+                    now_ms + (commit_self(c)->epochs.history == 0 ? ASK_MS : ASK_AGAIN_MS);
+            return;
+        }
+    }
+}
+
+void commit_catch_up_on_member_changed(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry)
+{
+    if (c->histories.request_ms == DEADLINE_NEVER && commit_history_is_other(c, entry)) {
+        c->histories.request_ms = now_ms;
+    }
+}
+
+bool commit_catch_up_request_newer_table(struct commit *c)
+{
+    size_t count = c->members->count;
+
+    /* The members are asked in turn, in case one of them cannot be reached. */
+    for (size_t i = 0; i < count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[c->startup.turn++ % count];
+
+        if (commit_participants_include(c, entry) &&
+                entry->facts.epochs.history == c->roster.history &&
+                entry->facts.epochs.partitions_epoch > commit_log_head(&c->log)) {
+            commit_outbox_request_state(c, entry->facts.id);
+            return true;
+        }
+    }
+    return false;
+}

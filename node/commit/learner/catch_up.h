@@ -1,0 +1,17 @@
+/* Catching up: a node that has missed epochs requests the state of another node, and adopts it.
+ * state/history.h has the rules by which it may change to another history. */
+#pragma once
+
+#include "node/commit/state/state.h"
+
+/* Adopts another node's state if it contains epochs that this node lacks. */
+void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct control_commit *state);
+
+void commit_catch_up_tick(struct commit *c, uint64_t now_ms);
+
+void commit_catch_up_on_member_changed(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry);
+
+/* If gossip shows that this node has missed a change of the table, requests the state of a member
+ * that has it and returns true. */
+bool commit_catch_up_request_newer_table(struct commit *c);

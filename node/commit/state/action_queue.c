@@ -1,0 +1,89 @@
+#include "node/commit/state/action_queue.h"
+
+#include <string.h>
+
+static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
+{
+    return bytes_of(actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
+}
+
+static const struct stage_reason *copy_waits(
+        struct commit *c, const struct stage_reason *waits, size_t count)
+{
+    struct stage_reason *copy = actions_copy(&c->actions, waits, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i].stage = copy_bytes(c, copy[i].stage);
+        copy[i].text = copy_bytes(c, copy[i].text);
+    }
+    return copy;
+}
+
+static const struct shuffle_name *copy_names(
+        struct commit *c, const struct shuffle_name *names, size_t count)
+{
+    struct shuffle_name *copy = actions_copy(&c->actions, names, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i].stage = copy_bytes(c, copy[i].stage);
+        copy[i].name = copy_bytes(c, copy[i].name);
+        copy[i].position = copy_bytes(c, copy[i].position);
+    }
+    return copy;
+}
+
+static const struct control_commit *copy_message(struct commit *c, const struct control_commit *msg)
+{
+    struct control_commit copy = *msg;
+    struct shuffle_cut_placement *placements =
+            actions_copy(&c->actions, msg->placements, msg->placements_count * sizeof(*placements));
+
+    for (size_t i = 0; i < msg->placements_count; i++) {
+        placements[i].stage = copy_bytes(c, placements[i].stage);
+        placements[i].sinks.packed = copy_bytes(c, placements[i].sinks.packed);
+        placements[i].sinks.owners = copy_bytes(c, placements[i].sinks.owners);
+    }
+    copy.placements = placements;
+    copy.names = copy_names(c, msg->names, msg->names_count);
+    copy.skipped_stages = copy_waits(c, msg->skipped_stages, msg->skipped_stages_count);
+    copy.members =
+            actions_copy(&c->actions, msg->members, msg->members_count * sizeof(*msg->members));
+    copy.lagging_count = 0;
+    copy.partitions_count = 0;
+    copy.passed_epochs_count = 0;
+    copy.voters_count = 0;
+    copy.leaving_count = 0;
+    copy.log = bytes_of(NULL, 0);
+    copy.accepted = bytes_of(NULL, 0);
+    copy.reason = bytes_of(NULL, 0);
+    return actions_copy(&c->actions, &copy, sizeof(copy));
+}
+
+void commit_action_queue_push(struct commit *c, struct commit_action action)
+{
+    if (action.message != NULL) {
+        action.message = copy_message(c, action.message);
+    }
+    if (action.spared != NULL) {
+        action.spared = copy_waits(c, action.spared, action.spared_count);
+    }
+    if (action.name != NULL) {
+        action.name = copy_names(c, action.name, 1);
+    }
+    if (action.previous_name != NULL) {
+        action.previous_name = copy_names(c, action.previous_name, 1);
+    }
+    if (action.partitions.items != NULL) {
+        action.partitions.items = actions_copy(&c->actions, action.partitions.items,
+                action.partitions.count * sizeof(*action.partitions.items));
+    }
+    if (action.text != NULL) {
+        action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);
+    }
+    *(struct commit_action *)actions_push(&c->actions) = action;
+}
+
+void commit_action_queue_push_members(struct commit *c, const struct control_commit *msg)
+{
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_MEMBERS, .message = msg});
+}

@@ -1,0 +1,79 @@
+/* The actions that the commit core returns to the node, and the queue in which they wait. */
+#pragma once
+
+#include "node/commit/state/state.h"
+
+/* Why a source name has left the table. */
+enum commit_removal {
+    /* An operator has removed it with `weft forget source`. */
+    COMMIT_FORGOTTEN,
+    /* It was evicted to make room for another name. */
+    COMMIT_EVICTED,
+    /* It was removed in an epoch that this node has missed, so the reason is unknown. */
+    COMMIT_REMOVED_IN_MISSED_EPOCH,
+};
+
+enum commit_action_type {
+    /* Send `text` as a CONTROL frame to `peer`, which may be this node. */
+    COMMIT_SEND,
+    /* Replace the stored state with `text`, and then call commit_on_stored. */
+    COMMIT_STORE,
+    /* Begin the cut of `message`, a PREPARE_CUT. Report the result with commit_on_cut_written or
+     * commit_on_cut_failed. */
+    COMMIT_CUT,
+    /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. If `message` is not
+     * NULL, its placements are now in force. */
+    COMMIT_OUTCOME,
+    /* No cut of this node has ended. If `message` is not NULL, its placements are now in force. */
+    COMMIT_INSTALL_PLACEMENTS,
+    /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for
+     * the stages in `spared`. */
+    COMMIT_MISSED,
+    /* This node has discarded its history, so no placement is in force any more. */
+    COMMIT_DISCARDED,
+    /* `message` lists the members of the next cut. */
+    COMMIT_MEMBERS,
+    /* A name has a new holder. `name` is its new entry in the table, and `previous_name` is the
+     * entry that it replaces. */
+    COMMIT_NAMED,
+    /* A name has left the table for the reason in `removal`. `name` is its last entry. */
+    COMMIT_NAME_REMOVED,
+    /* `partitions` is the whole partition table, whose holders may have changed. Pass it to the
+     * streams, and then call commit_on_partitions_installed. */
+    COMMIT_INSTALL_PARTITIONS,
+    /* End the local sink that is the holder in the single entry of `partitions`, if it is still
+     * attached. It has been released, or may have been. */
+    COMMIT_SINK_RELEASED,
+    /* The single claim in `partitions` is waiting, for the reason in `text`. */
+    COMMIT_CLAIM_WAITING,
+    /* The single claim in `partitions` cannot be granted, for the reason in `text`. */
+    COMMIT_CLAIM_REFUSED,
+    /* The state could not be stored. Warn the operator with `text`. */
+    COMMIT_STORE_FAILED,
+};
+
+/* The comment on each type says which fields it sets. Pointers are valid until the next call of the
+ * core. */
+struct commit_action {
+    enum commit_action_type type;
+    uint64_t peer;
+    uint64_t cut_id;
+    uint64_t epoch;
+    enum shuffle_outcome_code outcome;
+    enum commit_removal removal;
+    const char *text;
+    const struct stage_reason *spared;
+    size_t spared_count;
+    const struct shuffle_name *name;
+    const struct shuffle_name *previous_name;
+    struct shuffle_partitions partitions;
+    /* The message that caused the action. This copy omits the log, the roster's lists, the
+     * partitions, the accepted value and the reason. */
+    const struct control_commit *message;
+};
+
+/* Queues an action, and copies everything that it points to. */
+void commit_action_queue_push(struct commit *c, struct commit_action action);
+
+/* Tells this node's streams which members take part in the next cut. */
+void commit_action_queue_push_members(struct commit *c, const struct control_commit *msg);

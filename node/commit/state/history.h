@@ -1,0 +1,41 @@
+/* Histories: which nodes belong to the same sequence of epochs.
+ *
+ * A node never takes state or proposals from outside its history. It changes to another history in
+ * only three cases:
+ *
+ *   - It has none, and the other log extends its own. This is how new and emptied nodes join.
+ *   - A forced recovery has replaced its history, and the other log extends its own.
+ *   - It knows of no cut that the other log lacks, so it has nothing to lose, and discards its
+ *     state. If that is true of both sides, the history with the lower id wins. A node never
+ *     returns to a history that a forced recovery has replaced.
+ *
+ * Otherwise both histories continue separately, each with its own leader. That happens when
+ * unconnected nodes start without `expect`, or when enough empty nodes start while all nodes with
+ * the state are down. Nodes publish their history in gossip, so each side can ignore the other. */
+#pragma once
+
+#include "node/commit/state/state.h"
+
+/* Gives this node a new disk id. */
+void commit_history_renew_disk_id(struct commit *c);
+
+/* Returns whether gossip shows that the member belongs to another history. */
+bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
+
+/* Returns whether a received state belongs to another history. */
+bool commit_history_is_foreign_state(const struct commit *c, const struct control_commit *state);
+
+/* Notes that a forced recovery is replacing this node's history. */
+void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
+
+/* If this node can still join any history, returns a member, live or not, that has one. Otherwise
+ * returns 0. */
+uint64_t commit_history_find_holder(const struct commit *c);
+
+/* Returns the history to which the proposer belonged when it proposed the value. This differs from
+ * `value->history` only if the value starts a new history. */
+uint64_t commit_history_of_proposer(const struct control_commit *value);
+
+/* Returns whether the member is live, and has a history that is not the one in this node's
+ * roster. */
+bool commit_history_is_other(const struct commit *c, const struct shuffle_member_entry *entry);

@@ -1,0 +1,72 @@
+#include "node/commit/state/leadership.h"
+
+#include <stdlib.h>
+
+#include "node/commit/state/participants.h"
+#include "node/control/compat.h"
+#include "node/control/leader_choice.h"
+
+static bool is_active(const void *node, const void *c)
+{
+    const struct shuffle_member_entry *entry = node;
+
+    return commit_participants_include(c, entry) && entry->facts.active;
+}
+
+static bool is_fit_to_lead(const void *node, const void *c)
+{
+    const struct shuffle_member_entry *entry = node;
+
+    return is_active(entry, c) &&
+           (!compat_publishes_epochs(&entry->facts) || entry->facts.epochs.can_lead);
+}
+
+static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const void *, const void *))
+{
+    const struct control_members others = {
+            c->members->items, c->members->count, sizeof(*c->members->items)};
+
+    return control_leader(others, is_eligible(c->own.items, c) ? c->options.id : 0, is_eligible, c);
+}
+
+/* If no node is fit to lead, the active node with the lowest id tries anyway. */
+uint64_t commit_leadership_find_leader(const struct commit *c)
+{
+    uint64_t leader = find_leader(c, is_fit_to_lead);
+
+    return leader != 0 ? leader : find_leader(c, is_active);
+}
+
+void commit_leadership_close(struct commit_lead *lead)
+{
+    free(lead->participants);
+    free(lead->value.text);
+    shuffle_names_clear(&lead->named_sources);
+    shuffle_partitions_clear(&lead->written_partitions);
+    *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};
+}
+
+void commit_leadership_step_down(struct commit *c)
+{
+    uint64_t attempts = c->lead.attempts;
+
+    commit_leadership_close(&c->lead);
+    c->lead.attempts = attempts;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
+    commit_agenda_add(c, COMMIT_DUE_ROSTER);
+}
+
+void commit_leadership_yield(struct commit *c, uint64_t round)
+{
+    if (c->highest_round < round) {
+        c->highest_round = round;
+    }
+    if (c->lead.phase != COMMIT_PHASE_FOLLOWING) {
+        commit_leadership_step_down(c);
+    }
+}
+
+void commit_leadership_drop_forget_order(struct commit *c)
+{
+    c->forgetting.mode = COMMIT_FORGETS_NOTHING;
+}

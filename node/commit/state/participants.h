@@ -1,0 +1,49 @@
+/* The nodes that take part in commits, and the answers that a leader collects from them. */
+#pragma once
+
+#include "node/commit/state/state.h"
+
+/* Whether a phase also asks the members that have stopped answering the leader. */
+enum commit_audience {
+    COMMIT_WITHOUT_SILENT,
+    COMMIT_WITH_SILENT,
+};
+
+/* Returns whether the node is live, has a disk, and can belong to this node's history. Once there
+ * is a history, that excludes nodes of earlier releases. */
+bool commit_participants_can_commit(
+        const struct commit *c, const struct shuffle_member_entry *entry);
+
+/* Returns whether the node can commit, and is active or leaving. */
+bool commit_participants_include(const struct commit *c, const struct shuffle_member_entry *entry);
+
+/* Counts the participants, including this node. */
+size_t commit_participants_count(const struct commit *c, bool only_active);
+
+/* Iterates over all nodes, including this one, in ascending order of id. `i` runs from 0 to
+ * `members->count` inclusive. */
+const struct shuffle_member_entry *commit_participants_node_at(const struct commit *c, size_t i);
+
+const struct shuffle_member_entry *commit_participants_find_node(
+        const struct commit *c, uint64_t id);
+
+/* Returns a participant whose release lacks that feature (node/control/compat.h), or 0. */
+uint64_t commit_participants_find_without_feature(
+        const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
+
+/* Returns a live, active node that cannot take part in commits, or 0 if there is none. */
+uint64_t commit_participants_find_unable_node(const struct commit *c);
+
+/* Returns whether the member has stopped answering this leader. */
+bool commit_participants_is_silent(const struct commit *c, uint64_t id);
+
+/* Returns whether the releases of all participants allow a cut to skip stages. */
+bool commit_participants_can_skip_stages(const struct commit *c);
+
+/* Lists the participants of the next phase in `c->lead`, and clears their answers. */
+void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience);
+
+struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id);
+
+/* Counts the first answer of a participant that was asked, and returns false for any other. */
+bool commit_participants_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk);

@@ -1,0 +1,29 @@
+/* The reasons for which a stage can wait for one node, and the sentences that users see for
+ * them. */
+#pragma once
+
+#include "node/commit/state/state.h"
+
+enum commit_wait_reason {
+    COMMIT_WAIT_NONE,
+    COMMIT_WAIT_DISK_FAILING,
+    COMMIT_WAIT_NODE_SILENT,
+    COMMIT_WAIT_LEADER_SILENT,
+    COMMIT_WAIT_SINK_SILENT,
+    COMMIT_WAIT_NODE_UNABLE,
+    COMMIT_WAIT_NAMES_UNSUPPORTED,
+    COMMIT_WAIT_PARTITIONS_UNSUPPORTED,
+};
+
+/* A wait for one node. A missing quorum needs longer advice, which trouble.c composes. */
+struct commit_wait {
+    enum commit_wait_reason reason;
+    uint64_t node;
+};
+
+/* Writes the text that users see. The reason must not be COMMIT_WAIT_NONE. */
+void commit_wait_reason_describe(struct commit_wait wait, char text[static STAGE_REASON_BYTES]);
+
+/* Adds the stage to `waits`, with that text. */
+void commit_wait_reason_add(
+        struct stage_reasons *waits, struct bytes stage, struct commit_wait wait);
