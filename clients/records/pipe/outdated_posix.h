@@ -8,8 +8,7 @@
  * The pipe checks this before it claims the partition, so that a copy receives no records, and for
  * as long as it waits for the grant. The cluster's answer is final only once the pipe's source has
  * its name, because until then the original may commit more. That can take long, so the program
- * already runs, and may combine old batches with new ones. The empty file DIR/.unchecked-EPOCH
- * preserves the epoch of the oldest batch until the final check has passed.
+ * already runs.
  *
  * Functions return 0, or a negative code with a message, unless they say otherwise. */
 #pragma once
@@ -17,31 +16,22 @@
 #include "clients/c/files/commit_files.h"
 #include "clients/c/weft.h"
 #include "clients/protocol/client_posix.h"
-#include "clients/records/pipe/pipe_names.h"
+#include "clients/records/pipe/unsent.h"
 
-/* The caller sets the fields up to `partition`; all pointers and descriptors are borrowed. */
+/* The caller sets both fields, and surveys `unsent` before the first check. */
 struct outdated {
-    const char *path; /* the pipe's directory */
-    int fd; /* the pipe's directory, opened */
-    const char *stage; /* the first stage */
     struct commit_partition partition;
-    struct pipe_backlog backlog;
+    struct unsent unsent;
 };
-
-/* Finds the backlog. Call this after the recovery from a crash, and before anything else runs. */
-int outdated_survey(struct outdated *o, struct error *err);
 
 /* Asks the node, and returns ERR_DENIED if the directory is outdated. Returns CLIENT_TIMED_OUT if
  * the node has not answered by `deadline_ms`, and ERR_IO if the connection has failed. */
 int outdated_check(
         const struct outdated *o, struct client *client, uint64_t deadline_ms, struct error *err);
 
-/* Creates DIR/.unchecked-EPOCH if needed. It becomes durable with the commit point of a run. */
-int outdated_defer(const struct outdated *o, struct error *err);
-
 /* The final check. `committed` is the number of records under the source's name. */
 int outdated_check_finally(
-        const struct outdated *o, const char *socket, uint64_t committed, struct error *err);
+        struct outdated *o, const char *socket, uint64_t committed, struct error *err);
 
 /* Tells the cluster that the records of the spool's file at `path` follow. */
 void outdated_announce(const struct outdated *o, struct weft_source *source, const char *path);

@@ -1,32 +1,26 @@
 #include "clients/records/pipe/pipe_directory_posix.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
-#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
+#include "base/files/directory_posix.h"
+#include "base/keyring.h"
+#include "base/text/format.h"
 #include "clients/c/files/batch_files_posix.h"
 #include "clients/c/files/directory_lock_posix.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/commands/cmd.h"
-#include "clients/records/pipe/pipe_names.h"
 #include "clients/records/standby_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,
-    NAME_BYTES = 256,
-    RUN_BYTES = PIPE_PATH_BYTES + NAME_BYTES,
 };
-
-static const char DONE[] = "done-";
-static const char ENDED[] = "ended";
 
 static int fail_in_directory(const struct pipe_directory *d, const char *action, const char *name)
 {
@@ -34,179 +28,113 @@ static int fail_in_directory(const struct pipe_directory *d, const char *action,
             CLI_EXIT_FAILURE, "cannot %s %s/%s: %s", action, d->path, name, strerror(errno));
 }
 
-int pipe_directory_check_fence(const struct pipe_directory *d)
+int pipe_directory_exit_code(int rc, const struct error *err)
 {
-    struct error err;
-
-    return fence_check(&d->fence, &err) == 0 ? CLI_EXIT_DONE
-                                             : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
 }
 
-/* --- runs --- */
-
-static void format_done_name(uint64_t epoch, char name[static NAME_BYTES])
+static bool is_same_file(const struct stat *a, const struct stat *b)
 {
-    (void)snprintf(name, NAME_BYTES, "%s%020" PRIu64, DONE, epoch);
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
 }
 
-/* Moves completed output into the spool, or deletes it if it is empty. Its input batches must
- * have been removed. */
-static int release_output(const struct pipe_directory *d, uint64_t epoch)
-{
-    char name[NAME_BYTES];
-    struct stat file;
+/* --- what the cores call --- */
 
-    format_done_name(epoch, name);
-    if (fstatat(d->fd, name, &file, 0) != 0 ||
-            (file.st_size == 0
-                            ? unlinkat(d->fd, name, 0)
-                            : renameat(d->fd, name, d->spool.fd, name + sizeof(DONE) - 1)) != 0 ||
-            fsync(d->spool.fd) != 0 || fsync(d->fd) != 0) {
-        return fail_in_directory(d, "release", name);
-    }
-    spool_wake(&d->spool);
-    return CLI_EXIT_DONE;
+static bool is_lock_lost(const struct directory *directory)
+{
+    return flock(directory->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
 }
 
-/* The commit point of a run: gives the runner's file its `name`, and removes the batches up to
- * `epoch`. */
-static int commit_run(const struct pipe_directory *d, struct weft_batches *batches,
-        const char *name, uint64_t epoch)
+static int remove_batches(void *context, uint64_t epoch, struct error *err)
 {
-    if (pipe_directory_check_fence(d) != CLI_EXIT_DONE) {
-        return CLI_EXIT_FAILURE;
-    }
-    if (renameat(d->fd, d->fence.output, d->fd, name) != 0 || fsync(d->fd) != 0) {
-        return fail_in_directory(d, "complete", name);
-    }
-    return weft_batches_remove(batches, epoch) == WEFT_OK
-                   ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(batches));
-}
-
-int pipe_directory_commit_output(
-        const struct pipe_directory *d, struct weft_batches *batches, uint64_t epoch)
-{
-    char name[NAME_BYTES];
-    int code;
-
-    format_done_name(epoch, name);
-    code = commit_run(d, batches, name, epoch);
-    return code == CLI_EXIT_DONE ? release_output(d, epoch) : code;
-}
-
-int pipe_directory_set_aside(
-        struct pipe_directory *d, struct weft_batches *batches, uint64_t epoch, uint64_t records)
-{
-    char name[NAME_BYTES];
-    int code;
-
-    set_aside_name(epoch, records, name);
-    code = commit_run(d, batches, name, epoch);
-    return code == CLI_EXIT_DONE ? set_aside_publish(&d->set_aside, name) : code;
-}
-
-/* Finds a name in the directory that matches `pattern`. Returns false if there is none. */
-static bool find_name(const char *path, const char *pattern, char name[static NAME_BYTES])
-{
-    DIR *list = opendir(path);
-    const struct dirent *entry = NULL;
-
-    while (list != NULL && (entry = readdir(list)) != NULL &&
-            fnmatch(pattern, entry->d_name, 0) != 0) {
-    }
-    (void)snprintf(name, NAME_BYTES, "%s", entry == NULL ? "" : entry->d_name);
-    if (list != NULL) {
-        (void)closedir(list);
-    }
-    return *name != '\0';
-}
-
-static int remove_batches(const struct pipe_directory *d, uint64_t epoch)
-{
+    const struct pipe_directory *d = context;
     struct batch_files files;
-    struct error err;
-    int rc = batch_files_open(&files, d->in, d->cli->arguments[0], &err);
+    int rc;
 
+    if (d->batches != NULL) {
+        return weft_batches_remove(d->batches, epoch) == WEFT_OK
+                       ? 0
+                       : error_set(err, ERR_IO, "%s", weft_batches_error(d->batches));
+    }
+    rc = batch_files_open(&files, d->in, d->files.stage, err);
     if (rc == 0) {
-        rc = batch_files_list(&files, &err);
-        rc = rc == 0 ? batch_files_remove(&files, epoch, &err) : rc;
+        rc = batch_files_list(&files, err);
+        rc = rc == 0 ? batch_files_remove(&files, epoch, err) : rc;
         batch_files_close(&files);
     }
-    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    return rc;
 }
 
-int pipe_directory_recover(struct pipe_directory *d)
+static void on_set_aside(void *context, const char *name, uint64_t records)
 {
-    char name[NAME_BYTES];
-    uint64_t epoch;
-    int code;
+    struct pipe_directory *d = context;
+    char count[FORMAT_TEXT_BYTES];
 
-    if (find_name(d->path, SET_ASIDE_PENDING, name)) {
-        code = remove_batches(d, set_aside_epoch(name));
-        return code == CLI_EXIT_DONE ? set_aside_publish(&d->set_aside, name) : code;
-    }
-    if (!find_name(d->path, "done-[0-9]*", name)) {
-        return CLI_EXIT_DONE;
-    }
-    epoch = strtoull(name + sizeof(DONE) - 1, NULL, 10);
-    code = remove_batches(d, epoch);
-    return code == CLI_EXIT_DONE ? release_output(d, epoch) : code;
+    d->records_set_aside += records;
+    (void)cmd_fail(CLI_EXIT_DONE,
+            "set aside %s unprocessed record%s in %s/%s; continuing with the next records; when "
+            "you send that file again, repeat the flags of its first send",
+            format_count(records, count), records == 1 ? "" : "s", d->path, name);
 }
 
-/* --- jobs --- */
+/* --- runs and jobs --- */
 
-/* Finds the path of the batches' run file (run_file_posix.h). Returns false if there is none. */
-static bool find_run(const struct pipe_directory *d, char path[static RUN_BYTES])
+/* The spool reads the directory that it has opened, so it would miss output in a replacement. */
+int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch)
 {
-    char name[NAME_BYTES];
-    bool is_found = find_name(d->in, ".*" RUN_FILE_SUFFIX, name);
+    struct error err;
+    int rc = pipe_files_commit_output(&d->files, epoch, &err);
+    struct stat opened;
+    struct stat named;
 
-    (void)snprintf(path, RUN_BYTES, "%s/%s", d->in, name);
-    return is_found;
+    if (rc == 0 && fstat(d->spool.fd, &opened) == 0 && fstatat(d->fd, PIPE_OUT, &named, 0) == 0 &&
+            !is_same_file(&opened, &named)) {
+        rc = error_set(&err, ERR_IO, "%.300s was replaced; start the pipe again", d->out);
+    }
+    spool_wake(&d->spool);
+    return pipe_directory_exit_code(rc, &err);
 }
 
-int pipe_directory_end_input(const struct pipe_directory *d)
+int pipe_directory_report_failed(struct pipe_directory *d)
 {
-    char path[RUN_BYTES];
+    uint64_t files = pipe_files_measure_failed(&d->files).files;
+    uint64_t records = d->records_set_aside;
+    char count[FORMAT_TEXT_BYTES];
 
-    if (pipe_directory_check_fence(d) != CLI_EXIT_DONE) {
-        return CLI_EXIT_FAILURE;
+    if (files > 0) {
+        return cmd_fail(CLI_EXIT_FAILURE,
+                "%s/" PIPE_FAILED
+                " holds %s file%s of records that were set aside; correct the records, send them "
+                "to %s again with the flags of their first send, and remove the file%s",
+                d->path, format_count(files, count), files == 1 ? "" : "s", d->files.stage,
+                files == 1 ? "" : "s");
     }
-    return !find_run(d, path) || (renameat(AT_FDCWD, path, d->fd, ENDED) == 0 && fsync(d->fd) == 0)
-                   ? CLI_EXIT_DONE
-                   : fail_in_directory(d, "create", ENDED);
-}
-
-int pipe_directory_finish_job(const struct pipe_directory *d)
-{
-    if (pipe_directory_check_fence(d) != CLI_EXIT_DONE) {
-        return CLI_EXIT_FAILURE;
+    if (records > 0) {
+        return cmd_fail(CLI_EXIT_FAILURE, "the output is incomplete, because %s record%s set aside",
+                format_count(records, count), records == 1 ? " was" : "s were");
     }
-    return (unlinkat(d->fd, ENDED, 0) == 0 ? fsync(d->fd) == 0 : errno == ENOENT)
-                   ? CLI_EXIT_DONE
-                   : fail_in_directory(d, "remove", ENDED);
+    return CLI_EXIT_DONE;
 }
 
 int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
 {
-    char path[RUN_BYTES];
-    struct stat ended;
+    struct pipe_job job;
+    struct error err;
 
     if (d->cli->flag[CLI_FOLLOW].given) {
         /* This pipe never reaches the end of its input, so it reports earlier files now. */
-        (void)set_aside_report(&d->set_aside);
-        return pipe_directory_finish_job(d);
+        (void)pipe_directory_report_failed(d);
+        return pipe_directory_exit_code(pipe_files_finish_job(&d->files, &err), &err);
     }
-    (void)snprintf(path, sizeof(path), "%s/%s", d->path, ENDED);
-    d->has_ended = stat(path, &ended) == 0;
-    *exit = CLI_EXIT_DONE;
-    if (d->has_ended || find_run(d, path)) {
-        cmd_notice(RUN_FILE_RESUMING "%s", d->path, path);
+    if (pipe_files_find_job(&d->files, &job, &err) != 0) {
+        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     }
-    if (d->has_ended && ended.st_size == RUN_ENDED_WITH_LOSS) {
-        *exit = cmd_fail(CLI_EXIT_FAILURE, RUN_FILE_LOSS);
+    if (job.marker[0] != '\0') {
+        cmd_notice(RUN_FILE_RESUMING "%s/%s", d->path, d->path, job.marker);
     }
+    d->has_ended = job.has_ended;
+    *exit = job.end == RUN_ENDED_WITH_LOSS ? cmd_fail(CLI_EXIT_FAILURE, RUN_FILE_LOSS)
+                                           : CLI_EXIT_DONE;
     return CLI_EXIT_DONE;
 }
 
@@ -227,7 +155,7 @@ static int check_partition(const struct pipe_directory *d)
         rc = sink_dir_check_partition(&dir, &err);
     }
     sink_dir_close(&dir);
-    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    return pipe_directory_exit_code(rc, &err);
 }
 
 static bool is_directory_at_its_path(const struct pipe_directory *d)
@@ -236,14 +164,13 @@ static bool is_directory_at_its_path(const struct pipe_directory *d)
     struct stat named;
 
     return fstat(d->fd, &opened) == 0 && stat(d->path, &named) == 0 &&
-           opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+           is_same_file(&opened, &named);
 }
 
 /* The pipe of a partition waits here, as a standby, while another pipe uses the directory. */
 static int lock_directory(struct pipe_directory *d)
 {
     struct standby standby;
-    struct error err;
 
     standby_init(&standby, d->cli, d->path, cmd_deadline_ms(d->cli));
     while (directory_lock(d->fd, d->fd, &d->lock_fd) != 0) {
@@ -264,31 +191,26 @@ static int lock_directory(struct pipe_directory *d)
                 "%s was moved or replaced while this pipe waited for its lock; start it again",
                 d->path);
     }
-    return fence_raise(&d->fence, d->path, d->fd, &err) == 0
-                   ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    return CLI_EXIT_DONE;
 }
 
-/* Rejects a directory with batches of another stage, because they would never be processed. */
-static int check_stage(const struct pipe_directory *d)
+static int take_over(struct pipe_directory *d, struct error *err)
 {
-    struct bytes stage = bytes_text(d->cli->arguments[0]);
-    DIR *list = opendir(d->in);
-    const struct dirent *entry;
-    int code = CLI_EXIT_DONE;
+    struct directory directory = directory_posix(d->fd, d->path);
+    uint64_t token;
+    int rc;
 
-    if (list == NULL) {
-        return fail_in_directory(d, "list", "in");
-    }
-    while (code == CLI_EXIT_DONE && (entry = readdir(list)) != NULL) {
-        if (pipe_names_is_foreign_batch(stage, entry->d_name)) {
-            code = cmd_fail(CLI_EXIT_FAILURE,
-                    "%s/%s is a batch of another stage; each pipe needs its own --dir", d->in,
-                    entry->d_name);
-        }
-    }
-    (void)closedir(list);
-    return code;
+    d->fence = (struct fence){.directory = directory, .is_lock_lost = is_lock_lost};
+    d->files = (struct pipe_files){.directory = directory,
+            .fence = &d->fence,
+            .stage = d->cli->arguments[0],
+            .remove_batches = remove_batches,
+            .on_set_aside = on_set_aside,
+            .context = d};
+    keyring_random(&token, sizeof(token));
+    rc = fence_raise(&d->fence, token, err);
+    rc = rc == 0 ? spool_open(&d->spool, d->out, NULL, err) : rc;
+    return rc == 0 ? pipe_files_check_stage(&d->files, err) : rc;
 }
 
 int pipe_directory_open(struct pipe_directory *d, const struct cli *cli)
@@ -301,8 +223,8 @@ int pipe_directory_open(struct pipe_directory *d, const struct cli *cli)
             .fd = -1,
             .lock_fd = -1,
             .spool = SPOOL_CLOSED};
-    (void)snprintf(d->in, sizeof(d->in), "%s/in", d->path);
-    (void)snprintf(d->out, sizeof(d->out), "%s/out", d->path);
+    (void)snprintf(d->in, sizeof(d->in), "%s/" PIPE_IN, d->path);
+    (void)snprintf(d->out, sizeof(d->out), "%s/" PIPE_OUT, d->path);
     if (mkdir(d->path, DIRECTORY_MODE) != 0 && errno != EEXIST) {
         return fail_in_directory(d, "create", "");
     }
@@ -317,13 +239,7 @@ int pipe_directory_open(struct pipe_directory *d, const struct cli *cli)
     if (code == CLI_EXIT_DONE) {
         code = lock_directory(d);
     }
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    d->set_aside = (struct set_aside){.path = d->path, .fd = d->fd, .stage = d->cli->arguments[0]};
-    return spool_open(&d->spool, d->out, NULL, &err) == 0
-                   ? check_stage(d)
-                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    return code == CLI_EXIT_DONE ? pipe_directory_exit_code(take_over(d, &err), &err) : code;
 }
 
 void pipe_directory_close(struct pipe_directory *d)

@@ -1,12 +1,11 @@
-/* The directory of a pipe: its lock, the steps that complete a run or a job, and the recovery after
- * a crash between those steps. pipe_posix.h explains their order.
+/* The directory of a pipe on a real file system: creates and locks it, connects pipe_files.h to the
+ * batches and the spool, and prints the messages.
  *
  * Functions return 0, or the exit code after a message. */
 #pragma once
 
 #include "clients/c/weft.h"
-#include "clients/records/pipe/fence_posix.h"
-#include "clients/records/pipe/set_aside_posix.h"
+#include "clients/records/pipe/pipe_files.h"
 #include "clients/records/spool/spool_posix.h"
 
 enum {
@@ -19,13 +18,15 @@ struct pipe_directory {
     const struct cli *cli;
     const char *path;
     int fd;
-    int lock_fd; /* the directory's lock file, or -1 */
+    int lock_fd; /* The directory's lock file, or -1. */
+    char in[PIPE_PATH_BYTES]; /* The directory of the input batches. */
+    char out[PIPE_PATH_BYTES]; /* The directory of the output spool. */
     struct fence fence;
-    char in[PIPE_PATH_BYTES]; /* directory of the input batches */
-    char out[PIPE_PATH_BYTES]; /* directory of the output spool */
+    struct pipe_files files;
     struct spool spool;
-    struct set_aside set_aside;
-    bool has_ended; /* the input ended during an earlier invocation */
+    struct weft_batches *batches; /* The owner opens and closes them, after the recovery. */
+    bool has_ended; /* The input ended before this pipe started. */
+    uint64_t records_set_aside; /* This counts only what this process has set aside. */
 };
 
 /* Creates, checks and locks the directory that --dir names. The pipe of a partition waits for the
@@ -33,25 +34,15 @@ struct pipe_directory {
 int pipe_directory_open(struct pipe_directory *d, const struct cli *cli);
 void pipe_directory_close(struct pipe_directory *d);
 
-/* Fails if another pipe has taken the directory over. */
-int pipe_directory_check_fence(const struct pipe_directory *d);
-
 /* Resumes the unfinished job of an earlier pipe, if there is one. With --follow, there is no job
  * to resume. Sets `exit` to the code with which that job must end. */
 int pipe_directory_resume_job(struct pipe_directory *d, int *exit);
 
-/* Finishes the steps of a pipe that crashed after the commit point of a run. */
-int pipe_directory_recover(struct pipe_directory *d);
+/* Commits the output of the run on the batches up to `epoch`, and wakes the sender. */
+int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch);
 
-/* These two complete the run on the batches up to `epoch`. The runner's file holds the program's
- * output in the first case, and its input of so many `records` in the second. */
-int pipe_directory_commit_output(
-        const struct pipe_directory *d, struct weft_batches *batches, uint64_t epoch);
-int pipe_directory_set_aside(
-        struct pipe_directory *d, struct weft_batches *batches, uint64_t epoch, uint64_t records);
+/* Reports the input that has been set aside, also by earlier pipes, and fails if there is any. */
+int pipe_directory_report_failed(struct pipe_directory *d);
 
-/* Records the end of the input by renaming the run file. All output must have been released. */
-int pipe_directory_end_input(const struct pipe_directory *d);
-
-/* Removes DIR/ended, so that the next command with this directory starts a new job. */
-int pipe_directory_finish_job(const struct pipe_directory *d);
+/* Converts the result of a core to an exit code, and prints the message of a failure. */
+int pipe_directory_exit_code(int rc, const struct error *err);

@@ -36,7 +36,6 @@ struct pipe {
     bool has_seen_node;
     uint64_t part_bytes; /* size limit for each of `in` and `out` */
     char **command; /* the program, with its arguments and NULL */
-    struct weft_batches *batches;
     struct supervisor supervisor;
     struct output_check check;
     struct runner runner;
@@ -52,16 +51,26 @@ struct pipe {
 /* Processes the current batches, up to `epoch`. Returns false if the thread must exit. */
 static bool process_batches(struct pipe *p, uint64_t epoch)
 {
+    struct error err;
+    int rc;
+
     switch (runner_run(&p->runner)) {
     case RUNNER_DONE:
-        return pipe_directory_commit_output(&p->dir, p->batches, epoch) == CLI_EXIT_DONE;
+        return pipe_directory_commit_output(&p->dir, epoch) == CLI_EXIT_DONE;
     case RUNNER_GAVE_UP:
-        return pipe_directory_set_aside(&p->dir, p->batches, epoch, p->runner.outcome.records) ==
-               CLI_EXIT_DONE;
+        rc = pipe_files_set_aside(&p->dir.files, epoch, p->runner.outcome.records, &err);
+        return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
     case RUNNER_STOPPED:
         break;
     }
     return false;
+}
+
+static bool is_still_owner(const struct pipe *p)
+{
+    struct error err;
+
+    return pipe_directory_exit_code(fence_check(&p->dir.fence, &err), &err) == CLI_EXIT_DONE;
 }
 
 /* Waits for the next batches. Returns WEFT_AGAIN if the thread must exit. */
@@ -69,12 +78,11 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
 {
     int rc;
 
-    while ((rc = weft_batches_next_all(p->batches, epoch)) == WEFT_AGAIN) {
-        struct weft_poll batches = weft_batches_poll(p->batches);
+    while ((rc = weft_batches_next_all(p->dir.batches, epoch)) == WEFT_AGAIN) {
+        struct weft_poll batches = weft_batches_poll(p->dir.batches);
         struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
 
-        if ((poll(fds, 2, FENCE_MS) == 0 && pipe_directory_check_fence(&p->dir) != CLI_EXIT_DONE) ||
-                fds[1].revents != 0) {
+        if ((poll(fds, 2, FENCE_MS) == 0 && !is_still_owner(p)) || fds[1].revents != 0) {
             return WEFT_AGAIN;
         }
     }
@@ -92,6 +100,14 @@ static void drain_output(const struct pipe *p)
     }
 }
 
+static bool end_input(struct pipe *p)
+{
+    struct error err;
+    int rc = pipe_files_end_input(&p->dir.files, &err);
+
+    return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
+}
+
 static void *run_batches(void *context)
 {
     struct pipe *p = context;
@@ -102,16 +118,15 @@ static void *run_batches(void *context)
         rc = process_batches(p, epoch) ? WEFT_OK : WEFT_AGAIN;
     }
     if (rc == WEFT_ERROR) {
-        p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->batches));
+        p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
     }
     /* An error of the batches, such as a lost history, may recur at every start. */
-    if (rc == WEFT_ERROR && !batches_are_over(p->batches)) {
+    if (rc == WEFT_ERROR && !batches_are_over(p->dir.batches)) {
         drain_output(p);
     }
     runner_report_unread(&p->runner);
     if (!runner_is_interrupted(&p->runner)) {
-        spool_finish(&p->dir.spool,
-                batches_are_over(p->batches) && pipe_directory_end_input(&p->dir) == CLI_EXIT_DONE);
+        spool_finish(&p->dir.spool, batches_are_over(p->dir.batches) && end_input(p));
     }
     return NULL;
 }
@@ -120,13 +135,12 @@ static struct runner runner_of(struct pipe *p)
 {
     return (struct runner){.filter = {.cli = p->cli,
                                    .command = p->command,
-                                   .batches = p->batches,
+                                   .batches = p->dir.batches,
                                    .supervisor = &p->supervisor,
                                    .stop_fd = p->stop_fd},
-            .fence = &p->dir.fence,
-            .reporter = batches_reporter(p->batches),
+            .files = &p->dir.files,
+            .reporter = batches_reporter(p->dir.batches),
             .spool = &p->dir.spool,
-            .set_aside = &p->dir.set_aside,
             .check = &p->check,
             .part_bytes = p->part_bytes,
             .signal_fd = p->signal_fd};
@@ -146,9 +160,9 @@ static void open_batches(struct pipe *p)
             .to = p->cli->arguments[1],
             .partition = standby_partition(p->cli)};
 
-    p->batches = batches_open_for_pipe(&subject, sources, cli_commit_interval_ms(p->cli));
-    weft_batches_set_timeout(p->batches, 0);
-    weft_batches_set_max_bytes(p->batches, p->part_bytes);
+    p->dir.batches = batches_open_for_pipe(&subject, sources, cli_commit_interval_ms(p->cli));
+    weft_batches_set_timeout(p->dir.batches, 0);
+    weft_batches_set_max_bytes(p->dir.batches, p->part_bytes);
 }
 
 static bool has_partition(const struct pipe *p)
@@ -178,12 +192,12 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
         *code = rc == ERR_DENIED ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : NODE_ABSENT;
         return rc != CLIENT_TIMED_OUT;
     }
-    if (p->batches == NULL) {
+    if (p->dir.batches == NULL) {
         open_batches(p);
     }
-    rc = batches_check_partition(p->batches);
-    (void)error_set(reason, 0, "%s", weft_batches_error(p->batches));
-    if (rc == WEFT_OK && outdated_defer(&p->outdated, reason) != 0) {
+    rc = batches_check_partition(p->dir.batches);
+    (void)error_set(reason, 0, "%s", weft_batches_error(p->dir.batches));
+    if (rc == WEFT_OK && unsent_mark_unchecked(&p->outdated.unsent, reason) != 0) {
         rc = WEFT_ERROR;
     }
     *code = rc == WEFT_ERROR ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : CLI_EXIT_DONE;
@@ -215,7 +229,7 @@ static int await_partition(struct pipe *p)
 
 static int start_thread(struct pipe *p)
 {
-    if (p->batches == NULL) {
+    if (p->dir.batches == NULL) {
         open_batches(p);
     }
     p->stop_fd = eventfd(0, EFD_CLOEXEC);
@@ -247,7 +261,7 @@ static int on_take(void *context, struct error *err)
 
 static int on_named(void *context, uint64_t committed, struct error *err)
 {
-    const struct pipe *p = context;
+    struct pipe *p = context;
     int rc = fence_check(&p->dir.fence, err);
 
     return rc == 0 && has_partition(p)
@@ -271,6 +285,7 @@ static int send_output(struct pipe *p)
     const struct send_input_hooks hooks = {on_named, on_take, on_send, p};
     struct send_options options = send_options_of(p->cli);
     struct client client;
+    struct error err;
     int code;
 
     options.files.stage = p->cli->arguments[1];
@@ -294,19 +309,21 @@ static int send_output(struct pipe *p)
         code = send_run(client_release(&client), &options);
         stop_thread(p);
     }
-    if (code == CLI_EXIT_DONE && batches_are_over(p->batches)) {
-        status_reporter_stop(batches_reporter(p->batches), true);
+    if (code == CLI_EXIT_DONE && batches_are_over(p->dir.batches)) {
+        status_reporter_stop(batches_reporter(p->dir.batches), true);
     }
-    weft_batches_close(p->batches);
-    p->batches = NULL;
+    weft_batches_close(p->dir.batches);
+    p->dir.batches = NULL;
     output_check_close(&p->check);
-    code = code == CLI_EXIT_DONE ? pipe_directory_finish_job(&p->dir) : code;
+    if (code == CLI_EXIT_DONE) {
+        code = pipe_directory_exit_code(pipe_files_finish_job(&p->dir.files, &err), &err);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     spool_end_source(&p->dir.spool);
     p->is_finished = true;
-    return set_aside_report(&p->dir.set_aside) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_FAILURE;
+    return pipe_directory_report_failed(&p->dir) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_FAILURE;
 }
 
 static char **command_of(const struct cli *cli)
@@ -335,16 +352,17 @@ static int prepare_program(struct pipe *p)
                    : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
-static int survey_backlog(struct pipe *p)
+static int recover(struct pipe *p)
 {
     struct error err;
+    int rc = pipe_files_recover(&p->dir.files, &err);
 
-    p->outdated = (struct outdated){.path = p->dir.path,
-            .fd = p->dir.fd,
-            .stage = p->cli->arguments[0],
-            .partition = standby_partition(p->cli)};
-    return outdated_survey(&p->outdated, &err) == 0 ? CLI_EXIT_DONE
-                                                    : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    if (rc == 0 && has_partition(p)) {
+        p->outdated = (struct outdated){.partition = standby_partition(p->cli),
+                .unsent = {.directory = p->dir.files.directory, .stage = p->dir.files.stage}};
+        rc = unsent_survey(&p->outdated.unsent, &err);
+    }
+    return pipe_directory_exit_code(rc, &err);
 }
 
 /* Runs the pipe from locking its directory to unlocking it. Returns an exit code or NODE_ABSENT. */
@@ -358,10 +376,7 @@ static int run_pipe(struct pipe *p)
     if (code == CLI_EXIT_DONE) {
         p->dir.spool.is_pipe_output = true;
         atomic_store(&p->dir.spool.is_followed, !p->dir.has_ended);
-        code = pipe_directory_recover(&p->dir);
-    }
-    if (code == CLI_EXIT_DONE && has_partition(p)) {
-        code = survey_backlog(p);
+        code = recover(p);
     }
     if (code == CLI_EXIT_DONE) {
         code = send_output(p);

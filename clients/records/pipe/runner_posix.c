@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "clients/commands/cmd.h"
+#include "clients/records/replay_posix.h"
 #include "clients/records/standby_posix.h"
 
 enum {
@@ -53,19 +54,19 @@ static const char *program_of(const struct runner *r)
 static int fail_output(const struct runner *r, const char *action, struct error *err)
 {
     return error_set_system(err, filter_result_of(errno), errno, "cannot %s %s/%s", action,
-            r->fence->path, r->fence->output);
+            r->files->directory.path, r->files->fence->output);
 }
 
 static void remove_output(const struct runner *r)
 {
-    (void)unlinkat(r->fence->fd, r->fence->output, 0);
+    (void)unlinkat(r->files->directory.fd, r->files->fence->output, 0);
 }
 
 /* If an earlier pipe was killed, its supervisor holds the lock on its output until it has stopped
  * the program. Returns false if the thread must exit. */
 static bool remove_earlier_output(const struct runner *r)
 {
-    int fd = openat(r->fence->fd, r->fence->output, O_RDWR | O_CLOEXEC);
+    int fd = openat(r->files->directory.fd, r->files->fence->output, O_RDWR | O_CLOEXEC);
     bool is_stopped = false;
 
     while (fd >= 0 && !is_stopped && flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
@@ -84,11 +85,11 @@ static int open_output(struct runner *r, struct error *err)
     if (!remove_earlier_output(r)) {
         return FILTER_STOPPED;
     }
-    if (fence_check(r->fence, err) != 0) {
+    if (fence_check(r->files->fence, err) != 0) {
         return ERR_DENIED;
     }
-    r->filter.out_fd = openat(
-            r->fence->fd, r->fence->output, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    r->filter.out_fd = openat(r->files->directory.fd, r->files->fence->output,
+            O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
     if (r->filter.out_fd < 0) {
         return fail_output(r, "create", err);
     }
@@ -200,14 +201,14 @@ static int rewind_input(const struct runner *r, struct error *err)
  * bad record never blocks the stage. */
 static int check_room_for_input(const struct runner *r, struct error *err)
 {
-    uint64_t used_bytes = set_aside_measure(r->set_aside).bytes;
+    uint64_t used_bytes = pipe_files_measure_failed(r->files).bytes;
     char limit[FORMAT_TEXT_BYTES];
 
     if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->part_bytes) {
         return error_set(err, FILTER_UNAVAILABLE,
-                "%.300s/" SET_ASIDE_DIRECTORY " would exceed %s, a third of --max-bytes; move its "
+                "%.300s/" PIPE_FAILED " would exceed %s, a third of --max-bytes; move its "
                 "files elsewhere, or raise the limit",
-                r->fence->path, format_bytes(r->part_bytes, limit));
+                r->files->directory.path, format_bytes(r->part_bytes, limit));
     }
     return FILTER_DONE;
 }
@@ -230,13 +231,12 @@ static bool has_separate_keys(const struct runner *r)
 static int prepare_failed_directory(const struct runner *r, struct error *err)
 {
     bool has_header = *weft_batches_header(r->filter.batches) != '\0';
+    int rc = pipe_files_prepare_failed(r->files, err);
 
-    if (set_aside_prepare(r->set_aside) != 0 ||
-            set_aside_note_format(r->set_aside, has_header, has_separate_keys(r)) != 0) {
-        return error_set_system(err, filter_result_of(errno), errno,
-                "cannot create %.300s/" SET_ASIDE_DIRECTORY, r->fence->path);
-    }
-    return FILTER_DONE;
+    rc = rc == 0 ? pipe_files_update_note(r->files, REPLAY_HAS_HEADER, has_header, err) : rc;
+    rc = rc == 0 ? pipe_files_update_note(r->files, REPLAY_HAS_KEYS, has_separate_keys(r), err)
+                 : rc;
+    return rc == 0 ? FILTER_DONE : filter_result_of(r->files->directory.error);
 }
 
 /* Writes the input into the output file. Returns as filter_run does. */
@@ -250,7 +250,7 @@ static int copy_input(struct runner *r, struct error *err)
     if (wait_for_stop(r, was_signalled ? SHUTDOWN_MS : 0)) {
         return FILTER_STOPPED;
     }
-    rc = fence_check(r->fence, err);
+    rc = fence_check(r->files->fence, err);
     rc = rc == FILTER_DONE ? check_room_for_input(r, err) : rc;
     rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
     rc = rc == FILTER_DONE ? prepare_failed_directory(r, err) : rc;
@@ -376,7 +376,7 @@ static bool has_room(const struct runner *r)
     uint64_t waiting_bytes = spool_bytes(r->spool);
 
     return waiting_bytes == 0 ||
-           waiting_bytes + set_aside_measure(r->set_aside).bytes < r->part_bytes;
+           waiting_bytes + pipe_files_measure_failed(r->files).bytes < r->part_bytes;
 }
 
 /* Output piles up if the second stage is slow, or has no sink. Returns false if the thread must
@@ -391,7 +391,7 @@ static bool wait_for_room(struct runner *r)
             "%s is paused, because its unsent output for %s%s has reached %s, a third of "
             "--max-bytes",
             program_of(r), r->filter.cli->arguments[1],
-            set_aside_measure(r->set_aside).bytes == 0
+            pipe_files_measure_failed(r->files).bytes == 0
                     ? ""
                     : ", together with the input that was set aside,",
             format_bytes(r->part_bytes, limit));

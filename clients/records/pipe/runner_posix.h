@@ -6,14 +6,13 @@
  * send` would refuse. A full disk, a program that cannot be started and an interruption of the
  * pipe do not count. The count is not stored, so it begins at zero after a restart.
  *
- * Either way the result is the synced file DIR/output-TOKEN (fence_posix.h), which the caller renames. */
+ * Either way the result is the synced file DIR/output-TOKEN (fence.h), which the caller renames. */
 #pragma once
 
 #include "clients/c/status_posix.h"
-#include "clients/records/pipe/fence_posix.h"
 #include "clients/records/pipe/filter_posix.h"
 #include "clients/records/pipe/output_check_posix.h"
-#include "clients/records/pipe/set_aside_posix.h"
+#include "clients/records/pipe/pipe_files.h"
 #include "clients/records/spool/spool_posix.h"
 
 enum runner_result {
@@ -32,10 +31,9 @@ struct runner_unread {
 /* The caller sets the fields up to `signal_fd`; all pointers and descriptors are borrowed. */
 struct runner {
     struct filter filter; /* the runner sets its `out_fd` */
-    const struct fence *fence; /* the pipe's directory, and the name of the output */
+    struct pipe_files *files;
     struct status_reporter *reporter; /* Tells the node what the program is doing. */
     const struct spool *spool;
-    const struct set_aside *set_aside;
     struct output_check *check;
     uint64_t part_bytes; /* a third of --max-bytes */
     int signal_fd; /* a signalfd, which only the main thread reads */

@@ -14,22 +14,25 @@
  * Functions return 0, or a negative code with a message. */
 #pragma once
 
-#include "base/error.h"
+#include "base/files/directory.h"
 
 enum {
     FENCE_NAME_BYTES = 32,
 };
 
+/* The caller sets the first two fields. */
 struct fence {
-    const char *path; /* the pipe's directory; borrowed */
-    int fd; /* the pipe's directory, opened and locked; borrowed */
+    struct directory directory; /* The pipe's directory, which the caller has locked. */
+    /* Returns true if another process has locked the directory. A pipe of release 0.4 or earlier
+     * leaves the marker alone, so only its lock reveals it. */
+    bool (*is_lock_lost)(const struct directory *directory);
     char owner[FENCE_NAME_BYTES];
     char output[FENCE_NAME_BYTES];
 };
 
 /* Takes the directory over. If an earlier pipe has left an unfinished output, that file is then
  * called `output`. Its writer may still have it open, so it must be replaced and not reused. */
-int fence_raise(struct fence *f, const char *path, int fd, struct error *err);
+int fence_raise(struct fence *f, uint64_t token, struct error *err);
 
-/* Fails if another pipe has taken over. Any thread may call this. */
+/* Returns ERR_DENIED if another pipe has taken over. Any thread may call this. */
 int fence_check(const struct fence *f, struct error *err);
