@@ -5,7 +5,7 @@ import subprocess
 import sys
 import unittest
 
-from partitions_test import PartitionTest
+from partitions_test import KEYS, PartitionTest
 from support import ROOT
 from support.cluster import wait_until
 
@@ -33,7 +33,9 @@ class Backlog(PartitionTest):
     def test_each_forgotten_directory_with_batches_is_reported_and_logged(self):
         a, b = self.start_nodes(2)
         workers = [self.stuck_worker(node, index) for index, node in enumerate((a, b))]
-        self.send(a)
+        self.wait_for_holders(a, 1, 2)
+        keys = {self.owner(a, key)["partition"]: key for key in KEYS}.values()
+        a.run("send", "s", input="\n".join(keys), text=True).check_returncode()
         wait_until("both workers report a batch", lambda: self.backlogs(a) == [1, 1])
         for worker in workers:
             worker.kill()
