@@ -6,7 +6,7 @@
 # Test code is compiled without optimization, which takes a fifth of the time.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
-# `./dev test` runs four tests for each processor, for most of the end-to-end tests wait
+# `./dev test` runs five tests for each processor, because most end-to-end tests wait
 # for time to pass. Beside them, one test for each processor computes all the time: tests
 # with the same lock run one after another, and a higher COST starts earlier.
 include(ProcessorCount)
@@ -36,7 +36,14 @@ endfunction()
 
 # `./dev check` runs the tests with the label `quick`, which are the unit tests and simulations
 # except for these. Each of them needs more than a few seconds.
-set(SLOW_TESTS commits_progress_test)
+set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
+    checkpoint_stories_test commits_intervals_test commits_memory_test commits_name_table_test
+    commits_partitions_test commits_progress_test commits_random_test commits_shared_sinks_test
+    gossip_mixed_test gossip_packets_test gossip_stories_test limits_commit_limits_test
+    limits_stream_limits_test node_health_test node_joining_test node_killed_test node_pipeline_test
+    scenario_run_test streams_placement_random_test streams_placement_stories_test
+    streams_random_test streams_records_test streams_session_stories_test
+    streams_shared_plain_sinks_test world_faults_test)
 
 function(weft_tests program)
     cmake_parse_arguments(ARG "" "FOLDER;COST" "SOURCES;LIBRARIES" ${ARGN})
@@ -85,6 +92,8 @@ set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/check_partit
     sim/commits/commits.c sim/commits/directory.c sim/commits/operator.c sim/commits/partitions.c
     sim/commits/progress.c sim/commits/recv.c)
 target_sources(sim_tests PRIVATE ${commits} sim/files/disk.c)
+# These files run after every simulated event, so they are worth optimizing.
+set_source_files_properties(${commits} PROPERTIES COMPILE_OPTIONS -O1)
 
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)

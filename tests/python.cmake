@@ -52,7 +52,7 @@ if(TARGET weft)
         list(POP_FRONT tools file class seconds mode)
         set(name e2e_${file}_${class})
         math(EXPR cost "1000 + ${seconds}")
-        add_test(NAME ${name} COMMAND ${own_network} ${python} -B -u
+        add_test(NAME ${name} COMMAND ${own_network} ${python} -u
             ${CMAKE_CURRENT_SOURCE_DIR}/e2e/${file}.py ${class})
         set_tests_properties(${name} PROPERTIES COST ${cost} TIMEOUT 600 SKIP_RETURN_CODE 77
             ENVIRONMENT "WEFT=${WEFT_TESTED};SUSPEND=$<TARGET_FILE:suspended>;${client}")

@@ -269,6 +269,8 @@ class Configurations(Advice):
 class Starts(Advice):
     """A node that does not start does so after its advice."""
 
+    usual_seconds = 55
+
     def test_a_taken_port(self):
         taken = socket.create_server(("127.0.0.1", 0))
         self.addCleanup(taken.close)

@@ -156,6 +156,8 @@ class Alerts(ClusterTest, Stories):
 
 
 class AlertsOfNodes(Alerts):
+    usual_seconds = 35
+
     def test_dead_member_is_reported_until_it_returns(self):
         nodes = self.start(3, **{"gossip.dead_grace": "2s"})
         recording = self.record(nodes)
@@ -299,7 +301,7 @@ class AlertsOfLoops(Alerts):
     def test_busy_loop_is_reported(self):
         nodes = self.start(2)
         node = nodes[0]
-        recording = self.record(nodes, minute=3)  # many turns even on a busy machine
+        recording = self.record(nodes, minute=2)  # many turns even on a busy machine
         recording.expect(1)
         clients = self.flood(node)
         recording.expect(12, "WeftLoopBusy")
@@ -310,6 +312,8 @@ class AlertsOfLoops(Alerts):
 
 
 class AlertsOfCheckpoints(Alerts):
+    usual_seconds = 45
+
     def test_repeated_failures_are_reported_and_a_single_one_is_not(self):
         nodes = self.start(3, **{"checkpoint.align_timeout": "200ms", "checkpoint.patience": "0"})
         recording = self.record(nodes)

@@ -95,6 +95,8 @@ class Flowing:
 
 
 class Asleep(ClusterTest, Stories):
+    usual_seconds = 45
+
     def flowing(self, **settings):
         """Three nodes; records flow to node 2 and from it."""
         nodes = self.cluster.start(3, **{**FAST, **settings})

@@ -444,6 +444,8 @@ class Languages(Batches):
 
 
 class Failures(Batches):
+    usual_seconds = 70
+
     def test_cluster_that_counts_from_1_again_is_noticed(self):
         with self.assertRaisesRegex(weft.StreamError, r"batches up to 500 were already processed, "
                                                       r"but the cluster is only at epoch \d+, so "

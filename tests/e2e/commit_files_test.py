@@ -141,6 +141,8 @@ class Files(ClusterTest, Stories):
 
 
 class CommittedFiles(Files):
+    usual_seconds = 40
+
     def test_each_line_is_in_one_file(self):
         sinks = [self.sink(n) for n in (1, 2, 3)]
         self.placed(1, 2, 3)

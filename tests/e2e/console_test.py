@@ -37,6 +37,8 @@ class ConsoleTest(ClusterTest, Stories, Voters):
 
 
 class Console(ConsoleTest):
+    usual_seconds = 40
+
     def test_killed_node_is_named_and_text_stays_text(self):
         nodes = self.cluster.start(3, **{"admin.bind": "127.0.0.1:0"})
         nodes[1].set("<script>document.title='x'</script>", "<b>bold</b>")
@@ -106,6 +108,8 @@ class Console(ConsoleTest):
 
 
 class Pipelines(ConsoleTest):
+    usual_seconds = 35
+
     def pipe(self, node, source, target, *program):
         directory = os.path.join(self.cluster.dir, f"{source}-{target}-{node.number}")
         return Program(self, node, "pipe", source, target, "--follow", "--dir", directory,

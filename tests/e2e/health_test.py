@@ -12,6 +12,8 @@ WRONG = {"gossip.advertise": "127.0.0.1:9"}
 
 
 class Health(ClusterTest):
+    usual_seconds = 60
+
     def verdicts(self, node):
         """Whether it is healthy, and alone, according to each interface."""
         code, answer = node.call("health")

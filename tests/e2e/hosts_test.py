@@ -197,6 +197,8 @@ class Cables(HostsTest):
 
 
 class Firewalls(HostsTest):
+    usual_seconds = 35
+
     def test_a_node_says_when_its_port_is_closed(self):
         """Also after others have connected to it."""
         a, b, _ = self.nodes
@@ -213,6 +215,8 @@ class Firewalls(HostsTest):
 
 
 class VanishedClients(HostsTest):
+    usual_seconds = 80
+
     def open_streams(self, node):
         """HTTP connections that the kernel holds for the node."""
         with open(f"/proc/{node.process.pid}/net/tcp", encoding="ascii") as table:

@@ -36,6 +36,8 @@ def manifest_settings():
 
 
 class Pods(ClusterTest):
+    usual_seconds = 35
+
     def setUp(self):
         super().setUp()
         self.hosts = Hosts(len(PODS))

@@ -96,6 +96,8 @@ def json_lines(rows, end="\n", **options):
 
 
 class Readers(ClusterTest, Stories):
+    usual_seconds = 35
+
     def setUp(self):
         super().setUp()
         (self.node,) = self.cluster.start(1, **{"node.data_dir": self.path("data")})

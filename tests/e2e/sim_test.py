@@ -30,6 +30,8 @@ at = 40s restart 2
 
 
 class SimTest(unittest.TestCase):
+    usual_seconds = 70
+
     measured = {}
 
     def setUp(self):

@@ -22,6 +22,8 @@ DRIBBLES = 4  # bytes, one a second
 
 
 class SlowClients(ClusterTest):
+    usual_seconds = 40
+
     def setUp(self):
         super().setUp()
         allow_files(self, 4 * LOCAL_CLIENTS)

@@ -20,6 +20,8 @@ LINES = 50000  # of each file
 
 
 class Spool(Files):
+    usual_seconds = 55
+
     def setUp(self):
         super().setUp()
         self.spool = os.path.join(self.cluster.dir, "spool")

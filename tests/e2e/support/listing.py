@@ -4,6 +4,9 @@ Each line of the output contains a file's name, a class's name, the class's cost
 "parallel", and the tools that the class needs. A module names its tools in a list called NEEDS, and
 also needs the tools of every module from which it imports a class or function. `./dev test` knows
 how to fetch each tool.
+
+The cost is the class's `usual_seconds`. Classes that take more than half a minute set it, so that
+they start first. A class that sets `runs_alone` is serial.
 """
 
 import importlib

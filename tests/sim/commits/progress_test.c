@@ -8,6 +8,7 @@
  *   node 5   the source of events
  *   node 6   runs no programs */
 #include "tests/cmocka.h"
+#include "tests/repeat.h"
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/commits/progress.h"
 
@@ -664,6 +665,9 @@ int main(void)
     expect = 0;
     print_message("without expect\n");
     failed = tests_run(NULL, NULL);
+    if (!repeat_is_long()) {
+        return failed; /* `expect` affects only the first commit, which voters_test.c covers. */
+    }
     expect = NODES;
     print_message("with expect\n");
     return failed + tests_run(NULL, NULL);
