@@ -21,8 +21,7 @@ from ._files import ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of,
 from ._history import History, HistoryLost
 from ._lease import Lease, Probe, Verdict
 from ._link import left_to_parent
-from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
-                        WeftError)
+from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError, WeftError
 from ._reporter import Reporter
 from ._wakeup import Wakeup
 

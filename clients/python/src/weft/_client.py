@@ -19,8 +19,16 @@ from ._blocking import deadline_of as _deadline
 from ._blocking import run as _run
 from ._link import socket_path
 from ._orders import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
-from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text,
-                        owner_fields)
+from ._protocol import (
+    KeyOf,
+    Mark,
+    Outcome,
+    Record,
+    SinkStream,
+    SourceStream,
+    check_text,
+    owner_fields,
+)
 from ._steps import Steps
 from ._unfinished import Unfinished
 

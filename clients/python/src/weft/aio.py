@@ -19,16 +19,35 @@ import threading
 import time
 import weakref
 from types import TracebackType
-from typing import (Any, AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Optional,
-                    Sequence, TypeVar, Union)
+from typing import (
+    Any,
+    AsyncIterable,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Iterable,
+    Optional,
+    Sequence,
+    TypeVar,
+    Union,
+)
 
 from . import _steps
 from ._batch import Batch
 from ._batches import INTERVAL_S, MAX_BYTES, BatchSink
 from ._link import Link, socket_path
 from ._orders import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
-from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, WeftError,
-                        check_text, owner_fields)
+from ._protocol import (
+    KeyOf,
+    Mark,
+    Outcome,
+    Record,
+    SinkStream,
+    SourceStream,
+    WeftError,
+    check_text,
+    owner_fields,
+)
 from ._steps import Steps
 from ._unfinished import Unfinished
 
