@@ -16,14 +16,15 @@ from typing import Any, Callable, Optional, Union
 from . import _lease, _partition, _steps
 from ._batch import Batch
 from ._blocking import run
+from ._directory import Writer
 from ._encoded import EncodedSinkStream
-from ._files import ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, head_of
+from ._files import ENDED, ENDED_WITH_LOSS, Directory, File, columns_of, head_of
 from ._history import History, HistoryLost
 from ._lease import Lease, Probe, Verdict
 from ._link import left_to_parent
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError, WeftError
 from ._reporter import Reporter
-from ._wakeup import Wakeup
+from ._threads import Wakeup
 
 PAUSE_S = 0.1  # The pause before an operation is retried.
 SETTLE_S = 0.5  # The pause between two requests for the same outcome.

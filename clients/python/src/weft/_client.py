@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import math
 import os
 import queue
 import threading
@@ -30,9 +29,9 @@ from ._protocol import (
     owner_fields,
 )
 from ._steps import Steps
+from ._threads import Lock, Locked
 from ._unfinished import Unfinished
 
-_Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
 
 
@@ -46,40 +45,6 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
     _run(_steps.wait_for_node(node.path, min(wait, timeout)), _deadline(timeout),
          lambda: f"the node at {node.path} is not responding")
     return node
-
-
-class _Lock:
-    """A lock that an exception from a signal handler cannot leave locked, as it can with a `with`
-    statement. The thread that holds the lock may enter it again, as a handler or callback does."""
-
-    def __init__(self, on_reentry: Callable[[], None] = lambda: None) -> None:
-        self._lock: Any = threading.RLock()
-        self._on_reentry = on_reentry
-
-    def call(self, function: Callable[[_Argument], _Result], argument: _Argument,
-             deadline: float = math.inf) -> _Result:
-        """Calls the function with the lock held. Raises _Locked at the deadline."""
-        lock = self._lock
-        if lock._is_owned():
-            self._on_reentry()
-            return function(argument)
-        try:
-            if deadline == math.inf:
-                lock.acquire()
-            elif not lock.acquire(False) and not lock.acquire(
-                    timeout=min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)):
-                raise _Locked
-            result = function(argument)
-            lock.release()
-        except BaseException:
-            if lock._is_owned():
-                lock.release()
-            raise
-        return result
-
-
-class _Locked(Exception):
-    """Another thread holds the lock."""
 
 
 # --- requests ---
@@ -243,7 +208,7 @@ class Changes:
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
         self._steps = steps
-        self._lock = _Lock()
+        self._lock = Lock()
 
     def __iter__(self) -> Changes:
         return self
@@ -278,7 +243,7 @@ class _Stream:
 
     def __init__(self, steps: _steps.Attached) -> None:
         self._attached = steps
-        self._lock = _Lock(steps.note_reentry)
+        self._lock = Lock(steps.note_reentry)
 
     def _timeout_message(self) -> str:
         return f"timed out: {self._attached.waits_for}"
@@ -294,7 +259,7 @@ class _Stream:
 
         try:
             return self._lock.call(run, None, deadline)
-        except _Locked:
+        except Locked:
             raise TimeoutError(self._timeout_message()) from None
 
 
@@ -444,7 +409,7 @@ class Source(_Stream):
             self._steps.send_frames()
 
     def _flush_now(self) -> None:
-        with contextlib.suppress(_Locked):
+        with contextlib.suppress(Locked):
             if self._lock.call(_steps.SourceSteps.flush_now, self._steps, deadline=0):
                 return
         self._must_flush.put(None)
@@ -544,7 +509,7 @@ class Sink(_Stream):
         records, or a signal handler calls this method, the call that reads records fails."""
         try:
             self._lock.call(_steps.SinkSteps.close, self._steps, deadline=0)
-        except _Locked:
+        except Locked:
             self._steps.shut()  # The waiting thread has already acknowledged the records.
 
     def __enter__(self) -> Sink:

@@ -7,70 +7,21 @@ import math
 import os
 import threading
 import time
-from typing import Any, NamedTuple, Optional
+from typing import Any, Optional
 
 from ._blocking import run
-from ._files import parse
+from ._directory import Backlog, Meter
 from ._link import Link, connect
 from ._partition import Partition
 from ._protocol import Answers, WeftError, request
 from ._steps import await_answer
-from ._wakeup import Wakeup
+from ._threads import Wakeup
 
 TICK_S = 1.0  # The minimum time between two reports.
 REPEAT_S = 5.0  # The maximum time between two reports.
 STOP_S = 0.5  # How long a program that is stopping waits for its last report.
 SLICE_S = 0.05  # While it waits for an answer, the thread checks this often for a stop.
-MEASURE_PAUSE_FACTOR = 50  # The pause after a measurement, as a multiple of its duration.
 
-
-class Backlog(NamedTuple):
-    batches: int
-    size: int
-    oldest: float  # The Unix time at which the oldest batch was committed, or infinity.
-
-
-class _Meter:
-    """Measures the backlog only after the directory has been modified, and spends at most 2% of the
-    time on that."""
-
-    def __init__(self, directory: str, stage: str) -> None:
-        self._directory = directory
-        self._stage = stage
-        self._backlog: Optional[Backlog] = None
-        self._files: dict[str, tuple[int, float]] = {}  # The size and commit time of each batch.
-        # The directory's timestamps at the last two measurements. Timestamps are coarse, so a
-        # change just after a measurement may not advance them, and each one is measured twice.
-        self._modified = (-1, -1)
-        self._due = 0.0
-
-    def read(self, is_last: bool) -> Optional[Backlog]:
-        """Returns None if the directory cannot be read."""
-        began = time.monotonic()
-        try:
-            modified = os.stat(self._directory).st_mtime_ns
-            if is_last or (began >= self._due and self._modified != (modified, modified)):
-                self._backlog = self._measure()
-                self._modified = (self._modified[1], modified)
-                self._due = began + MEASURE_PAUSE_FACTOR * (time.monotonic() - began)
-        except OSError:
-            self._backlog, self._modified = None, (-1, -1)
-        return self._backlog
-
-    def _measure(self) -> Backlog:
-        """Committed files never change, so each one is examined only once. Renaming a file sets its
-        change time, so that is the time of its commit."""
-        files = {}
-        for name in os.listdir(self._directory):
-            if name in self._files:
-                files[name] = self._files[name]
-            elif parse(self._stage, name, is_final=True) is not None:
-                with contextlib.suppress(FileNotFoundError):
-                    found = os.stat(os.path.join(self._directory, name))
-                    files[name] = found.st_size, found.st_ctime
-        self._files = files
-        return Backlog(len(files), sum(size for size, _ in files.values()),
-                       min((committed for _, committed in files.values()), default=math.inf))
 
 
 def _milliseconds(seconds: float) -> int:
@@ -93,7 +44,7 @@ class Reporter:
             "key": stage, "value": "", "directory": self._name, "kind": "batches"}
         if partition is not None:
             self._subject.update(partition=partition.number, partitions=partition.total)
-        self._meter = _Meter(directory, stage)
+        self._meter = Meter(directory, stage)
         self._records = 0
         self._failures = 0
         self._full_disk = (0.0, -math.inf)  # When the series of failures begins and ends.

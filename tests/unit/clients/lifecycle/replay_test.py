@@ -17,7 +17,7 @@ from unittest import mock
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[3] / "clients/python/src"))
 
-from weft import _batches, _files
+from weft import _batches, _directory, _files
 from weft._protocol import WORKER, LeftOutError, NoNodeError, StreamError, WeftError, frame
 
 SOURCES = {"batches": 1, "endless": 0, "partition": 0}  # by driver
@@ -125,7 +125,7 @@ def prepare_directory(script, stack):
 
 def observe_files(script, stack):
     """Reports each file that is published or removed to the script."""
-    publish, unlink = _files.Writer._publish, os.unlink
+    publish, unlink = _directory.Writer._publish, os.unlink
 
     def on_publish(writer, file):
         script.expect(f"publish {file.epoch} {file.node}")
@@ -137,7 +137,7 @@ def observe_files(script, stack):
             script.expect(f"remove {file.epoch} {file.node}")
         unlink(path, **options)
 
-    stack.enter_context(mock.patch.object(_files.Writer, "_publish", on_publish))
+    stack.enter_context(mock.patch.object(_directory.Writer, "_publish", on_publish))
     stack.enter_context(mock.patch("os.unlink", on_unlink))
 
 

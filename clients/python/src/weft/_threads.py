@@ -1,0 +1,66 @@
+"""A lock and a way to wake a thread, both of which are safe in signal handlers.
+
+A handler runs between any two bytecodes of the main thread. It would deadlock on the lock inside a
+`threading.Event` or `Condition` if the code that it has interrupted holds that lock."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import queue
+import threading
+import time
+from typing import Any, Callable, TypeVar
+
+_Argument = TypeVar("_Argument")
+_Result = TypeVar("_Result")
+
+
+class Wakeup:
+    """Any thread may call `notify`, but only one may wait."""
+
+    def __init__(self) -> None:
+        self._queue: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+    def notify(self) -> None:
+        """Ends the current wait, or else the next one."""
+        if self._queue.empty():
+            self._queue.put(None)
+
+    def wait(self, seconds: float = math.inf) -> None:
+        with contextlib.suppress(queue.Empty):
+            self._queue.get(timeout=None if seconds == math.inf else max(seconds, 0))
+
+
+class Lock:
+    """A lock that an exception from a signal handler cannot leave locked, as it can with a `with`
+    statement. The thread that holds the lock may enter it again, as a handler or callback does."""
+
+    def __init__(self, on_reentry: Callable[[], None] = lambda: None) -> None:
+        self._lock: Any = threading.RLock()
+        self._on_reentry = on_reentry
+
+    def call(self, function: Callable[[_Argument], _Result], argument: _Argument,
+             deadline: float = math.inf) -> _Result:
+        """Calls the function with the lock held. Raises Locked at the deadline."""
+        lock = self._lock
+        if lock._is_owned():
+            self._on_reentry()
+            return function(argument)
+        try:
+            if deadline == math.inf:
+                lock.acquire()
+            elif not lock.acquire(False) and not lock.acquire(
+                    timeout=min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)):
+                raise Locked
+            result = function(argument)
+            lock.release()
+        except BaseException:
+            if lock._is_owned():
+                lock.release()
+            raise
+        return result
+
+
+class Locked(Exception):
+    """Another thread holds the lock."""
