@@ -53,7 +53,8 @@ class Closing(ClusterTest):
             env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")},
             capture_output=True, timeout=120, check=False)
         self.assertEqual((result.returncode, result.stderr), (0, ""))
-        self.assertLessEqual({"<lambda>", "remove", "close"}, set(result.stdout.split()))
+        # The program holds a lock during `_admit`, and the thread needs that lock in order to end.
+        self.assertLessEqual({"<lambda>", "remove", "_admit", "close"}, set(result.stdout.split()))
 
 
 if __name__ == "__main__":

@@ -364,8 +364,8 @@ class Loops(Batches):
                 call = asyncio.ensure_future(batches.__anext__())
                 await asyncio.get_running_loop().run_in_executor(
                     None, wait_until, "the sink is attached",
-                    lambda: batches._sink._steps is not None)
-                batches._sink.on_change()
+                    lambda: batches._reader.shared.steps is not None)
+                batches._reader.shared.on_change()
                 for _ in range(turns):
                     await asyncio.sleep(0)
                 call.cancel()

@@ -144,7 +144,7 @@ class PythonCalls(ClusterTest):
         async def story():
             node = await weft.aio.connect(self.node.path)
             async with node.batches("s", self.path("batches"), 0, sources=0) as batches:
-                remove = batches._sink.remove_previous
+                remove = batches._reader.remove_previous
 
                 def remove_slowly():
                     if has_begun.is_set():
@@ -157,7 +157,7 @@ class PythonCalls(ClusterTest):
                 await asyncio.to_thread(send, "one")
                 self.assertEqual(list(await batches.__anext__()), [b"one"])
                 await asyncio.to_thread(send, "two")
-                batches._sink.remove_previous = remove_slowly
+                batches._reader.remove_previous = remove_slowly
                 cancelled = asyncio.create_task(batches.__anext__())
                 await asyncio.to_thread(has_begun.wait, WAIT_S)
                 cancelled.cancel()

@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
 
 from . import _steps
-from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchSink
+from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchReader
 from ._blocking import deadline_of as _deadline
 from ._blocking import run as _run
 from ._link import socket_path
@@ -151,9 +151,9 @@ class Node:
 
         `commit_interval` is the time between two commits in seconds, up to an hour. 0 selects the
         shortest interval, which is 1 ms. A stage uses the longest interval of its sinks."""
-        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
-                         partition, commit_interval)
-        return Batches(sink, timeout)
+        reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
+                             commit_interval)
+        return Batches(reader, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
                         on_outcome: Callable[[Outcome], None], sources: int = 1,

@@ -16,10 +16,7 @@ it the number of the epoch; when that has committed, the file gets its final nam
 A run ends when its sources have ended. If its program is killed earlier, the next program
 resumes the run.
 
-After an abort, the marked file becomes the current file again, followed by the later records.
-A file of an earlier run gets its final name if its epoch has committed, and is removed
-otherwise, because its records are sent again. Files get final names in the order of their
-epochs. A lock on the directory admits one program at a time."""
+A lock on the directory admits one program at a time."""
 
 from __future__ import annotations
 
@@ -31,23 +28,21 @@ import os
 import re
 import secrets
 import struct
-from typing import BinaryIO, Callable, Iterator, Optional
+from typing import BinaryIO, Iterator, Optional
 
 from ._encoded import decode
 from ._protocol import WeftError
+from ._storage import Run
 
 MAGIC = b"\x89WB\x01"
 LOCK = ".lock"
 SINCE = ".since"  # The suffix of a run marker.
-LATEST, REMOVED = ".latest", ".removed"  # suffixes of the markers that record an epoch
+LATEST, REMOVED = ".latest", ".removed"  # The suffixes of the markers that record an epoch.
 ENDED, ENDED_WITH_LOSS = 1, 2  # The size of a run marker once the sources have ended.
 _LENGTH = struct.Struct("<I")
 _NUMBERS = re.compile(r"-(\d+)-(\d+)(?:\.(\d+))?\Z", re.ASCII)  # The end of a file's name.
 _BLOCK_BYTES = 128 * 1024  # Records are decoded in blocks that fit into the processor's cache.
 _RECORD_BYTES = 16 * 1024 * 1024
-
-# Takes an epoch and a checkpoint, and returns a state of `Outcome` or "forgotten".
-Ask = Callable[[int, int], str]
 
 
 @dataclasses.dataclass(frozen=True, order=True)
@@ -84,7 +79,10 @@ def columns_of(header: str) -> str:
 
 
 class Directory:
-    """A batch directory: its lock, its committed files and its markers."""
+    """A batch directory: its lock, its committed files and its markers.
+
+    Two threads use this object. The sink's thread locks the directory and advances the marker
+    LATEST, and the program removes batches and advances the marker REMOVED."""
 
     def __init__(self, path: str, stage: str) -> None:
         self.path = path
@@ -135,6 +133,10 @@ class Directory:
             return os.open(LOCK, os.O_RDWR | os.O_NOFOLLOW, dir_fd=self.fd)
         except PermissionError:
             return os.open(LOCK, os.O_RDONLY | os.O_NOFOLLOW, dir_fd=self.fd)
+
+    def was_replaced(self) -> bool:
+        """Returns True if the path now leads to another directory."""
+        return not os.path.samestat(os.fstat(self.fd), os.stat(self.path))
 
     def remove_lock(self) -> None:
         """Removes the lock file of a directory that was never used. This must be the last
@@ -230,24 +232,20 @@ class Directory:
                 f"program asks for those after {after}; if its database was restored, send the "
                 f"missing records again, and to continue, delete {self.path_of(removed)}{REMOVED}")
 
-    def _runs(self) -> Iterator[tuple[File, str]]:
-        """Yields the markers of unfinished runs, with their paths."""
-        return self._markers(SINCE)
+    def find_run(self) -> Optional[Run]:
+        """Returns the unfinished run, if there is one."""
+        markers = list(self._markers(SINCE))
+        if not markers:
+            return None
+        size = max(os.path.getsize(path) for _, path in markers)
+        return Run(markers[0][0].epoch, size != 0, has_lost_source=size == ENDED_WITH_LOSS)
 
-    def find_run(self) -> Optional[int]:
-        """Returns the epoch after which the unfinished run began, or None if there is no run."""
-        return next((file.epoch for file, _ in self._runs()), None)
-
-    def end_of_run(self) -> int:
-        """Returns ENDED or ENDED_WITH_LOSS, or 0 if the run is still waiting for sources."""
-        return max((os.path.getsize(path) for _, path in self._runs()), default=0)
-
-    def complete_run(self, end: int) -> None:
+    def complete_run(self, has_lost_source: bool) -> None:
         """Records that the sources have ended, so that the next program only processes the
         remaining batches."""
-        for _, path in self._runs():
+        for _, path in self._markers(SINCE):
             with open(path, "r+b") as file:
-                file.truncate(end)
+                file.truncate(ENDED_WITH_LOSS if has_lost_source else ENDED)
                 os.fsync(file.fileno())
 
     def begin_run(self, node: int, epoch: int) -> None:
@@ -257,7 +255,7 @@ class Directory:
     def end_run(self) -> None:
         """Removes the run marker, so that the next program begins a new run. Does nothing once the
         directory is unlocked, because the marker may then belong to another program."""
-        for _, path in self._runs() if self.fd >= 0 else ():
+        for _, path in self._markers(SINCE) if self.fd >= 0 else ():
             os.unlink(path)
             self.sync()
 

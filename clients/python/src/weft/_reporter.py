@@ -1,4 +1,4 @@
-"""Status reports about a batch directory (the request `status` in docs/requests.md)."""
+"""What a committing sink tells its node about itself (the request `status` in docs/requests.md)."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ import time
 from typing import Any, Optional
 
 from ._blocking import run
-from ._directory import Backlog, Meter
 from ._link import Link, connect
 from ._partition import Partition
-from ._protocol import Answers, WeftError, request
-from ._steps import await_answer
+from ._protocol import Answers, NoNodeError, WeftError, request
+from ._steps import Changes, await_answer
+from ._storage import Backlog, Storage
 from ._threads import Wakeup
 
 TICK_S = 1.0  # The minimum time between two reports.
@@ -28,6 +28,39 @@ def _milliseconds(seconds: float) -> int:
     return int(max(seconds, 0) * 1000)
 
 
+class StatusText:
+    """A status text that `weft info` shows until this object is closed. The text is only
+    informative, so errors are ignored."""
+
+    def __init__(self, path: str, stage: str, text: str) -> None:
+        self._path = path
+        self._fields = {"key": stage, "value": text.encode(errors="replace").decode()}
+        self._request: Optional[Changes] = None
+
+    def _answer(self, seconds: float) -> dict[str, Any]:
+        try:
+            self._request = self._request or Changes(self._path, "status", self._fields)
+            return run(self._request.next(), time.monotonic() + seconds, str)
+        except NoNodeError:
+            self.close()
+        except (WeftError, TimeoutError):
+            pass
+        return {}
+
+    def ended_sources(self, seconds: float) -> int:
+        """Returns the number of ended sources, for which the next sink must not wait."""
+        return int(self._answer(seconds).get("ended", 0))
+
+    def refresh(self) -> None:
+        """Sends the text again if the node has restarted."""
+        self._answer(0)
+
+    def close(self) -> None:
+        if self._request is not None:
+            self._request.close()
+            self._request = None
+
+
 class Reporter:
     """A thread with its own connection, so that reports continue while the program is busy or the
     sink is detached, and so that delivery never waits for a report.
@@ -36,27 +69,33 @@ class Reporter:
     five seconds old. It reconnects to a node that restarts. Reports are only informative, so errors
     are ignored, and a node that does not announce support for reports receives none."""
 
-    def __init__(self, path: str, stage: str, directory: str,
+    def __init__(self, path: str, stage: str, storage: Storage,
                  partition: Optional[Partition]) -> None:
         self._path = path
-        self._name = os.fsencode(os.path.realpath(directory)).decode(errors="replace")
+        self._name = os.fsencode(os.path.realpath(storage.name)).decode(errors="replace")
         self._subject: dict[str, Any] = {
             "key": stage, "value": "", "directory": self._name, "kind": "batches"}
         if partition is not None:
             self._subject.update(partition=partition.number, partitions=partition.total)
-        self._meter = Meter(directory, stage)
+        self._storage = storage
+        self._wakeup = Wakeup()
+
+        # Written by the sink's thread.
+        self._thread: Optional[threading.Thread] = None
+        self._is_paused = False
         self._records = 0
         self._failures = 0
         self._full_disk = (0.0, -math.inf)  # When the series of failures begins and ends.
-        self._is_final = False
+
+        # Written by the program.
+        self._is_stopped = self._is_final = False
+        self._stop_deadline = math.inf
+
+        # Used only by the reporter's thread.
         self._link: Optional[Link] = None
         self._connect_due = 0.0
         self._report_due = 0.0
         self._sent: object = None  # The values in the latest report.
-        self._stop_deadline = math.inf
-        self._is_paused = self._is_stopped = False
-        self._wakeup = Wakeup()
-        self._thread: Optional[threading.Thread] = None
 
     # --- for the sink's thread ---
 
@@ -107,7 +146,7 @@ class Reporter:
         if self._thread is not None and self._thread is not threading.current_thread():
             self._thread.join(STOP_S)
 
-    # --- the thread ---
+    # --- the reporter's thread ---
 
     def _run(self) -> None:
         self._report_if_due(is_last=False)
@@ -126,7 +165,7 @@ class Reporter:
             link = self._connect()
             if link is None:
                 return
-            backlog = self._meter.read(is_last)
+            backlog = self._storage.backlog(is_last)
             now = time.monotonic()
             values = (backlog, self._records, self._failures, now < self._full_disk[1])
             if is_last or values != self._sent or now >= self._report_due:

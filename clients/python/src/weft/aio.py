@@ -34,7 +34,7 @@ from typing import (
 
 from . import _steps
 from ._batch import Batch
-from ._batches import INTERVAL_S, MAX_BYTES, BatchSink
+from ._batches import INTERVAL_S, MAX_BYTES, BatchReader
 from ._link import Link, socket_path
 from ._orders import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._protocol import (
@@ -178,9 +178,9 @@ class Node:
                 partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
         """The asyncio version of `weft.Node.batches`. `after` may also be a coroutine function."""
-        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes,
-                         partition, commit_interval)
-        return Batches(sink, timeout)
+        reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
+                             commit_interval)
+        return Batches(reader, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
                         on_outcome: Callable[[Outcome], None], sources: int = 1,
@@ -504,10 +504,10 @@ class _Batches(AsyncIterator[list[bytes]]):
 class Batches:
     """The asyncio version of `weft.Batches`. Only one task may iterate."""
 
-    def __init__(self, sink: BatchSink, timeout: Optional[float]) -> None:
+    def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
         self.timeout = timeout
-        self._sink = sink
-        self._finalizer = weakref.finalize(self, sink.close, False)
+        self._reader = reader
+        self._finalizer = weakref.finalize(self, reader.close, False)
         self._calls = 0  # The number of calls that have requested a batch or closed the sink.
         self._in_thread = threading.Lock()
 
@@ -525,13 +525,13 @@ class Batches:
 
     @property
     def lost(self) -> list[str]:
-        return self._sink.lost
+        return self._reader.shared.lost
 
     def __aiter__(self) -> Batches:
         return self
 
     async def __anext__(self) -> Batch:
-        self._sink.check()
+        self._reader.check()
         deadline = _deadline(self.timeout)
         loop = asyncio.get_running_loop()
         changed = asyncio.Event()
@@ -542,21 +542,21 @@ class Batches:
             except RuntimeError:
                 pass  # This event loop is closed, but the program may resume in another loop.
 
-        self._sink.on_change = notify
-        await self._run_in_thread(self._sink.remove_previous, is_optional=True)
+        self._reader.shared.on_change = notify
+        await self._run_in_thread(self._reader.remove_previous, is_optional=True)
         while True:
             changed.clear()
-            if self._sink.pending_after is not None:
-                after = self._sink.pending_after()
-                self._sink.resume(await after if inspect.isawaitable(after) else after)
-            batch = self._sink.next()
+            if (read_after := self._reader.pending_after()) is not None:
+                after = read_after()
+                self._reader.resume(await after if inspect.isawaitable(after) else after)
+            batch = self._reader.next()
             if batch is not None:
                 return batch
-            if self._sink.has_ended:
+            if self._reader.has_ended:
                 raise StopAsyncIteration
             left = deadline - time.monotonic()
             if left <= 0:
-                raise asyncio.TimeoutError(self._sink.timeout_message())
+                raise asyncio.TimeoutError(self._reader.timeout_message())
             # Before Python 3.12, asyncio.wait_for ignores a cancellation that coincides with the
             # event. The cancelled call would then take a batch that no one processes.
             timer = loop.call_later(min(left, 3600), changed.set)
@@ -567,7 +567,7 @@ class Batches:
 
     async def close(self) -> None:
         self._finalizer.detach()
-        await self._run_in_thread(self._sink.close, is_optional=False)
+        await self._run_in_thread(self._reader.close, is_optional=False)
 
     async def __aenter__(self) -> Batches:
         return self

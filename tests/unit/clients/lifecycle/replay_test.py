@@ -17,7 +17,7 @@ from unittest import mock
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[3] / "clients/python/src"))
 
-from weft import _batches, _directory, _files
+from weft import _batches, _committing, _directory, _files, _shared, _storage
 from weft._protocol import WORKER, LeftOutError, NoNodeError, StreamError, WeftError, frame
 
 SOURCES = {"batches": 1, "endless": 0, "partition": 0}  # by driver
@@ -55,53 +55,53 @@ class Script:
         return event
 
 
-class ScriptedSink(_batches.BatchSink):
-    """Overrides only the methods that talk to the node or sleep."""
+def replace_node_and_clock(script, stack):
+    """Replaces only the methods that talk to the node or sleep."""
+    real_pause = _shared.Shared.pause
 
-    def __init__(self, script, after, sources):
-        self.script = script
-        super().__init__("no socket", "s", script.directory, after, sources, _batches.MAX_BYTES,
-                         script.partition)
-
-    def _pause(self, seconds):
-        if seconds == _batches.PAUSE_S:
-            self.script.now_ms += int(self.script.expect(f"wait {self._waits_for}"))
+    def pause(shared, seconds):
+        if seconds == _shared.PAUSE_S:
+            script.now_ms += int(script.expect(f"wait {shared.waits_for}"))
         elif seconds == math.inf:
-            super()._pause(seconds)
+            real_pause(shared, seconds)
         else:
-            self.script.now_ms += int(seconds * 1000)
+            script.now_ms += int(seconds * 1000)
 
-    def _ask(self, epoch, checkpoint, seconds):
+    def ask(sink, epoch, checkpoint, seconds):
         if epoch != 0:
-            event = self.script.expect(f"ask {epoch} {checkpoint}")
+            event = script.expect(f"ask {epoch} {checkpoint}")
             return {"outcome": "unknown" if event in ("pending", "forgotten") else event,
                     "decided": str(epoch - 1 if event == "pending" else epoch)}
-        event = self.script.expect("ask node")
+        event = script.expect("ask node")
         if event in ("absent", "refused"):
             raise NoNodeError(event) if event == "absent" else WeftError(event)
         return {"node": "1", "decided": None if event == "no disk" else event.split()[1],
                 "partitions": not event.endswith("without partitions")}
 
-    def _begin_run(self, node, latest):
-        if self.script.expect("begin run") == "complete":
-            self._directory.begin_run(node, latest)
-            self._directory.complete_run(_files.ENDED)
+    def begin_run(sink, node, latest):
+        if script.expect("begin run") == "complete":
+            sink._storage.begin_run(node, latest)
+            sink._storage.complete_run(has_lost_source=False)
 
-    def _receive(self, steps, stream, writer):
-        event = self.script.expect("attach")
+    def receive(sink, steps, stream):
+        event = script.expect("attach")
         if event.startswith("granted "):
             stream.receive(frame(WORKER, struct.pack("<IQ", 1, int(event.split()[1]))))
             stream.take()
-            event = self.script.expect("receive")
-        self.script.is_closed = event == "closed"
+            event = script.expect("receive")
+        script.is_closed = event == "closed"
         if event == "ended with loss":
             stream.lost.append("a source was lost")
         elif event != "ended":
             raise {"refused": StreamError(event, 0), "dropped": LeftOutError(event, 0),
-                   "detached": _batches._AtLimit(), "closed": _batches._Closed()}[event.split()[0]]
+                   "detached": _storage.AtLimit(), "closed": _shared.Closed()}[event.split()[0]]
 
-    def _detach(self, writer, seconds, reason):
-        self._close_sink()
+    stack.enter_context(mock.patch("time.monotonic", lambda: script.now_ms / 1000))
+    stack.enter_context(mock.patch.object(_shared.Shared, "pause", pause))
+    stack.enter_context(mock.patch.object(_committing, "_Steps"))
+    stack.enter_context(mock.patch.multiple(
+        _committing.CommittingSink, _ask=ask, _begin_run=begin_run, _receive=receive,
+        _wait_for_room=lambda sink, seconds, reason: sink._disconnect()))
 
 
 def prepare_directory(script, stack):
@@ -125,11 +125,11 @@ def prepare_directory(script, stack):
 
 def observe_files(script, stack):
     """Reports each file that is published or removed to the script."""
-    publish, unlink = _directory.Writer._publish, os.unlink
+    publish, unlink = _directory.DirectoryStorage._publish, os.unlink
 
-    def on_publish(writer, file):
+    def on_publish(storage, file):
         script.expect(f"publish {file.epoch} {file.node}")
-        publish(writer, file)
+        publish(storage, file)
 
     def on_unlink(path, **options):
         file = _files.parse("s", os.path.basename(path))
@@ -137,7 +137,7 @@ def observe_files(script, stack):
             script.expect(f"remove {file.epoch} {file.node}")
         unlink(path, **options)
 
-    stack.enter_context(mock.patch.object(_directory.Writer, "_publish", on_publish))
+    stack.enter_context(mock.patch.object(_directory.DirectoryStorage, "_publish", on_publish))
     stack.enter_context(mock.patch("os.unlink", on_unlink))
 
 
@@ -147,18 +147,20 @@ class Replay(unittest.TestCase):
             script = Script(lines, directory)
             after = prepare_directory(script, stack)
             observe_files(script, stack)
-            stack.enter_context(mock.patch("time.monotonic", lambda: script.now_ms / 1000))
-            stack.enter_context(mock.patch.object(_batches, "_Steps"))
-            sink = ScriptedSink(script, (lambda: after) if script.partition else after, sources)
-            while sink._thread.is_alive():
-                if sink.pending_after is not None:
-                    sink.resume(sink.pending_after())
-                sink._thread.join(0.001)
-            sink.close()
-            if isinstance(sink._error, WeftError):
-                script.expect(f"fail {sink._error}")
-            elif sink._error is not None:
-                raise sink._error
+            replace_node_and_clock(script, stack)
+            reader = _batches.BatchReader(
+                "no socket", "s", directory, (lambda: after) if script.partition else after,
+                sources, _batches.MAX_BYTES, script.partition, _batches.INTERVAL_S)
+            while reader._thread.is_alive():
+                if reader.pending_after() is not None:
+                    reader.resume(after)
+                reader._thread.join(0.001)
+            reader.close()
+            error = reader.shared.result.error
+            if isinstance(error, WeftError):
+                script.expect(f"fail {error}")
+            elif error is not None:
+                raise error
             elif not script.is_closed:
                 script.expect("end")
             self.assertEqual(script.steps, [])
