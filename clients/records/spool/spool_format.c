@@ -140,7 +140,8 @@ bool spool_format_find_planned(
     bool is_found = false;
 
     if (d->ops->read(d, PLAN_FILE, memory, PLAN_BYTES, &plan.size) == 0) {
-        while (!is_found && plan.size > 0) {
+        /* A torn plan may end inside an entry. */
+        while (!is_found && memchr(plan.data, '\0', plan.size) != NULL) {
             is_found = match_entry(d, bytes_cut(&plan, '\0'), serial, name);
         }
     }

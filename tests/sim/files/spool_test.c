@@ -496,6 +496,30 @@ TEST(records_are_committed_once_after_many_cuts)
     }
 }
 
+TEST(torn_plan_yields_only_its_complete_entries)
+{
+    struct world w;
+    struct directory d = disk_directory(&w.disk, ".");
+    struct spool_candidate files[] = {{.name = "file0"}, {.name = "file1"}};
+    char name[DIRECTORY_NAME_BYTES];
+    uint8_t plan[RECORDS_MAX];
+    size_t size;
+
+    init_world(&w, &(struct scenario){0}, 0);
+    for (size_t i = 0; i < COUNT_OF(files); i++) {
+        assert_int_equal(d.ops->stat(&d, files[i].name, &files[i].status), 0);
+    }
+    assert_true(spool_format_store_plan(&d, 1, files, COUNT_OF(files)));
+    size = read_records(&w, ".source.plan", plan);
+    for (size_t torn = 0; torn <= size; torn++) {
+        assert_int_equal(d.ops->write(&d, ".source.plan", bytes_of(plan, torn)), 0);
+        assert_int_equal(spool_format_find_planned(&d, 1, name), torn > strlen((char *)plan));
+        assert_int_equal(spool_format_find_planned(&d, 2, name), torn == size);
+    }
+    assert_string_equal(name, "file1");
+    disk_close(&w.disk);
+}
+
 TEST(missing_sync_is_detected)
 {
     static const char *const paths[] = {".", "file*", ".source.plan", ".source.new"};
