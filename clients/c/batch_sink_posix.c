@@ -426,7 +426,7 @@ static int receive(struct batch_sink *s)
     }
 }
 
-/* --- the steps of the life cycle --- */
+/* --- the driver of the life cycle --- */
 
 /* Returns false if there is no connection, which is then reported to the life cycle. */
 static bool connect_node(struct batch_sink *s, struct client *client)
@@ -445,8 +445,9 @@ static bool connect_node(struct batch_sink *s, struct client *client)
     return rc == 0;
 }
 
-static int begin_run(struct batch_sink *s, struct client *client)
+static int begin_run(void *context, struct client *client)
 {
+    struct batch_sink *s = context;
     int rc = committer_begin_run(&s->committer, client, &s->error);
 
     if (s->committer.run.end == RUN_ENDED_WITH_LOSS) {
@@ -455,46 +456,28 @@ static int begin_run(struct batch_sink *s, struct client *client)
     return rc;
 }
 
-/* Performs LIFECYCLE_ASK_NODE, and then the steps up to LIFECYCLE_BEGIN_RUN, which needs the same
- * connection. */
-static int ask_node(struct batch_sink *s)
+static int ask_node(void *context, struct client *client)
 {
+    struct batch_sink *s = context;
     struct lifecycle *l = &s->committer.lifecycle;
     struct client_answer answer;
-    struct client client;
-    int rc;
 
-    if (!connect_node(s, &client)) {
+    if (!connect_node(s, client)) {
         return 0;
     }
     if (s->dir.fd < 0 ||
             (s->dir.partition.count != 0 && !s->is_pipe && !sink_dir_keeps_lock(&s->dir))) {
-        client_close(&client);
+        client_close(client);
         return batch_sink_regain_directory(s);
     }
-    if (outcome_request(&client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
+    if (outcome_request(client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
                 NULL) != 0) {
         lifecycle_refused(l, client_now_ms(), "the node is not responding");
     } else if (!committer_accept_node(&s->committer, &answer)) {
         lifecycle_refused(
                 l, client_now_ms(), "the node's version of Weft is too old for exactly-once sinks");
     }
-    rc = committer_check_history(&s->committer, &s->error);
-    if (l->step == LIFECYCLE_BEGIN_RUN) {
-        rc = begin_run(s, &client);
-    }
-    client_close(&client);
-    return rc;
-}
-
-static int settle_step(struct batch_sink *s)
-{
-    int rc = settle_if_due(s);
-
-    if (rc == 0) {
-        lifecycle_settled(&s->committer.lifecycle, client_now_ms());
-    }
-    return rc;
+    return 0;
 }
 
 static struct weft_sink *open_sink(const struct batch_sink *s)
@@ -513,8 +496,9 @@ static struct weft_sink *open_sink(const struct batch_sink *s)
 }
 
 /* Attaches a sink, and writes its records until it is lost or the input has ended. */
-static int attach_batch_sink(struct batch_sink *s)
+static int attach_batch_sink(void *context)
 {
+    struct batch_sink *s = context;
     struct client client;
     int rc = measure_directory(s);
 
@@ -538,56 +522,37 @@ static int attach_batch_sink(struct batch_sink *s)
     return rc;
 }
 
-static int wait_for_node(struct batch_sink *s)
+static int sleep_until_woken(void *context)
 {
-    struct lifecycle *l = &s->committer.lifecycle;
-
-    batch_sink_set_reason(s, l->message.text);
-    if (batch_sink_pause(s, l->wake_ms)) {
-        return CLOSED;
-    }
-    lifecycle_woken(l);
-    return 0;
-}
-
-static int perform_step(struct batch_sink *s)
-{
+    struct batch_sink *s = context;
     const struct lifecycle *l = &s->committer.lifecycle;
 
-    switch (l->step) {
-    case LIFECYCLE_ASK_NODE:
-        return ask_node(s);
-    case LIFECYCLE_SETTLE:
-        return settle_step(s);
-    case LIFECYCLE_ATTACH:
-        return attach_batch_sink(s);
-    case LIFECYCLE_WAIT:
-        return wait_for_node(s);
-    case LIFECYCLE_SETTLE_LAST:
-        return batch_sink_pause(s, l->wake_ms) ? CLOSED : settle_step(s);
-    case LIFECYCLE_FAILED:
-        return error_set(&s->error, ERR_DENIED, "%s", l->message.text);
-    case LIFECYCLE_READ_DIRECTORY:
-    case LIFECYCLE_PROBE:
-    case LIFECYCLE_CHECK_CUT:
-    case LIFECYCLE_BEGIN_RUN:
-    case LIFECYCLE_CHECK_PARTITION:
-    case LIFECYCLE_ENDED:
-    case LIFECYCLE_UNSETTLED:
-    case LIFECYCLE_TIMED_OUT:
-        break;
+    if (l->step == LIFECYCLE_WAIT) {
+        batch_sink_set_reason(s, l->message.text);
     }
-    /* ask_node and the attached sink perform these steps, and batches have no deadlines. */
-    abort();
+    return batch_sink_pause(s, l->wake_ms) ? CLOSED : 0;
 }
+
+static void on_settled(void *context)
+{
+    batch_sink_update_ready(context);
+}
+
+static const struct committer_driver batch_driver = {
+        .ask_node = ask_node,
+        .begin_run = begin_run,
+        .attach = attach_batch_sink,
+        .sleep = sleep_until_woken,
+        .on_settled = on_settled,
+};
 
 static void *run_sink_thread(void *context)
 {
     struct batch_sink *s = context;
     int rc = batch_sink_prepare(s);
 
-    while (rc == 0 && s->committer.lifecycle.step != LIFECYCLE_ENDED) {
-        rc = perform_step(s);
+    if (rc == 0) {
+        rc = committer_run(&s->committer, &batch_driver, s, &s->error);
     }
     commit_files_release(&s->files);
     committer_abandon_claim(&s->committer);

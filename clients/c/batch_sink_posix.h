@@ -1,5 +1,5 @@
 /* The background thread of batches: a committing sink that writes the batch directory. It drives
- * the life cycle of lifecycle/lifecycle.h.
+ * the life cycle through committer_posix.h.
  *
  *   attach ──► records, marks ──► end of the input ──► ENDED
  *     ▲              │

@@ -1,5 +1,6 @@
 #include "clients/c/committer_posix.h"
 
+#include <stdlib.h>
 #include <sys/random.h>
 
 #include "clients/c/outcome_posix.h"
@@ -37,28 +38,23 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
     return true;
 }
 
-int committer_check_history(struct committer *c, struct error *err)
+static int read_directory(struct committer *c, struct error *err)
 {
-    struct lifecycle *l = &c->lifecycle;
     struct sink_dir *dir = c->own_files->dir;
+    struct commit_file marker;
 
-    if (l->step == LIFECYCLE_READ_DIRECTORY) {
-        struct commit_file marker;
-
-        if (sink_dir_read_latest(dir, &marker, err) != 0) {
-            return ERR_IO;
-        }
-        lifecycle_directory_read(l, client_now_ms(), &marker, dir->highest_epoch);
+    if (sink_dir_read_latest(dir, &marker, err) != 0) {
+        return ERR_IO;
     }
-    if (l->step == LIFECYCLE_PROBE || l->step == LIFECYCLE_CHECK_CUT) {
-        enum outcome outcome = outcome_ask(c->socket, &l->question, HISTORY_ANSWER_MS);
-
-        lifecycle_outcome_answered(l, client_now_ms(), outcome);
-    }
-    if (l->has_lost_history) {
-        sink_dir_mention_attribute(dir, &l->message);
-    }
+    lifecycle_directory_read(&c->lifecycle, client_now_ms(), &marker, dir->highest_epoch);
     return 0;
+}
+
+static void ask_about_history(struct committer *c)
+{
+    enum outcome outcome = outcome_ask(c->socket, &c->lifecycle.question, HISTORY_ANSWER_MS);
+
+    lifecycle_outcome_answered(&c->lifecycle, client_now_ms(), outcome);
 }
 
 int committer_begin_run(struct committer *c, struct client *client, struct error *err)
@@ -194,6 +190,90 @@ int committer_settle(struct committer *c, struct error *err)
         }
     }
     commit_files_release(&c->earlier_files);
+    return rc;
+}
+
+/* --- the loop --- */
+
+static int settle_detached(struct committer *c, const struct committer_driver *driver,
+        void *context, struct error *err)
+{
+    int rc = committer_settle(c, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (driver->on_settled != NULL) {
+        driver->on_settled(context);
+    }
+    lifecycle_settled(&c->lifecycle, client_now_ms());
+    return 0;
+}
+
+static int perform_step(struct committer *c, const struct committer_driver *driver, void *context,
+        struct client *client, struct error *err)
+{
+    struct lifecycle *l = &c->lifecycle;
+    int rc;
+
+    switch (l->step) {
+    case LIFECYCLE_ASK_NODE:
+        return driver->ask_node(context, client);
+    case LIFECYCLE_READ_DIRECTORY:
+        return read_directory(c, err);
+    case LIFECYCLE_PROBE:
+    case LIFECYCLE_CHECK_CUT:
+        ask_about_history(c);
+        return 0;
+    case LIFECYCLE_BEGIN_RUN:
+        return driver->begin_run(context, client);
+    case LIFECYCLE_SETTLE:
+        return settle_detached(c, driver, context, err);
+    case LIFECYCLE_ATTACH:
+        return driver->attach(context);
+    case LIFECYCLE_WAIT:
+        rc = driver->sleep(context);
+        lifecycle_woken(l);
+        return rc;
+    case LIFECYCLE_SETTLE_LAST:
+        rc = driver->sleep(context);
+        return rc == 0 ? settle_detached(c, driver, context, err) : rc;
+    case LIFECYCLE_UNSETTLED:
+        return error_set(err, ERR_IO, "%s", c->left.text);
+    case LIFECYCLE_TIMED_OUT:
+        return error_set(err, ERR_IO, "timed out %s", l->message.text);
+    case LIFECYCLE_FAILED:
+        if (l->has_lost_history) {
+            sink_dir_mention_attribute(c->own_files->dir, &l->message);
+        }
+        return error_set(err, ERR_DENIED, "%s", l->message.text);
+    case LIFECYCLE_CHECK_PARTITION: /* The attached sink performs this step. */
+    case LIFECYCLE_ENDED:
+        break;
+    }
+    abort();
+}
+
+/* A run begins on the connection on which the node has answered, so that both concern the same
+ * node. The connection therefore stays open during the history check. */
+static bool keeps_connection(enum lifecycle_step step)
+{
+    return step == LIFECYCLE_READ_DIRECTORY || step == LIFECYCLE_PROBE ||
+           step == LIFECYCLE_CHECK_CUT || step == LIFECYCLE_BEGIN_RUN;
+}
+
+int committer_run(struct committer *c, const struct committer_driver *driver, void *context,
+        struct error *err)
+{
+    struct client client = {.fd = -1};
+    int rc = 0;
+
+    while (rc == 0 && c->lifecycle.step != LIFECYCLE_ENDED) {
+        rc = perform_step(c, driver, context, &client, err);
+        if (rc != 0 || !keeps_connection(c->lifecycle.step)) {
+            client_close(&client);
+        }
+    }
     return rc;
 }
 

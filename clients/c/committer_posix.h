@@ -1,8 +1,8 @@
-/* The adaptor of lifecycle/lifecycle.h: performs the steps that `recv` and batches have in common,
- * on a real directory and the node's socket.
+/* The adaptor of lifecycle/lifecycle.h: runs the life cycle of a committing sink, for `weft recv`
+ * and for batches, on a real directory and the node's socket.
  *
- * The caller performs the remaining steps, which involve its own way of connecting, waiting and
- * reporting. Functions that return int return 0, or a negative code with a message. */
+ * The two differ in how they connect, wait and write records, so each supplies those steps in a
+ * struct committer_driver. Functions that return int return 0, or a negative code with a message. */
 #pragma once
 
 #include "clients/c/files/commit_files_posix.h"
@@ -33,12 +33,32 @@ struct committer {
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
         struct commit_directory *own_files, struct status_reporter *reporter);
 
+/* The steps that the caller of committer_run performs. Each function returns 0 to continue. Any
+ * other value stops the life cycle, and becomes the result of committer_run. */
+struct committer_driver {
+    /* Performs LIFECYCLE_ASK_NODE on a new connection, which it opens in `client`. */
+    int (*ask_node)(void *context, struct client *client);
+    /* Performs LIFECYCLE_BEGIN_RUN on that connection. */
+    int (*begin_run)(void *context, struct client *client);
+    /* Performs LIFECYCLE_ATTACH, and returns when the sink is no longer attached. */
+    int (*attach)(void *context);
+    /* Sleeps until `wake_ms`, during LIFECYCLE_WAIT and LIFECYCLE_SETTLE_LAST. */
+    int (*sleep)(void *context);
+    /* Called after each pass over the files of earlier runs while the sink is not attached. It may
+     * be NULL. */
+    void (*on_settled)(void *context);
+};
+
+/* Performs one step after another. Returns 0 at LIFECYCLE_ENDED, and an error at the other final
+ * steps. */
+int committer_run(struct committer *c, const struct committer_driver *driver, void *context,
+        struct error *err);
+
+/* --- for the driver's functions --- */
+
 /* Completes LIFECYCLE_ASK_NODE with the node's answer. Returns false, and leaves the step
  * unchanged, if the answer does not contain the node's id, which is part of every file name. */
 bool committer_accept_node(struct committer *c, const struct client_answer *answer);
-
-/* Performs the steps of the history check, if they are next. The result is the following step. */
-int committer_check_history(struct committer *c, struct error *err);
 
 /* Performs LIFECYCLE_BEGIN_RUN. `client` is the connection on which the node has answered. */
 int committer_begin_run(struct committer *c, struct client *client, struct error *err);
@@ -55,6 +75,8 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
 
 /* Reports a full disk, even if the sink has not reported anything yet. */
 void committer_report_full_disk(struct committer *c);
+
+/* --- stopping --- */
 
 /* Leaves the directory and its unfinished run to another worker. */
 void committer_give_up_directory(struct committer *c);

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "clients/c/outcome_posix.h"
@@ -15,7 +14,7 @@ enum {
     ANSWER_MS = 2000,
 };
 
-/* The driver of the life cycle (clients/c/lifecycle/lifecycle.h) for --commit-to. Its functions
+/* The driver of the life cycle (clients/c/committer_posix.h) for --commit-to. Its functions
  * return an exit code, and have printed the reason unless that is CLI_EXIT_DONE. */
 struct driver {
     const struct cli *cli;
@@ -62,14 +61,16 @@ static void begin_attempt(struct driver *d, uint64_t deadline_ms)
     progress_init(&d->progress, d->options.shows_progress, false);
 }
 
-/* Performs LIFECYCLE_BEGIN_RUN. With --follow there is no run that could be resumed. */
-static int begin_run(struct driver *d, struct client *client)
+/* With --follow there is no run that could be resumed. */
+static int begin_run(void *context, struct client *client)
 {
+    struct driver *d = context;
     struct committer *c = &d->committer;
     bool was_resumed = c->run.is_resumed;
     struct error err;
     int rc;
 
+    progress_clear(&d->progress); /* The history check is over. */
     if (d->options.sources == 0) {
         rc = run_file_migrate(&c->run, c->lifecycle.node.id, &err);
         lifecycle_run_begun(&c->lifecycle, client_now_ms(), LIFECYCLE_RUN_OPEN);
@@ -82,63 +83,36 @@ static int begin_run(struct driver *d, struct client *client)
     return rc < 0 ? fail_with(d, &err) : CLI_EXIT_DONE;
 }
 
-static bool waits_for_history(const struct lifecycle *l)
+static int ask_node(void *context, struct client *client)
 {
-    return l->step == LIFECYCLE_WAIT && l->wait == LIFECYCLE_WAIT_HISTORY;
-}
-
-/* Performs the steps up to LIFECYCLE_BEGIN_RUN, which needs the same connection. */
-static int on_node_answer(
-        struct driver *d, struct client *client, const struct client_answer *answer)
-{
-    struct committer *c = &d->committer;
+    struct driver *d = context;
+    struct client_answer answer;
     struct error err;
-    int rc;
+    int rc = cmd_connect(d->cli, d->request_deadline_ms, client);
 
-    if (answer->exit == CLI_EXIT_USAGE) {
+    if (rc != CLI_EXIT_DONE) {
+        return rc;
+    }
+    rc = outcome_request(client, &(struct commit_file){0}, d->request_deadline_ms, &answer, &err);
+    if (rc != 0) {
+        return rc == CLIENT_TIMED_OUT ? cmd_timed_out(d->cli)
+                                      : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
+    }
+    if (answer.exit == CLI_EXIT_USAGE) {
         return cmd_fail(CLI_EXIT_FAILURE,
                 "the running node is too old for --commit-to; restart the "
                 "node with this version of Weft");
     }
-    if (!committer_accept_node(c, answer)) {
-        return cmd_fail_answer(answer);
-    }
-    rc = committer_check_history(c, &err);
-    if (!waits_for_history(&c->lifecycle)) {
-        progress_clear(&d->progress);
-    }
-    if (rc != 0) {
-        return fail_with(d, &err);
-    }
-    return c->lifecycle.step == LIFECYCLE_BEGIN_RUN ? begin_run(d, client) : CLI_EXIT_DONE;
+    return committer_accept_node(&d->committer, &answer) ? CLI_EXIT_DONE : cmd_fail_answer(&answer);
 }
 
-/* Performs LIFECYCLE_ASK_NODE on a new connection, because requests cannot share the sink's. */
-static int ask_node(struct driver *d)
+static int sleep_until_woken(void *context)
 {
-    struct client_answer answer;
-    struct client client;
-    struct error err;
-    int code = cmd_connect(d->cli, d->request_deadline_ms, &client);
-
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    code = outcome_request(
-            &client, &(struct commit_file){0}, d->request_deadline_ms, &answer, &err);
-    code = code == 0                  ? on_node_answer(d, &client, &answer)
-           : code == CLIENT_TIMED_OUT ? cmd_timed_out(d->cli)
-                                      : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
-    client_close(&client);
-    return code;
-}
-
-static void wait_for_node(struct driver *d)
-{
-    struct lifecycle *l = &d->committer.lifecycle;
+    struct driver *d = context;
+    const struct lifecycle *l = &d->committer.lifecycle;
     uint64_t now_ms = client_now_ms();
 
-    if (waits_for_history(l)) {
+    if (l->step == LIFECYCLE_WAIT && l->wait == LIFECYCLE_WAIT_HISTORY) {
         progress_wait(&d->progress, now_ms, bytes_text(l->message.text));
         progress_tick(&d->progress, now_ms);
         /* If the command times out, it must report this reason and not a late answer. */
@@ -147,22 +121,12 @@ static void wait_for_node(struct driver *d)
         }
     }
     (void)poll(NULL, 0, client_remaining_ms(l->wake_ms));
-    lifecycle_woken(l);
-}
-
-static int settle_step(struct driver *d)
-{
-    struct error err;
-
-    if (committer_settle(&d->committer, &err) != 0) {
-        return fail_with(d, &err);
-    }
-    lifecycle_settled(&d->committer.lifecycle, client_now_ms());
     return CLI_EXIT_DONE;
 }
 
-static int attach(struct driver *d)
+static int attach(void *context)
 {
+    struct driver *d = context;
     struct committer *c = &d->committer;
     int result = connect_and_receive(d->cli, &d->options);
     int code = result & ~(RECV_LEFT_OUT | RECV_INPUT_ENDED | RECV_CHECK_FAILED);
@@ -204,50 +168,33 @@ static int claim_directory(struct driver *d)
     return rc == SINK_LOCKED ? CLI_EXIT_DONE : fail_with(d, &err);
 }
 
+static const struct committer_driver recv_driver = {
+        .ask_node = ask_node,
+        .begin_run = begin_run,
+        .attach = attach,
+        .sleep = sleep_until_woken,
+};
+
 static int run_lifecycle(struct driver *d)
 {
-    struct lifecycle *l = &d->committer.lifecycle;
+    struct committer *c = &d->committer;
     struct error err;
-    int code;
+    int rc;
 
     begin_attempt(d, d->options.deadline_ms);
-    code = claim_directory(d);
-    while (code == CLI_EXIT_DONE) {
-        switch (l->step) {
-        case LIFECYCLE_ASK_NODE:
-            code = ask_node(d);
-            break;
-        case LIFECYCLE_WAIT:
-            wait_for_node(d);
-            break;
-        case LIFECYCLE_SETTLE:
-            code = settle_step(d);
-            break;
-        case LIFECYCLE_ATTACH:
-            code = attach(d);
-            break;
-        case LIFECYCLE_SETTLE_LAST:
-            (void)poll(NULL, 0, client_remaining_ms(l->wake_ms));
-            code = settle_step(d);
-            break;
-        case LIFECYCLE_ENDED:
-            return run_file_end(&d->committer.run, &err) == 0 ? d->deferred_exit
-                                                              : fail_with(d, &err);
-        case LIFECYCLE_UNSETTLED:
-            return fail_with(d, &d->committer.left);
-        case LIFECYCLE_TIMED_OUT:
-            return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out %s", l->message.text);
-        case LIFECYCLE_FAILED:
-            return fail_with(d, &l->message);
-        case LIFECYCLE_READ_DIRECTORY:
-        case LIFECYCLE_PROBE:
-        case LIFECYCLE_CHECK_CUT:
-        case LIFECYCLE_BEGIN_RUN:
-        case LIFECYCLE_CHECK_PARTITION:
-            abort(); /* ask_node and attach perform these steps. */
-        }
+    rc = claim_directory(d);
+    if (rc == CLI_EXIT_DONE) {
+        rc = committer_run(c, &recv_driver, d, &err);
     }
-    return code;
+    if (rc > 0) {
+        return rc; /* This is an exit code, whose reason has been printed. */
+    }
+    if (rc == 0 && run_file_end(&c->run, &err) == 0) {
+        return d->deferred_exit;
+    }
+    progress_clear(&d->progress);
+    return c->lifecycle.step == LIFECYCLE_TIMED_OUT ? cmd_fail(CLI_EXIT_TIMED_OUT, "%s", err.text)
+                                                    : fail_with(d, &err);
 }
 
 /* Follows a last rotation of the directory, so that after an error the unfinished files are where
