@@ -402,10 +402,6 @@ void world_fail(const struct world *w, uint64_t node, const char *format, ...)
 bool world_skips(const struct world *w, uint64_t node);
 bool world_skips_pair(const struct world *w, uint64_t a, uint64_t b);
 
-/* --- check_owners.c --- */
-
-void world_check_owners(const struct world *w, const struct world_node *n);
-
 /* --- events.c --- */
 
 void world_free_events(struct world *w);
