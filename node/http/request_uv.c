@@ -1,14 +1,15 @@
 #include <assert.h>
+#include <dirent.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/resource.h>
 
 #include "base/addr_posix.h"
 #include "base/macros.h"
 #include "node/core/report/report_json.h"
 #include "node/http/call_uv.h"
-#include "node/http/usage_uv.h"
 
 static uint64_t now_ms(const struct admin_call *call)
 {
@@ -231,6 +232,40 @@ static enum MHD_Result respond_denied(struct admin_call *call)
                              "the token from admin.token_file");
 }
 
+/* --- the process's metrics --- */
+
+static uint64_t count_descriptors(void)
+{
+    DIR *directory = opendir("/proc/self/fd");
+    uint64_t count = 0;
+
+    while (directory != NULL && readdir(directory) != NULL) {
+        count++;
+    }
+    if (directory != NULL) {
+        (void)closedir(directory);
+    }
+    /* Do not count ".", ".." and the directory's own descriptor. */
+    return count > 3 ? count - 3 : 0;
+}
+
+/* Sets every field except the start time. */
+static void measure_process(struct node_process_stats *facts)
+{
+    struct rlimit limit = {.rlim_cur = 0};
+    uv_rusage_t usage;
+    size_t resident_bytes = 0;
+
+    (void)uv_getrusage(&usage);
+    (void)uv_resident_set_memory(&resident_bytes);
+    (void)getrlimit(RLIMIT_NOFILE, &limit);
+    facts->cpu_s = (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+                   (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
+    facts->resident_bytes = resident_bytes;
+    facts->descriptors = count_descriptors();
+    facts->descriptors_max = limit.rlim_cur;
+}
+
 /* --- requests --- */
 
 /* Answers a readiness probe. The reason may mention other nodes, so a client without read access
@@ -337,7 +372,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     request.all = request.node == 0;
     if (request.command == REQUEST_METRICS) {
         call->self->node->process.start_s = call->self->start_s;
-        usage_measure(&call->self->node->process);
+        measure_process(&call->self->node->process);
     }
     if (!admin_answer_request(&call->answer, call->self->node, now_ms(call), &request)) {
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node has too many clients");
