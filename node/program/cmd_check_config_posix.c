@@ -1,17 +1,32 @@
-#include "node/program/check_machine_posix.h"
+/* `weft check-config`: checks the settings, and the files, group and directory that a node needs in
+ * order to start with them. */
+#include "node/program/program.h"
 
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/text/columns.h"
+#include "base/text/write_json.h"
+#include "clients/commands/settings_posix.h"
 #include "clients/commands/start_hint_posix.h"
 #include "clients/protocol/socket_path_posix.h"
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
+
+/* Where systemd finds the credentials of the installed service. */
+#define CHECK_CREDENTIALS "/etc/credstore"
+
+enum {
+    QUOTED_BYTES = 4096, /* Room for one error message or path, quoted as JSON. */
+};
+
+extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
 static void add_error(struct settings *s, const char *section, const char *key, const char *message)
 {
@@ -76,7 +91,7 @@ static void become_service_user(const struct settings *s)
     }
 }
 
-/* --- the rest --- */
+/* --- the machine --- */
 
 static void check_group(struct settings *s)
 {
@@ -146,7 +161,9 @@ static void check_ports(struct settings *s)
     }
 }
 
-void check_machine(struct settings *s)
+/* Adds every error to the report. When run as root, checks the files with secrets as the user of
+ * the installed service, who owns node.data_dir. */
+static void check_machine(struct settings *s)
 {
     check_group(s);
     check_data_dir(s);
@@ -155,4 +172,66 @@ void check_machine(struct settings *s)
     check_secrets(s, true);
     become_service_user(s);
     check_secrets(s, false);
+}
+
+/* --- the command --- */
+
+static void print_string(struct bytes text)
+{
+    char quoted[QUOTED_BYTES];
+
+    columns_put_json(bytes_text(json_quote(text, quoted, sizeof(quoted))), stdout);
+}
+
+static void print_check_json(const struct settings *s)
+{
+    const char *lines = conf_report_text(&s->report);
+
+    (void)fputs("{\"file\":", stdout);
+    if (s->conf.file[0] == '\0') {
+        (void)fputs("null", stdout);
+    } else {
+        print_string(bytes_text(s->conf.file));
+    }
+    (void)fputs(",\"mistakes\":[", stdout);
+    for (const char *comma = ""; *lines != '\0'; comma = ",") {
+        size_t size = strcspn(lines, "\n");
+
+        (void)fputs(comma, stdout);
+        print_string(bytes_of(lines, size));
+        lines += size + (lines[size] == '\n');
+    }
+    (void)puts("]}");
+}
+
+/* Errors are normally this command's output. With --show, the output is the settings, and errors
+ * go to standard error. */
+int cmd_check_config(const struct cli *cli)
+{
+    bool is_shown = cli->flag[CLI_SHOW].given;
+    struct settings *s;
+    bool is_valid;
+
+    if (start_hint_has_service()) {
+        (void)setenv("CREDENTIALS_DIRECTORY", CHECK_CREDENTIALS, 0);
+    }
+    s = settings_open(cli, cli->arguments_count > 0 ? cli->arguments[0] : NULL);
+    conf_env_warn(environ, stderr);
+    conf_check(&s->conf, &s->report);
+    check_machine(s);
+    is_valid = s->report.mistakes == 0;
+    if (cli_is_json(cli)) {
+        print_check_json(s);
+    } else if (!is_valid) {
+        (void)fputs(conf_report_text(&s->report), is_shown ? stderr : stdout);
+    } else if (is_shown) {
+        conf_show(&s->conf, stdout);
+    } else if (s->conf.file[0] == '\0') {
+        (void)puts("the configuration is valid (no configuration file is in use)");
+    } else {
+        columns_put_text(bytes_text(s->conf.file), stdout);
+        (void)puts(": the configuration is valid");
+    }
+    settings_close(s);
+    return cmd_finish(is_valid ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);
 }
