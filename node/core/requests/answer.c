@@ -122,3 +122,8 @@ void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *repo
     c->wait = LOCAL_WAIT_NONE;
     node_answer_report(n, client, c->wait_call, exit_code, report);
 }
+
+void node_schedule_forgetting(struct node *n)
+{
+    n->forget_ms = n->now_ms;
+}

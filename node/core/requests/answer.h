@@ -45,3 +45,6 @@ static inline uint32_t node_client_of(uint32_t program)
 {
     return program - 1;
 }
+
+/* Makes the waiting requests to forget something due for their next attempt at once. */
+void node_schedule_forgetting(struct node *n);

@@ -20,7 +20,6 @@
 #include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/values.h"
-#include "node/core/requests/forget_node.h"
 #include "node/core/state/output.h"
 
 enum {
@@ -475,6 +474,38 @@ static void request_forget_source(
     }
 }
 
+static_assert((int)REQUEST_NODES_MAX == (int)CONTROL_VOTERS_MAX, "one request can list all voters");
+
+/* Checks the request, and prepares `forget` for a client that will wait for the result. */
+static int begin_forgetting_voters(
+        struct node *n, struct local_forget *forget, const struct request *r, struct error *err)
+{
+    *forget = (struct local_forget){.command = {.count = r->nodes_count, .is_forced = r->force}};
+    for (size_t i = 0; i < r->nodes_count; i++) {
+        forget->command.ids[i] = r->nodes[i];
+        forget->was_voter[i] = commit_roster_find_voter(&n->commit.roster, r->nodes[i]) != NULL;
+    }
+    node_schedule_forgetting(n);
+    return commit_forget_begin(&n->commit, &forget->command, err);
+}
+
+/* Repeats the client's request to the leader. Returns false once it has answered the client. */
+static bool continue_forgetting_voters(struct node *n, uint32_t client)
+{
+    const struct local_forget *forget = &n->local.clients[client].forget;
+    struct error err;
+    bool is_done;
+
+    if (commit_forget_continue(&n->commit, n->now_ms, &forget->command, &is_done, &err) != 0) {
+        node_end_waiting(n, client, 1, report_error(err.text));
+        return false;
+    }
+    if (is_done) {
+        node_end_waiting(n, client, 0, report_forgotten_nodes(n, forget));
+    }
+    return !is_done;
+}
+
 static void request_forget_node(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
@@ -486,7 +517,7 @@ static void request_forget_node(
                 "this node has no node.data_dir, so it does not know the voters; use a node that "
                 "has one");
         node_answer_error(n, client, call, 1, &err);
-    } else if (node_forget_voters(n, &forget, r, &err) != 0) {
+    } else if (begin_forgetting_voters(n, &forget, r, &err) != 0) {
         node_answer_error(n, client, call, 1, &err);
     } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_NODE, call)) {
         n->local.clients[client].forget = forget;
@@ -505,7 +536,7 @@ void node_repeat_forgetting(struct node *n)
                 (node_is_waiting(n, i, LOCAL_WAIT_FORGET_PARTITIONS) &&
                         node_continue_forgetting_partitions(n, i)) ||
                 (node_is_waiting(n, i, LOCAL_WAIT_FORGET_NODE) &&
-                        node_continue_forgetting_voters(n, i))) {
+                        continue_forgetting_voters(n, i))) {
             n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
         }
     }
@@ -644,9 +675,4 @@ void node_request(struct node *n, uint32_t client, const struct shuffle_wire_cal
     }
     dispatch(n, client, call->id, &r);
     request_close(&r);
-}
-
-void node_schedule_forgetting(struct node *n)
-{
-    n->forget_ms = n->now_ms;
 }

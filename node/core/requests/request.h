@@ -32,6 +32,3 @@ void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
 
 /* Repeats the waiting requests to forget something when that is due. */
 void node_repeat_forgetting(struct node *n);
-
-/* Makes node_repeat_forgetting due at once. */
-void node_schedule_forgetting(struct node *n);

@@ -4,7 +4,6 @@
 
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
-#include "node/core/requests/request.h"
 #include "node/core/state/output.h"
 #include "shuffle/endpoint/named.h"
 

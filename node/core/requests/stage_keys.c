@@ -5,7 +5,6 @@
 #include "node/core/cluster/backlog.h"
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
-#include "node/core/requests/request.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/places.h"
 #include "shuffle/flow/stage.h"
