@@ -39,12 +39,13 @@ ARROWS = {
     "clients/c/files": ["base/files", "clients/protocol"],
     "clients/c/lifecycle": ["clients/c/files"],
     "clients/c": ["clients/c/lifecycle"],
+    "clients/c/batches": ["clients/c"],
     "clients/formats": ["base/text", "shuffle/wire"],
     "clients/commands": ["clients/protocol"],
     "clients/records/spool": ["base/files", "clients/protocol"],
     "clients/records": ["clients/records/spool", "clients/commands", "clients/c",
                         "clients/formats"],
-    "clients/records/pipe": ["clients/records"],
+    "clients/records/pipe": ["clients/c/batches", "clients/records"],
     "node/control": ["base/text", "shuffle/state"],
     "node/checkpoint": ["node/control"],
     "node/commit/tables": ["node/control"],
@@ -92,6 +93,9 @@ CORE_HEADERS = {
     "stdalign.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h",
     "stdlib.h", "stdnoreturn.h", "string.h",
 }
+
+# The library has a single public header, so one other folder defines some of its functions.
+SECOND_HOMES = {"clients/c/weft.h": "clients/c/batches"}
 
 ADAPTOR = re.compile(r".*[/_](uv|ini|json|sodium|posix)\.[ch]")
 SYSTEM_ADAPTOR = re.compile(r".*_(uv|ini|sodium|posix)\.h")
@@ -178,7 +182,8 @@ def check_homes(texts):
             for name in functions(text, "{")}
     for path, text in texts.items():
         for name in functions(text, ";") if path.endswith(".h") else ():
-            if name in home and folder_of(home[name]) != folder_of(path):
+            if name in home and folder_of(home[name]) not in (
+                    folder_of(path), SECOND_HOMES.get(path)):
                 yield f"{path}:1: {name} is defined in {home[name]}"
 
 

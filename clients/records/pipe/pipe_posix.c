@@ -9,7 +9,7 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/xmalloc.h"
-#include "clients/c/batches_posix.h"
+#include "clients/c/batches/batches_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/protocol/client_posix.h"

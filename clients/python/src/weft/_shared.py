@@ -3,7 +3,7 @@
 The worker of a partition hands out batches only under a lease. It may lose its partition without
 noticing, and its successor may have a copy of the same batches. The program therefore receives a
 batch only shortly after the cluster has confirmed that no other worker holds the partition.
-clients/c/lease_posix.h explains the rules, which both libraries share."""
+clients/c/batches/lease_posix.h explains the rules, which both libraries share."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/macros.h"
-#include "clients/c/batch_sink_internal_posix.h"
+#include "clients/c/batches/batch_sink_internal_posix.h"
 
 /* --- progress reports for the program --- */
 

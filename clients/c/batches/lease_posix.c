@@ -1,4 +1,4 @@
-#include "clients/c/lease_posix.h"
+#include "clients/c/batches/lease_posix.h"
 
 #include <time.h>
 

@@ -1,13 +1,13 @@
 /* The program's side of batches: reads the files that the thread of batch_sink_posix.h has
  * written. */
-#include "clients/c/batches_posix.h"
+#include "clients/c/batches/batches_posix.h"
 
 #include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "clients/c/batch_sink_posix.h"
+#include "clients/c/batches/batch_sink_posix.h"
 #include "clients/c/stream_posix.h"
 
 struct weft_batches {

@@ -1,4 +1,4 @@
-#include "clients/c/batch_sink_posix.h"
+#include "clients/c/batches/batch_sink_posix.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
-#include "clients/c/batch_sink_internal_posix.h"
+#include "clients/c/batches/batch_sink_internal_posix.h"
 #include "clients/protocol/fields.h"
 #include "clients/c/outcome_posix.h"
 #include "clients/c/sink_posix.h"

@@ -36,7 +36,7 @@
 
 #include "clients/c/committer_posix.h"
 #include "clients/c/files/batch_files_posix.h"
-#include "clients/c/lease_posix.h"
+#include "clients/c/batches/lease_posix.h"
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,

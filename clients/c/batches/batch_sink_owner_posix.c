@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "clients/c/batch_sink_internal_posix.h"
+#include "clients/c/batches/batch_sink_internal_posix.h"
 
 enum {
     LOCK_MS = 5000, /* how long to wait for an exiting program to unlock the directory */

@@ -3,7 +3,7 @@
  *     batch_sink_posix.c ──► batch_sink_owner_posix.c ──► batch_sink_progress_posix.c */
 #pragma once
 
-#include "clients/c/batch_sink_posix.h"
+#include "clients/c/batches/batch_sink_posix.h"
 
 #define READING "reading the batch directory"
 
