@@ -147,10 +147,10 @@ def a_laminar_follower_commits(world):
     """LaminarDB follows Weft: commits take two gossip rounds, watermarks cross"""
     weft, (first, second) = led_by_weft(world, followers=2)
     quickest = None
-    for mine, yours, least, known in (
-        (700, 900, 700, 700),
-        (1000, 800, 800, 800),
-        (500, 600, 800, 800),  # it only grows
+    for mine, yours, known in (
+        (700, 900, 700),
+        (1000, 800, 800),
+        (500, 600, 800),  # it only grows
     ):
         first.ask(f"follow ok {mine}")
         second.ask(f"follow ok {yours}")

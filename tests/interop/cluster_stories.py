@@ -8,7 +8,7 @@ import os
 import random
 import time
 
-from cluster import GRACE, Cluster, KINDS
+from cluster import GRACE, KINDS, Cluster
 from processes import Failure, World, check, eventually, expect
 from runner import outcome, print_lines
 

@@ -5,9 +5,9 @@
 
 Both are measured in virtual time on the same network, by two
 programs that describe their measurements: model/model.c and virtual/model.rs.
-Their JSON lines are printed as they come, then a table of them: detection at every observer, convergence of a write on all nodes, false
-deaths, and kB sent per node and second beside the bound of chitchat's own
-performance tests."""
+Their JSON lines are printed as they come, then a table of them: detection at every
+observer, convergence of a write on all nodes, false deaths, and kB sent per node and
+second beside the bound of chitchat's own performance tests."""
 
 import argparse
 import json

@@ -29,8 +29,8 @@ sys.dont_write_bytecode = True
 import peers
 import random_messages
 import shown
-from processes import Failure, check
 import twins
+from processes import Failure, check
 from twins import Difference, Program, alike, readable
 
 REFERENCES = {"0.10": "interop-twin-0-10", "0.13": "interop-twin-0-13"}

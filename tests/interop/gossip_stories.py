@@ -5,7 +5,6 @@ import os
 
 from processes import check, eventually, expect, reads
 
-
 ALL_IDS = ["node-1", "node-1010", "node-1013", "node-1014", "node-2"]
 
 

@@ -182,7 +182,8 @@ def string(hexadecimal):
 def member_bytes(row):
     host, port = host_and_port(row[2])
     generation = struct.pack("<Q", row[1])
-    return string(row[0]) + generation + bytes([host.version]) + host.packed + struct.pack("<H", port)
+    address = bytes([host.version]) + host.packed + struct.pack("<H", port)
+    return string(row[0]) + generation + address
 
 
 def node_bytes(node):

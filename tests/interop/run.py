@@ -23,8 +23,8 @@ import cluster_stories
 import gossip_stories
 import laminar_stories
 import noise_stories
-import peers
 import peer_stories
+import peers
 import shuffle_stories
 import version_stories
 from cluster import KINDS
