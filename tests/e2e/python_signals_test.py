@@ -1,13 +1,14 @@
 """A signal handler may raise an exception or call the Python client between any two bytecodes.
 
-A trace function stands in for the signal, and interrupts each bytecode of the client in turn. These
-thousands of runs use a scripted node, which checks every frame. The last tests use real signals and
-a real node."""
+A trace function stands in for the signal, and interrupts each bytecode of the client in turn,
+except where the effect is the same as at the previous bytecode. These thousands of runs use a
+scripted node, which checks every frame. The last tests use real signals and a real node."""
 
 import asyncio
 import collections
 import contextlib
 import dis
+import functools
 import itertools
 import json
 import os
@@ -35,6 +36,9 @@ from weft import _protocol as wire  # noqa: E402
 WAIT_S = 60
 LARGE = b"L" * 250_000  # A socket accepts only a part of this record at a time.
 MEDIUM = [b"a" * 40_000, b"b" * 40_000, b"c"]  # These records need two frames.
+# These bytecodes neither read nor change anything that a handler can change or see.
+INERT = {"LOAD_FAST", "LOAD_CONST", "LOAD_GLOBAL", "LOAD_METHOD", "PUSH_NULL", "KW_NAMES",
+         "PRECALL", "BUILD_TUPLE", "BUILD_LIST", "BUILD_SLICE", "IS_OP"}
 
 
 class Signal:
@@ -71,6 +75,7 @@ class Signal:
             self.counts[place] += 1
             if place == self.place and self.counts[place] == self.executions:
                 self.has_arrived = True
+                sys.settrace(None)  # The rest of the story is faster without tracing.
                 self.handler()
         return self._on_bytecode
 
@@ -93,6 +98,20 @@ class Signal:
         code, offset = self.place
         return [i.opname for i in dis.get_instructions(code) if i.offset < offset][-1:] == [
             "FOR_ITER"]
+
+
+@functools.cache
+def equivalent_offsets(code):
+    """Maps the offset of each bytecode to the first one of its line at which a signal has the same
+    effect, because only INERT bytecodes lie in between."""
+    offsets, previous = {}, None
+    line_starts = dict(dis.findlinestarts(code))
+    for this in dis.get_instructions(code):
+        is_same = (previous and previous.opname in INERT and not this.is_jump_target
+                   and this.offset not in line_starts)
+        offsets[this.offset] = offsets[previous.offset] if is_same else this.offset
+        previous = this
+    return offsets
 
 
 def ctrl_c():
@@ -219,6 +238,7 @@ class Sweep(unittest.TestCase):
         places = [place for place in survey.counts if chance.random() < share
                   or place[0].co_filename.endswith(("aio.py", "_client.py"))
                   or place[0].co_name == "take_rest"]
+        places = dict.fromkeys((code, equivalent_offsets(code)[offset]) for code, offset in places)
         for code, offset in places:
             count = survey.counts[code, offset]
             interruption = Signal((code, offset), chance.randint(1, count))
