@@ -10,7 +10,7 @@ from typing import Iterable, Iterator, Optional
 
 from ._files import columns_of, read_parts
 from ._protocol import WeftError
-from ._rows import Rows, byte_of, without_marks
+from ._rows import Rows, byte_of, without_boms
 
 
 class Batch:
@@ -83,7 +83,7 @@ class Batch:
             raise WeftError(f"a record of batch {self.number} contains a line feed, and would be "
                             "read as two; iterate over the batch instead (the record begins with "
                             f"{record[:60]!r})")
-        return without_marks(records, data)
+        return without_boms(records, data)
 
     def text(self, encoding: str = "utf-8") -> Iterator[str]:
         """Yields the records as text, which suits `csv.reader`."""

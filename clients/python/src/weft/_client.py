@@ -13,11 +13,11 @@ from types import TracebackType
 from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
 
 from . import _steps
+from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchReader
 from ._blocking import deadline_of as _deadline
 from ._blocking import run as _run
 from ._link import socket_path
-from ._orders import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._protocol import (
     KeyOf,
     Mark,

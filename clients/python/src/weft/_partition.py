@@ -59,7 +59,7 @@ def _marked(directory: Directory) -> list[Partition]:
     return [Partition(int(match[1]), int(match[2])) for match in matches if match]
 
 
-def latest_commit(directory: Directory) -> int:
+def latest_epoch(directory: Directory) -> int:
     """Returns the latest epoch that added a batch to the directory, or 0."""
     files = directory.batches() + [directory.marker(LATEST), directory.marker(REMOVED)]
     return max(files).epoch
@@ -67,7 +67,7 @@ def latest_commit(directory: Directory) -> int:
 
 def is_used(directory: Directory) -> bool:
     """Returns True if the directory has received a commit, or may have."""
-    return latest_commit(directory) > 0 or any(file.epoch for file in directory.unfinished())
+    return latest_epoch(directory) > 0 or any(file.epoch for file in directory.unfinished())
 
 
 def check(directory: Directory, partition: Optional[Partition]) -> None:
@@ -99,6 +99,6 @@ def unmark(directory: Directory, partition: Partition) -> None:
 
 def outdated(directory: Directory, partition: Partition, epoch: int) -> str:
     """Returns the message for a directory that lacks the partition's commit of `epoch`."""
-    return (f"{directory.path} is at epoch {latest_commit(directory)}, but partition {partition} "
+    return (f"{directory.path} is at epoch {latest_epoch(directory)}, but partition {partition} "
             f"last received records in epoch {epoch}; use the directory that received them, or "
             f"accept its loss with: weft forget partition {directory.stage} {partition.number}")

@@ -222,7 +222,7 @@ class PartitionSink(CommittingSink):
         decided only after the files were settled, so they are settled again first."""
         self._settle()
         directory = self._storage.directory
-        if _partition.latest_commit(directory) < epoch:
+        if _partition.latest_epoch(directory) < epoch:
             if self._storage.must_settle:
                 raise NotReady(f"waiting for the node to report the outcome of epoch {epoch}")
             raise Rejected(_partition.outdated(directory, self._partition, epoch))
@@ -294,7 +294,7 @@ class PartitionSink(CommittingSink):
     def _lacks_commit(self, epoch: int) -> bool:
         """The epochs of a lost history cannot be compared with those of the cluster."""
         return (epoch > 0 and not isinstance(self._error, HistoryLost)
-                and epoch > _partition.latest_commit(self._storage.directory))
+                and epoch > _partition.latest_epoch(self._storage.directory))
 
     def _lease_pause(self) -> float:
         return self._probe.pause if self._shared.needs_probe else PAUSE_S

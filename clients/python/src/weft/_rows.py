@@ -36,7 +36,7 @@ class Rows:
         """Returns the records as rows without line ends, or raises WeftError. Most blocks of
         records contain no special character, and are not examined one record at a time."""
         data = b"".join(records)
-        records = without_marks(records, data)
+        records = without_boms(records, data)
         if b"\r" in data:
             # A program on Windows that writes CSV in text mode ends rows with two carriage returns.
             records = [r.rstrip(b"\r") if requote else r.removesuffix(b"\r") for r in records]
@@ -177,7 +177,7 @@ def byte_of(name: str, text: Optional[str]) -> bytes:
     return (text or "").encode("latin-1")
 
 
-def without_marks(records: list[bytes], data: bytes) -> list[bytes]:
+def without_boms(records: list[bytes], data: bytes) -> list[bytes]:
     """Removes leading byte-order marks from the records, whose concatenation is `data`. Libraries
     accept a mark at most at the start of a file. The search for one byte is much faster."""
     if BOM_UTF8[0] in data and data.find(BOM_UTF8) >= 0:

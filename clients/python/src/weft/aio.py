@@ -33,10 +33,10 @@ from typing import (
 )
 
 from . import _steps
+from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._batch import Batch
 from ._batches import INTERVAL_S, MAX_BYTES, BatchReader
 from ._link import Link, socket_path
-from ._orders import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._protocol import (
     KeyOf,
     Mark,
@@ -454,7 +454,7 @@ class Sink:
         return await self._do(self._steps.fill())
 
     def batches(self) -> AsyncIterator[list[bytes]]:
-        return _Batches(self)
+        return _RecordLists(self)
 
     def __aiter__(self) -> Sink:
         return self
@@ -481,7 +481,7 @@ class Sink:
         self._steps.close()
 
 
-class _Batches(AsyncIterator[list[bytes]]):
+class _RecordLists(AsyncIterator[list[bytes]]):
     """Iterates over lists of records. Unlike an asynchronous generator, this class remains usable
     after a timeout."""
 
