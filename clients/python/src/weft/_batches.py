@@ -30,6 +30,7 @@ from ._partition_sink import PartitionSink
 from ._protocol import SinkStream, StreamError, WeftError
 from ._reporter import Reporter
 from ._shared import Result, Shared
+from ._steps import summarize_losses
 from ._threads import Wakeup
 
 MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
@@ -182,9 +183,7 @@ class BatchReader:
         if result.error is not None:
             raise StreamError(str(result.error), result.records) from result.error
         if shared.lost:
-            more = len(shared.lost) - 1
-            others = f"; and {more} more" if more else ""
-            raise StreamError(shared.lost[0] + others, result.records)
+            raise StreamError(summarize_losses(shared.lost), result.records)
         self.has_ended = True
 
     def timeout_message(self) -> str:

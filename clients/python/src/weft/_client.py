@@ -15,8 +15,7 @@ from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVa
 from . import _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchReader
-from ._blocking import deadline_of as _deadline
-from ._blocking import run as _run
+from ._blocking import deadline_of, run
 from ._link import socket_path
 from ._protocol import (
     KeyOf,
@@ -42,8 +41,8 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
     `timeout` limits each request, and `wait` limits the wait for a node that is still starting.
     Both are in seconds."""
     node = Node(path or socket_path(), timeout)
-    _run(_steps.wait_for_node(node.path, min(wait, timeout)), _deadline(timeout),
-         lambda: f"the node at {node.path} is not responding")
+    run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
+        lambda: f"the node at {node.path} is not responding")
     return node
 
 
@@ -62,9 +61,9 @@ class Node:
 
     def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
         """Sends any request of docs/requests.md, and returns the decoded answer."""
-        return _run(_steps.call(self.path, command, fields),
-                    _deadline(self.timeout if timeout is None else timeout),
-                    lambda: f"the node did not answer {command} in time")
+        return run(_steps.call(self.path, command, fields),
+                   deadline_of(self.timeout if timeout is None else timeout),
+                   lambda: f"the node did not answer {command} in time")
 
     def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
         return dict(self.call("info", timeout))
@@ -224,7 +223,7 @@ class Changes:
             self._lock.call(self._fill, self.timeout)
 
     def _fill(self, timeout: Optional[float]) -> None:
-        _run(self._steps.fill(), _deadline(timeout), lambda: "no KV entry changed")
+        run(self._steps.fill(), deadline_of(timeout), lambda: "no KV entry changed")
 
     def close(self) -> None:
         self._steps.close()
@@ -253,12 +252,12 @@ class _Stream:
         # Check for a fork first, because no thread would release the lock in a child.
         self._attached.check()
 
-        def run(_: None) -> Optional[_Result]:
+        def perform(_: None) -> Optional[_Result]:
             waiting = steps()
-            return None if waiting is None else _run(waiting, deadline, self._timeout_message)
+            return None if waiting is None else run(waiting, deadline, self._timeout_message)
 
         try:
-            return self._lock.call(run, None, deadline)
+            return self._lock.call(perform, None, deadline)
         except Locked:
             raise TimeoutError(self._timeout_message()) from None
 
@@ -282,7 +281,7 @@ class Source(_Stream):
         # whereas it would deadlock on an Event.
         self._must_flush: queue.SimpleQueue[None] = queue.SimpleQueue()
         try:
-            self._do(self._steps.begin, _deadline(timeout))
+            self._do(self._steps.begin, deadline_of(timeout))
             self._has_flusher = self._start_flusher()
         except BaseException:
             self._steps.close()
@@ -323,7 +322,7 @@ class Source(_Stream):
         return self._stream.acknowledged()
 
     def _deadline(self, timeout: Optional[float]) -> float:
-        return _deadline(self.timeout if timeout is None else timeout)
+        return deadline_of(self.timeout if timeout is None else timeout)
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
         """Queues a copy of the record, which is sent within 0.1 s. If the call times out, the
@@ -468,7 +467,7 @@ class Sink(_Stream):
         self.timeout = timeout
         self._steps = _steps.SinkSteps(path, stream)
         super().__init__(self._steps)
-        self._do(self._steps.open, _deadline(timeout))
+        self._do(self._steps.open, deadline_of(timeout))
 
     @property
     def lost(self) -> list[str]:
@@ -476,7 +475,7 @@ class Sink(_Stream):
         return self._steps.stream.lost
 
     def _next_batch(self) -> list[bytes]:
-        while self._do(self._steps.fill, _deadline(self.timeout)):
+        while self._do(self._steps.fill, deadline_of(self.timeout)):
             try:
                 # There are no records if the sink was closed, or another thread has taken them.
                 if records := self._steps.take_rest():
@@ -501,7 +500,7 @@ class Sink(_Stream):
             except BaseException as error:
                 self._lock.call(self._steps.interrupt, error)
                 raise
-            if not self._do(self._steps.fill, _deadline(self.timeout)):
+            if not self._do(self._steps.fill, deadline_of(self.timeout)):
                 raise StopIteration
 
     def close(self) -> None:

@@ -1,7 +1,7 @@
 """The directory of batches (docs/files.md).
 
-A committing sink writes records to the current file. At a mark it syncs the file, and gives
-it the number of the epoch; when that has committed, the file gets its final name:
+A committing sink writes records to the current file (_directory.py). At a mark it syncs the file
+and adds the epoch to its name. Once that epoch has committed, the file gets its final name:
 
     .STAGE-000000000000-NODE.RUN    current file
     .STAGE-EPOCH-NODE.CHECKPOINT    marked, and without an outcome
@@ -14,9 +14,7 @@ it the number of the epoch; when that has committed, the file gets its final nam
     .lock                           the file that the program locks
 
 A run ends when its sources have ended. If its program is killed earlier, the next program
-resumes the run.
-
-A lock on the directory admits one program at a time."""
+resumes the run. A lock on the directory admits one program at a time."""
 
 from __future__ import annotations
 
@@ -31,7 +29,7 @@ import struct
 from typing import BinaryIO, Iterator, Optional
 
 from ._encoded import decode
-from ._protocol import WeftError
+from ._protocol import RECORD_BYTES, WeftError
 from ._storage import Run
 
 MAGIC = b"\x89WB\x01"
@@ -42,7 +40,6 @@ ENDED, ENDED_WITH_LOSS = 1, 2  # The size of a run marker once the sources have 
 _LENGTH = struct.Struct("<I")
 _NUMBERS = re.compile(r"-(\d+)-(\d+)(?:\.(\d+))?\Z", re.ASCII)  # The end of a file's name.
 _BLOCK_BYTES = 128 * 1024  # Records are decoded in blocks that fit into the processor's cache.
-_RECORD_BYTES = 16 * 1024 * 1024
 
 
 @dataclasses.dataclass(frozen=True, order=True)
@@ -176,15 +173,13 @@ class Directory:
     def remove(self, files: list[File]) -> None:
         """Durably removes batches. The marker is advanced first, so that a crash cannot hide a
         removal."""
-        if files:
-            self.advance(REMOVED, max(files))
+        if not files:
+            return
+        self.advance(REMOVED, max(files))
         for file in files:
-            try:
+            with contextlib.suppress(FileNotFoundError):
                 os.unlink(self.final_path(file))
-            except FileNotFoundError:
-                pass
-        if files:
-            self.sync()
+        self.sync()
 
     def _markers(self, suffix: str) -> Iterator[tuple[File, str]]:
         """Yields the markers that have this suffix, with their paths."""
@@ -327,9 +322,9 @@ def read_parts(path: str) -> Iterator[list[bytes]]:
 
 def _read_record(file: BinaryIO, path: str) -> bytes:
     head = file.read(_LENGTH.size)
-    size = _LENGTH.unpack(head)[0] if len(head) == _LENGTH.size else _RECORD_BYTES + 1
-    record = file.read(size) if size <= _RECORD_BYTES else b""
-    if len(record) != size:
+    size = int.from_bytes(head, "little")
+    record = file.read(size) if size <= RECORD_BYTES else b""
+    if len(head) != _LENGTH.size or len(record) != size:
         raise _damaged(path)
     return record
 

@@ -166,7 +166,8 @@ class Link:
 
     def receive(self) -> Optional[bytes]:
         """Returns the received bytes, None if nothing has arrived yet, or b"" at the end of the
-        connection."""
+        connection. This saves the copy that `receive_into` makes, but an exception from a signal
+        handler can lose the bytes."""
         try:
             data = self._socket.recv(_READ_BYTES)
         except BlockingIOError:

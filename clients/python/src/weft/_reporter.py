@@ -149,11 +149,11 @@ class Reporter:
     # --- the reporter's thread ---
 
     def _run(self) -> None:
-        self._report_if_due(is_last=False)
-        self._wakeup.wait(TICK_S)
-        while not self._is_stopped:
+        while True:
             self._report_if_due(is_last=False)
             self._wakeup.wait(TICK_S)
+            if self._is_stopped:
+                break
         self._report_if_due(is_last=True)
         self._disconnect()
 

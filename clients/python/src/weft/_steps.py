@@ -15,12 +15,10 @@ import operator
 import time
 import warnings
 import weakref
-from typing import (Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar,
-                    Union)
+from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar, Union
 
 from ._link import Link, connect, left_to_parent
-from ._protocol import (Answers, NoNodeError, Record, SinkStream, SourceStream, WeftError,
-                        request)
+from ._protocol import Answers, NoNodeError, Record, SinkStream, SourceStream, WeftError, request
 
 _Result = TypeVar("_Result")
 Steps = Generator[Optional[Link], None, _Result]
@@ -200,17 +198,14 @@ class Attached:
             self._link.was_reentered = True
 
     def close(self) -> None:
+        self.shut()
+
+    def shut(self) -> None:
+        """Only closes the connection, which is safe while another thread is waiting for it. The
+        call in the waiting thread then fails."""
         if self._link is not None:
             self._link.close()
         elif not self._stream.is_over:
-            self._stream.fail(f"the {self.role} is closed")
-
-    def shut(self) -> None:
-        """Closes the connection while another thread may be waiting for it. The call in the waiting
-        thread then fails."""
-        if self._link is not None:
-            self._link.close()
-        else:
             self._stream.fail(f"the {self.role} is closed")
 
 
@@ -335,6 +330,10 @@ def _warn_of_unclosed_sources() -> None:
         source.warn_if_unclosed()
 
 
+def summarize_losses(lost: list[str]) -> str:
+    return lost[0] + (f"; and {len(lost) - 1} more" if len(lost) > 1 else "")
+
+
 class SinkSteps(Attached):
     def __init__(self, path: str, stream: SinkStream) -> None:
         super().__init__(path, stream)
@@ -431,9 +430,7 @@ class SinkSteps(Attached):
     def check_lost(self) -> None:
         """Raises StreamError if a source was lost, because the input is then incomplete."""
         if self.stream.lost:
-            more = len(self.stream.lost) - 1
-            others = f"; and {more} more" if more else ""
-            raise self.stream.fail(self.stream.lost[0] + others)
+            raise self.stream.fail(summarize_losses(self.stream.lost))
 
     def close(self) -> None:
         """Acknowledges the records that the program has processed, and closes the connection."""

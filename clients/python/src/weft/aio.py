@@ -36,6 +36,7 @@ from . import _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._batch import Batch
 from ._batches import INTERVAL_S, MAX_BYTES, BatchReader
+from ._blocking import deadline_of
 from ._link import Link, socket_path
 from ._protocol import (
     KeyOf,
@@ -57,16 +58,12 @@ _Result = TypeVar("_Result")
 async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
     """The asyncio version of `weft.connect`."""
     node = Node(path or socket_path(), timeout)
-    await _run(_steps.wait_for_node(node.path, min(wait, timeout)), _deadline(timeout),
+    await _run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
                lambda: f"the node at {node.path} is not responding")
     return node
 
 
 # --- waiting ---
-
-def _deadline(timeout: Optional[float]) -> float:
-    return math.inf if timeout is None else time.monotonic() + timeout
-
 
 async def _run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _Result:
     loop = asyncio.get_running_loop()
@@ -131,7 +128,7 @@ class Node:
     async def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
         """Sends any request of docs/requests.md, and returns the decoded answer."""
         return await _run(_steps.call(self.path, command, fields),
-                          _deadline(self.timeout if timeout is None else timeout),
+                          deadline_of(self.timeout if timeout is None else timeout),
                           lambda: f"the node did not answer {command} in time")
 
     async def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
@@ -235,7 +232,8 @@ class Changes:
             except BaseException as error:
                 self._steps.interrupt(error)
                 raise
-            await _run(self._steps.fill(), _deadline(self.timeout), lambda: "no KV entry changed")
+            await _run(self._steps.fill(), deadline_of(self.timeout),
+                       lambda: "no KV entry changed")
 
     async def aclose(self) -> None:
         self._steps.close()
@@ -307,7 +305,7 @@ class Source:
         return f"timed out: {self._steps.waits_for}"
 
     def _deadline(self, timeout: Optional[float]) -> float:
-        return _deadline(self.timeout if timeout is None else timeout)
+        return deadline_of(self.timeout if timeout is None else timeout)
 
     async def _do(self, steps: Optional[Steps[None]], deadline: float) -> None:
         if steps is not None:
@@ -315,7 +313,7 @@ class Source:
 
     async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
-            await self._do(self._steps.begin(), min(deadline, _deadline(self._attach_timeout)))
+            await self._do(self._steps.begin(), min(deadline, deadline_of(self._attach_timeout)))
         if self._reading is None:
             self._reading = asyncio.create_task(_read(self._steps))
 
@@ -446,7 +444,7 @@ class Sink:
         return self._steps.stream.lost
 
     async def _do(self, steps: Steps[_Result]) -> _Result:
-        return await _run(steps, _deadline(self.timeout),
+        return await _run(steps, deadline_of(self.timeout),
                           lambda: f"timed out: {self._steps.waits_for}")
 
     async def _fill(self) -> bool:
@@ -532,7 +530,7 @@ class Batches:
 
     async def __anext__(self) -> Batch:
         self._reader.check()
-        deadline = _deadline(self.timeout)
+        deadline = deadline_of(self.timeout)
         loop = asyncio.get_running_loop()
         changed = asyncio.Event()
 
