@@ -18,6 +18,7 @@
 
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/wire/reason.h"
 
 enum {
     SINK_WINDOW_BYTES = 1 << 20,
@@ -326,6 +327,11 @@ void weft_sink_close(struct weft_sink *s)
     }
 }
 
+bool sink_is_rejected(const struct weft_sink *s)
+{
+    return shuffle_reason_is_permanent(s->stream.reason_code);
+}
+
 const char *weft_sink_error(const struct weft_sink *s)
 {
     return s == NULL ? CLIENT_NO_MEMORY : s->stream.error.text;
@@ -437,6 +443,9 @@ static void on_number(struct weft_sink *s, struct bytes payload)
 static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuffle_wire_data *data)
 {
     switch (frame->tag) {
+    case SHUFFLE_TAG_REASON:
+        stream_on_reason(&s->stream, frame->payload);
+        break;
     case SHUFFLE_TAG_STATE:
         on_sink_state(s, frame->payload);
         break;

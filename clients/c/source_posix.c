@@ -19,6 +19,7 @@
 #include "clients/c/linger_posix.h"
 #include "clients/c/packer.h"
 #include "clients/c/stream_posix.h"
+#include "shuffle/wire/reason.h"
 
 enum {
     SOURCE_QUEUE_BYTES = 256 << 10, /* The limit for closed frames in the send queue. */
@@ -97,6 +98,11 @@ static bool has_unsent_data(const struct weft_source *s)
 {
     return s->packer.records > s->packer.first || client_queued_bytes(&s->stream.client) > 0 ||
            is_position_due(s);
+}
+
+bool source_lacks_sink(const struct weft_source *s)
+{
+    return s->stream.reason_code == SHUFFLE_WAIT_NO_SINK;
 }
 
 const char *weft_source_error(const struct weft_source *s)
@@ -239,6 +245,9 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
 {
     s->awaits_answer = false;
     switch (frame->tag) {
+    case SHUFFLE_TAG_REASON:
+        stream_on_reason(&s->stream, frame->payload);
+        break;
     case SHUFFLE_TAG_STATE:
         on_source_state(s, frame->payload);
         break;

@@ -9,3 +9,7 @@
  * WEFT_POSITION_MAX bytes (asserted). It is dropped if the node does not store positions for
  * this source, or if the input has ended. */
 void source_put_position(struct weft_source *source, struct bytes position);
+
+/* True if the latest WEFT_WAITING event means that somebody must start a sink of the stage. That is
+ * not so if a sink has left because it cannot write to its disk. */
+bool source_lacks_sink(const struct weft_source *s);

@@ -9,6 +9,7 @@
 
 #include "clients/c/find_posix.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/wire/released_texts.h"
 
 static_assert((int)WEFT_WHOLE == (int)SHUFFLE_FORMAT_WHOLE &&
                       (int)WEFT_KEYED == (int)SHUFFLE_FORMAT_KEYED &&
@@ -151,14 +152,26 @@ void stream_set_running(struct stream *st, const char *waits_for)
     st->state = STREAM_RUNNING;
     (void)error_set(&st->default_waiting, 0, "%s", waits_for);
     st->waiting = st->default_waiting;
+    st->has_reported_wait = false;
 }
 
 /* Handles the node's report that a stalled stream is making progress again. */
 static void resume(struct stream *st)
 {
-    if (st->state == STREAM_RUNNING && strcmp(st->waiting.text, st->default_waiting.text) != 0) {
+    if (st->state == STREAM_RUNNING && st->has_reported_wait) {
+        st->has_reported_wait = false;
         st->waiting = st->default_waiting;
         (void)stream_notify(st, &(struct weft_event){.type = WEFT_WAITING}, bytes_of(NULL, 0));
+    }
+}
+
+void stream_on_reason(struct stream *st, struct bytes payload)
+{
+    struct shuffle_wire_reason reason;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_REASON, payload, &reason)) {
+        st->node_sends_codes = true;
+        st->reason_code = reason.code;
     }
 }
 
@@ -174,11 +187,18 @@ void stream_on_state(struct stream *st, struct bytes payload)
         resume(st);
         break;
     case SHUFFLE_STATE_WAITING:
+        if (!st->node_sends_codes) {
+            st->reason_code = shuffle_released_wait(state.text).code;
+        }
+        st->has_reported_wait = true;
         (void)error_set(
                 &st->waiting, 0, "%.*s", (int)state.text.size, (const char *)state.text.data);
         (void)stream_notify(st, &(struct weft_event){.type = WEFT_WAITING}, state.text);
         break;
     case SHUFFLE_STATE_REFUSED:
+        if (!st->node_sends_codes) {
+            st->reason_code = (uint8_t)shuffle_released_refusal(state.text);
+        }
         (void)stream_fail(st, "%.*s", (int)state.text.size, (const char *)state.text.data);
         break;
     }

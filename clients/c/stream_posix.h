@@ -29,6 +29,10 @@ struct stream {
     struct error error; /* reason of the last error or timeout */
     struct error waiting; /* what the stream waits for */
     struct error default_waiting; /* what a running stream waits for if no other reason is known */
+    bool has_reported_wait; /* `waiting` holds a reason from the node. */
+    /* The code of the latest wait or refusal (enum shuffle_reason_code). */
+    uint8_t reason_code;
+    bool node_sends_codes; /* A REASON frame has arrived, so one precedes every such STATE. */
 };
 
 /* Shuts the connection down, even if other processes have inherited the socket. In a forked child,
@@ -63,7 +67,8 @@ bool stream_notify_mark(struct stream *st, const struct shuffle_wire_mark *mark)
 /* Enters STREAM_RUNNING. `waits_for` becomes the default reason for a timeout. */
 void stream_set_running(struct stream *st, const char *waits_for);
 
-/* These two handle the frames that both sources and sinks receive. */
+/* These handle the frames that both sources and sinks receive. */
+void stream_on_reason(struct stream *st, struct bytes payload);
 void stream_on_state(struct stream *st, struct bytes payload);
 void stream_on_outcome(struct stream *st, struct bytes payload);
 

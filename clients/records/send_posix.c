@@ -1,3 +1,4 @@
+#include "clients/c/source_posix.h"
 #include "clients/records/send_posix.h"
 
 #include <assert.h>
@@ -176,7 +177,7 @@ static void show_missing_sink(struct send *s, const char *text)
     const struct send_input_options *files = &s->options->files;
     struct error sentence;
 
-    if (strstr(text, "no node has one") == NULL || strstr(text, "cannot store records") != NULL) {
+    if (!source_lacks_sink(s->source)) {
         (void)error_set(&sentence, 0, "%s", text);
     } else {
         (void)error_set(&sentence, 0, "%s; start one with: weft recv %s%s", text, files->stage,

@@ -21,15 +21,27 @@ bool node_has_client_room(const struct node *n)
     return !local_is_full(&n->local);
 }
 
-static void refuse_program(struct node *n, uint32_t client, const char *sentence)
+/* Sends REASON and STATE to a program that the streams do not know. */
+static void send_state(struct node *n, uint32_t client, enum shuffle_state_code state,
+        enum shuffle_reason_code code, const char *sentence)
 {
-    struct shuffle_wire_state state = {.code = SHUFFLE_STATE_REFUSED, .text = bytes_text(sentence)};
     uint8_t payload[256];
     struct writer w = writer_of(payload, sizeof(payload));
 
-    shuffle_wire_encode(&w, SHUFFLE_TAG_STATE, &state);
+    shuffle_wire_encode(
+            &w, SHUFFLE_TAG_REASON, &(struct shuffle_wire_reason){.code = (uint8_t)code});
+    local_push(&n->local, client, SHUFFLE_TAG_REASON, writer_bytes(&w), bytes_of(NULL, 0));
+    w = writer_of(payload, sizeof(payload));
+    shuffle_wire_encode(&w, SHUFFLE_TAG_STATE,
+            &(struct shuffle_wire_state){(uint8_t)state, bytes_text(sentence)});
     assert(!w.failed);
     local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
+}
+
+static void refuse_program(
+        struct node *n, uint32_t client, enum shuffle_reason_code code, const char *sentence)
+{
+    send_state(n, client, SHUFFLE_STATE_REFUSED, code, sentence);
     local_disconnect(&n->local, client);
 }
 
@@ -38,15 +50,10 @@ static void refuse_program(struct node *n, uint32_t client, const char *sentence
 static void wait_until_active(
         struct node *n, uint32_t client, const struct frame *frame, const char *sentence)
 {
-    struct shuffle_wire_state state = {.code = SHUFFLE_STATE_WAITING, .text = bytes_text(sentence)};
-    uint8_t payload[128];
-    struct writer w = writer_of(payload, sizeof(payload));
-
     n->local.clients[client].wait = LOCAL_WAIT_ACTIVE;
     local_stash(&n->local, client, frame);
     local_pause(&n->local, client, true);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_STATE, &state);
-    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
+    send_state(n, client, SHUFFLE_STATE_WAITING, SHUFFLE_WAIT_NODE_NOT_READY, sentence);
 }
 
 /* An exactly-once sink that resumes an earlier run states the epoch at which that run began. Named
@@ -71,11 +78,11 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
     if (!shuffle_wire_decode(SHUFFLE_TAG_ATTACH, frame->payload, &attach)) {
         local_disconnect(&n->local, client);
     } else if (!node_admit_long_lived(n, client, LOCAL_WAIT_NONE, &why)) {
-        refuse_program(n, client, why.text);
+        refuse_program(n, client, SHUFFLE_REFUSED_LIMIT, why.text);
     } else if (n->state == NODE_JOINING) {
         wait_until_active(n, client, frame, "this node is still joining its cluster");
     } else if (n->state != NODE_ACTIVE) {
-        refuse_program(n, client, "this node is shutting down");
+        refuse_program(n, client, SHUFFLE_REFUSED_SHUTTING_DOWN, "this node is shutting down");
     } else if (n->checkpoint.is_fenced) {
         /* Attaching now would be premature: if the other nodes have declared this node dead during
          * its pause, all its streams are about to fail. */

@@ -132,6 +132,7 @@ void world_cut_off(struct world *w, struct world_program *c)
 
 union message {
     struct shuffle_wire_state state;
+    struct shuffle_wire_reason reason;
     struct shuffle_wire_data data;
     struct shuffle_wire_grant grant;
     struct shuffle_wire_mark mark;
@@ -143,6 +144,12 @@ union message {
     struct shuffle_wire_fail fail;
     struct shuffle_wire_result result;
 };
+
+static void on_reason(struct world *w, struct world_program *c, const union message *m)
+{
+    (void)w;
+    c->reason = m->reason;
+}
 
 static void on_state(struct world *w, struct world_program *c, const union message *m)
 {
@@ -327,6 +334,7 @@ static bool read_frame(struct world *w, struct world_program *c)
 {
     static void (*const handlers[UINT8_MAX + 1])(
             struct world *, struct world_program *, const union message *) = {
+            [SHUFFLE_TAG_REASON] = on_reason,
             [SHUFFLE_TAG_STATE] = on_state,
             [SHUFFLE_TAG_DATA] = on_data,
             [SHUFFLE_TAG_GRANT] = on_grant,

@@ -28,7 +28,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/member_table.h"
-#include "shuffle/state/stage_reasons.h"
+#include "shuffle/state/stage_set.h"
 
 enum {
     BARRIER_RETRY_MS = 200,
@@ -284,7 +284,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->cut.cut_id = order->cut_id;
     b->cut.announced = order->announced;
     b->cut.epoch = order->epoch;
-    stage_reasons_set_stages(&b->cut.moved_stages, order->rotate, order->rotate_count);
+    stage_set_assign(&b->cut.moved_stages, order->rotate, order->rotate_count);
     b->is_marked = false;
     b->has_due = true;
     b->has_failed_source = false;

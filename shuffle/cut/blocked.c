@@ -21,13 +21,12 @@ enum {
 };
 
 void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,
-        enum shuffle_wait_code code, uint64_t node)
+        enum shuffle_reason_code code, uint64_t node)
 {
-    const struct shuffle_wait_reason reason = {code, node};
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
-    stage_reasons_add(&st->commit->blocked, bytes_text(stage->name), "%s",
-            shuffle_wait_reason_text(st, stage, reason, text));
+    (void)shuffle_wait_reason_set(st, stage, code, node, &why);
+    stage_reasons_put(&st->commit->blocked, bytes_text(stage->name), &why);
 }
 
 /* ---- connections ---- */
@@ -151,7 +150,7 @@ bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st)
     const struct stage_reasons *blocked = &st->commit->blocked;
 
     for (size_t i = 0; i < blocked->count; i++) {
-        if (stage_reasons_find(&st->commit->cut.skipped_stages, blocked->items[i].stage) == NULL) {
+        if (!stage_set_has(&st->commit->cut.skipped_stages, blocked->items[i].stage)) {
             return true;
         }
     }

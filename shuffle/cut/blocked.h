@@ -16,7 +16,7 @@
 /* Adds a stage to the list until the list is next rebuilt. A stage that is already listed keeps its
  * reason. */
 void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,
-        enum shuffle_wait_code code, uint64_t node);
+        enum shuffle_reason_code code, uint64_t node);
 
 /* Rebuilds the list of blocked stages, and returns whether it has changed. */
 bool shuffle_blocked_rebuild(struct shuffle_streams *st);

@@ -166,7 +166,7 @@ static void skip_unplaced_stages(struct shuffle_streams *st)
         struct bytes stage = bytes_text(sink->stage->name);
 
         if (sink->placement.packed == NULL && shuffle_placements_find(st, stage) == NULL) {
-            stage_reasons_add(&st->commit->cut.skipped_stages, stage, "%s", "");
+            (void)stage_set_add(&st->commit->cut.skipped_stages, stage);
         }
     }
 }
@@ -175,6 +175,7 @@ static void skip_unplaced_stages(struct shuffle_streams *st)
 static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_order *order)
 {
     struct shuffle_commit *commit = st->commit;
+    const struct stage_reasons *skipped = &commit->skipped_by_leader;
 
     commit->cut.phase = SHUFFLE_PHASE_WRITING;
     commit->cut.cut_id = order->cut_id;
@@ -186,15 +187,13 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     commit->stream_checksum = 0;
     shuffle_partitions_clear(&commit->written_partitions);
     stage_reasons_set(
-            &commit->cut.skipped_stages, order->skipped_stages, order->skipped_stages_count);
-    stage_reasons_set(
             &commit->skipped_by_leader, order->skipped_stages, order->skipped_stages_count);
+    stage_set_assign(&commit->cut.skipped_stages, skipped->stages.names, skipped->count);
     commit->has_resting_stage = false;
-    for (size_t i = 0; i < order->skipped_stages_count; i++) {
-        commit->has_resting_stage |= stage_reason_is_resting(&order->skipped_stages[i]);
+    for (size_t i = 0; i < skipped->count; i++) {
+        commit->has_resting_stage |= skipped->items[i].code == SHUFFLE_WAIT_RESTING;
     }
-    stage_reasons_set_stages(
-            &commit->cut.moved_stages, order->moved_stages, order->moved_stages_count);
+    stage_set_assign(&commit->cut.moved_stages, order->moved_stages, order->moved_stages_count);
     set_members(commit, order->members, order->members_count);
 }
 

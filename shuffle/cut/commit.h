@@ -40,6 +40,7 @@
 #include "shuffle/cut/cuts.h"
 #include "shuffle/state/name_list.h"
 #include "shuffle/state/partition_list.h"
+#include "shuffle/state/stage_reasons.h"
 
 enum {
     /* The most exactly-once sinks on one node, where the workers of a stage share one sink. There

@@ -16,7 +16,7 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/marks.h"
-#include "shuffle/state/stage_reasons.h"
+#include "shuffle/state/stage_set.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/endpoint/claims.h"
 
@@ -24,8 +24,8 @@
 
 void shuffle_cut_close(struct shuffle_cut *cut)
 {
-    stage_reasons_clear(&cut->moved_stages);
-    stage_reasons_clear(&cut->skipped_stages);
+    stage_set_clear(&cut->moved_stages);
+    stage_set_clear(&cut->skipped_stages);
 }
 
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t cut_id)
@@ -46,13 +46,13 @@ bool shuffle_cut_is_undecided(const struct shuffle_cut *cut)
 bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
     return cut->phase != SHUFFLE_PHASE_NONE &&
-           stage_reasons_find(&cut->skipped_stages, bytes_text(stage->name)) == NULL;
+           !stage_set_has(&cut->skipped_stages, bytes_text(stage->name));
 }
 
 bool shuffle_cut_moves_stage(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
     return cut->phase != SHUFFLE_PHASE_NONE &&
-           stage_reasons_find(&cut->moved_stages, bytes_text(stage->name)) != NULL;
+           stage_set_has(&cut->moved_stages, bytes_text(stage->name));
 }
 
 struct shuffle_wire_mark shuffle_cut_make_mark(const struct shuffle_cut *cut, uint64_t next)

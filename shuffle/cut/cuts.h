@@ -23,7 +23,7 @@
 
 #include "shuffle/cut/modes.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/stage_reasons.h"
+#include "shuffle/state/stage_set.h"
 
 enum shuffle_cut_phase {
     SHUFFLE_PHASE_NONE,
@@ -47,8 +47,8 @@ struct shuffle_cut {
     uint64_t announced; /* the number by which LaminarDB members know the cut */
     uint64_t epoch; /* this field and the next two remain set after the cut has ended */
     /* The stages that get a new placement; their reasons are empty. */
-    struct stage_reasons moved_stages;
-    struct stage_reasons skipped_stages; /* the stages that this cut leaves out */
+    struct stage_set moved_stages;
+    struct stage_set skipped_stages; /* the stages that this cut leaves out */
     struct shuffle_cut_finished finished[SHUFFLE_CUT_FINISHED_MAX]; /* a ring of the latest cuts */
     size_t finished_count; /* the number of cuts that have ever finished */
 };

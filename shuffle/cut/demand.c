@@ -108,7 +108,7 @@ static bool is_resting(const struct shuffle_streams *st, const struct shuffle_st
 {
     const struct stage_reason *skipped = find_skipped(st, stage);
 
-    return skipped != NULL && stage_reason_is_resting(skipped);
+    return skipped != NULL && skipped->code == SHUFFLE_WAIT_RESTING;
 }
 
 /* The next cut would probably leave a blocked stage out again, so a request for such a stage is not

@@ -148,7 +148,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
 
     if (!shuffle_source_is_established(source)) {
         if (source->state == SHUFFLE_SOURCE_OPENING) {
-            shuffle_open_send_withdraw(st, source, "the stage's sinks have changed");
+            shuffle_open_send_withdraw(st, source, 0, "the stage's sinks have changed");
         }
         return;
     }
@@ -285,7 +285,7 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
     for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
         next = s->next_of_stage;
         if (s->mode->is_exactly_once && s->state == SHUFFLE_SOURCE_OPENING) {
-            shuffle_open_send_withdraw(st, s, "the stage has no sinks");
+            shuffle_open_send_withdraw(st, s, 0, "the stage has no sinks");
         } else if (s->mode->is_exactly_once && shuffle_source_is_established(s) &&
                    !shuffle_source_is_lingering(s)) {
             shuffle_source_fail(st, s, text);

@@ -43,7 +43,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
     case SHUFFLE_SOURCE_DRAINING: /* all its records are routed */
         break;
     case SHUFFLE_SOURCE_OPENING:
-        shuffle_open_send_withdraw(st, source, "a checkpoint moved the stage to other sinks");
+        shuffle_open_send_withdraw(st, source, 0, "a checkpoint moved the stage to other sinks");
         break;
     case SHUFFLE_SOURCE_RUNNING:
         if (is_in_time && is_at_cut(source)) {

@@ -15,6 +15,7 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/actions.h"
+#include "shuffle/wire/released_texts.h"
 
 static_assert((int)SHUFFLE_PARTITIONS_MAX <= (int)SHUFFLE_WORKERS_MAX &&
                       SHUFFLE_PARTITIONS_MAX <= UINT8_MAX + 1,
@@ -86,71 +87,66 @@ size_t shuffle_streams_list_claims(
 
 /* ---- attaching and waiting ---- */
 
-/* Returns the reason why a worker with `wanted` partitions, or none, cannot join the local sink of a
+/* Finds the reason why a worker with `wanted` partitions, or none, cannot join the local sink of a
  * stage that is not in the table. A node that has just started has no table yet, so the local sink
  * may be the one that is wrong. The refusal is therefore permanent only if that sink is placed. */
-static const char *find_local_conflict(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink, uint32_t wanted, char text[static SHUFFLE_MESSAGE_BYTES])
+static bool find_local_conflict(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        uint32_t wanted, struct shuffle_reason *why)
 {
     const struct shuffle_claims *claims = shuffle_claims_of(sink);
     unsigned long long node = st->options.id;
 
     if (wanted == (claims == NULL ? 0 : claims->partitions)) {
-        return NULL;
+        return false;
     }
     if (claims != NULL) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "node %llu already has a worker of %s that is waiting for partition %u/%u", node,
                 sink->stage->name, sink->workers->first->claim.index, claims->partitions);
-    } else if (sink->placement.packed == NULL) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+    }
+    if (sink->placement.packed == NULL) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "node %llu already has a sink of %s that has no partition", node,
                 sink->stage->name);
-    } else {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "stage %s has a sink on node %llu that runs without --partition; stop that sink "
-                "first",
-                sink->stage->name, node);
     }
-    return text;
+    return shuffle_reason_set(why, SHUFFLE_REFUSED_UNPARTITIONED_SINK, node,
+            "stage %s has a sink on node %llu that runs " SHUFFLE_RELEASED_WITHOUT_PARTITION
+            "; stop that sink first",
+            sink->stage->name, node);
 }
 
-/* Clients stop retrying if a refusal contains "weft forget stage" or "without --partition". */
-const char *shuffle_claims_refusal_reason(const struct shuffle_streams *st,
-        const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES])
+bool shuffle_claims_why_refused(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach, struct shuffle_reason *why)
 {
     const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, attach->stage);
     const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
     uint32_t wanted = shuffle_attach_parts(attach).partitions;
 
     if (all != NULL && wanted != all->count) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "stage %s has %u partition%s; use --partition I/%u, or stop its workers and run: "
-                "weft forget stage %s",
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_PARTITION_COUNT, 0,
+                "stage %s has %u partition%s; use --partition I/%u, or stop its workers and "
+                "run: " SHUFFLE_RELEASED_FORGET_STAGE " %s",
                 all->stage, all->count, all->count == 1 ? "" : "s", all->count, all->stage);
-        return text;
     }
     if (wanted != 0 &&
             shuffle_streams_list_claims(st, NULL, SHUFFLE_CLAIMS_MAX) == SHUFFLE_CLAIMS_MAX) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_LIMIT, 0,
                 "this node is at its limit of %d partitions; use another node", SHUFFLE_CLAIMS_MAX);
-        return text;
     }
-    return stage == NULL || stage->sink == NULL
-                   ? NULL
-                   : find_local_conflict(st, stage->sink, wanted, text);
+    return stage != NULL && stage->sink != NULL &&
+           find_local_conflict(st, stage->sink, wanted, why);
 }
 
 /* Sends STATE 1 if the reason has changed or is due to be repeated. */
 static void notify_waiting(
-        struct shuffle_streams *st, struct shuffle_worker *worker, const char *why)
+        struct shuffle_streams *st, struct shuffle_worker *worker, const struct shuffle_reason *why)
 {
-    uint64_t hash = hash_xxh3(bytes_text(why));
+    uint64_t hash = hash_xxh3(bytes_text(why->text));
 
     if (hash != worker->claim.reason_hash || st->now_ms >= worker->claim.next_status_ms) {
         worker->claim.reason_hash = hash;
         worker->claim.next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
-        shuffle_notify_state(st, worker->program.client, SHUFFLE_STATE_WAITING, why);
+        shuffle_notify_waiting(st, worker->program.client, why);
     }
 }
 
@@ -158,15 +154,15 @@ static void notify_waiting(
 static void notify_standbys(
         struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t index)
 {
-    char why[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
 
-    (void)snprintf(why, sizeof(why),
+    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_PARTITION_HELD, st->options.id,
             "waiting for partition %u/%u of stage %s, which another worker on node %llu holds",
             index, shuffle_claims_of(sink)->partitions, sink->stage->name,
             (unsigned long long)st->options.id);
     for (struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
         if (!w->is_active && w->claim.index == index) {
-            notify_waiting(st, w, why);
+            notify_waiting(st, w, &why);
         }
     }
 }
@@ -212,8 +208,8 @@ static struct shuffle_sink *find_claimant(
 
 /* Removing a waiting worker frees the sink only if no other worker is left, so `next` stays
  * valid. */
-void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_partition *claim, bool is_refused, const char *why)
+void shuffle_streams_explain_claim(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_partition *claim, const struct shuffle_reason *why)
 {
     const struct shuffle_sink *sink = find_claimant(st, claim);
     struct shuffle_worker *next;
@@ -225,13 +221,27 @@ void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms
         if (w->is_active || w->claim.index != claim->index) {
             continue;
         }
-        if (is_refused) {
+        if (shuffle_reason_is_refusal(why->code)) {
             shuffle_notify_refused(st, w->program.client, why);
             shuffle_claims_remove(st, w, false);
         } else if (now_ms >= w->claim.attached_ms + NOTIFY_MS) {
             notify_waiting(st, w, why);
         }
     }
+}
+
+void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_partition *claim, bool is_refused, const char *why)
+{
+    enum shuffle_reason_code refusal = shuffle_released_refusal(bytes_text(why));
+    struct shuffle_reason reason;
+
+    (void)shuffle_reason_set(&reason,
+            !is_refused                         ? SHUFFLE_WAIT_OTHER
+            : refusal == SHUFFLE_REASON_UNKNOWN ? SHUFFLE_REFUSED_INVALID
+                                                : refusal,
+            shuffle_released_wait(bytes_text(why)).node, "%s", why);
+    shuffle_streams_explain_claim(st, now_ms, claim, &reason);
 }
 
 /* ---- runs that outlive a sink ---- */

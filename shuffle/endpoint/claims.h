@@ -54,8 +54,12 @@ void shuffle_streams_set_partitions(
 size_t shuffle_streams_list_claims(
         const struct shuffle_streams *st, struct shuffle_partition *out, size_t max);
 
-/* Tells the workers that wait for the claim why it has not been granted. If `is_refused` is set, it
- * never will be, and they are disconnected. */
+/* Tells the workers that wait for the claim why it has not been granted. If the reason is a
+ * refusal, it never will be, and they are disconnected. */
+void shuffle_streams_explain_claim(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_partition *claim, const struct shuffle_reason *why);
+
+/* Like shuffle_streams_explain_claim, for a sentence without a code. */
 void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_partition *claim, bool is_refused, const char *why);
 
@@ -73,10 +77,10 @@ static inline bool shuffle_claims_are_pending(const struct shuffle_sink *sink)
     return shuffle_claims_of(sink) != NULL && sink->workers->active_count == 0;
 }
 
-/* Returns the reason why a sink's client conflicts with the partitions of its stage, written to
- * `text`, or NULL if it does not. */
-const char *shuffle_claims_refusal_reason(const struct shuffle_streams *st,
-        const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES]);
+/* If a sink's client conflicts with the partitions of its stage, fills in `why` and returns
+ * true. */
+bool shuffle_claims_why_refused(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
 
 /* Claims the partition of a worker that has just joined its sink. */
 void shuffle_claims_add(struct shuffle_streams *st, struct shuffle_worker *worker,

@@ -5,6 +5,7 @@
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/wire/csv_columns.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     REASON_BYTES = 2 * SHUFFLE_COLUMNS_TEXT_BYTES + 160,
@@ -41,7 +42,7 @@ static void stop_source(struct shuffle_streams *st, struct shuffle_instream *new
     char reason[REASON_BYTES];
 
     (void)snprintf(reason, sizeof(reason),
-            SHUFFLE_FAIL_COLUMNS_PREFIX
+            SHUFFLE_RELEASED_COLUMNS
             "this source has %s, but a source on node %llu is sending with %s; use another stage, "
             "or send again when that source has finished",
             shuffle_columns_describe(header_of(newer), header_of(older), own),

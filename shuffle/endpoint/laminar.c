@@ -60,13 +60,14 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
     struct shuffle_laminar *laminar = st->laminar;
 
     if (laminar->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
-        shuffle_notify_refused(
-                st, client, "this node is at its limit of 64 sources for the stage laminar");
+        shuffle_notify_refused(st, client,
+                &(struct shuffle_reason){.code = SHUFFLE_REFUSED_LIMIT,
+                        .text = "this node is at its limit of 64 sources for the stage laminar"});
         return;
     }
     laminar->sources[laminar->sources_count++] =
             (struct shuffle_laminar_source){.client = client, .is_reading = true};
-    shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
+    shuffle_notify_ready(st, client, "");
     shuffle_notify_read(st, client, true);
 }
 

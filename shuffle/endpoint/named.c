@@ -16,6 +16,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/name_list.h"
 #include "shuffle/state/positions.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     REPEAT_MS = 500, /* the interval between two requests for a name */
@@ -220,7 +221,11 @@ void shuffle_streams_set_name_wait_reason(
     st->now_ms = now_ms;
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if (s->number == number && now_ms >= s->name.waiting_ms + NOTIFY_MS) {
-            shuffle_open_send_notify(st, s, text);
+            struct shuffle_reason why;
+
+            (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SOURCE_NAME,
+                    shuffle_released_wait(bytes_text(text)).node, "%s", text);
+            shuffle_open_send_notify(st, s, &why);
         }
     }
 }

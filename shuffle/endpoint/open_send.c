@@ -23,6 +23,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/key_owners.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     RETRY_MIN_MS = 50,
@@ -38,36 +39,46 @@ enum {
 
 /* ---- STATE 1 ---- */
 
-void shuffle_open_send_notify(
-        struct shuffle_streams *st, struct shuffle_source *source, const char *reason)
+/* Appends the fault of a sink that cannot write to its disk, if the stage has such a sink. */
+static void add_sink_fault(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        const struct shuffle_reason *why, struct shuffle_reason *result)
 {
     const struct stage_reason *fault =
-            stage_reasons_find(&st->sink_faults, bytes_text(source->stage->name));
-    char with_fault[2 * SHUFFLE_MESSAGE_BYTES + STAGE_REASON_BYTES];
-    const char *text = reason;
-    struct bytes kept;
-    bool has_changed;
+            stage_reasons_find(&st->sink_faults, bytes_text(stage->name));
 
-    if (fault != NULL) {
-        (void)snprintf(with_fault, sizeof(with_fault), "%s; %.*s", reason, (int)fault->text.size,
-                (const char *)fault->text.data);
-        text = with_fault;
+    if (fault == NULL) {
+        *result = *why;
+        return;
     }
-    kept = bytes_text(text);
-    if (kept.size >= sizeof(source->opening.waits_for)) {
-        kept = bytes_trim_partial_utf8(bytes_of(text, sizeof(source->opening.waits_for) - 1));
+    (void)shuffle_reason_set(result,
+            why->code == SHUFFLE_WAIT_NO_SINK ? SHUFFLE_WAIT_SINK_CANNOT_STORE : why->code,
+            why->node != 0 ? why->node : fault->node, "%s; %.*s", why->text, (int)fault->text.size,
+            (const char *)fault->text.data);
+}
+
+void shuffle_open_send_notify(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_reason *why)
+{
+    struct shuffle_source_opening *opening = &source->opening;
+    struct shuffle_reason latest;
+
+    add_sink_fault(st, source->stage, why, &latest);
+    if (strcmp(latest.text, opening->waits_for.text) != 0 &&
+            opening->next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
+        opening->next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
     }
-    has_changed = !bytes_equal_text(kept, source->opening.waits_for);
-    if (has_changed && source->opening.next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
-        source->opening.next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
+    opening->waits_for = latest;
+    if (st->now_ms >= opening->next_status_ms) {
+        shuffle_notify_waiting(st, source->program.client, &latest);
+        opening->next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
     }
-    (void)snprintf(source->opening.waits_for, sizeof(source->opening.waits_for), "%.*s",
-            (int)kept.size, text);
-    if (st->now_ms >= source->opening.next_status_ms) {
-        shuffle_notify_state(st, source->program.client, SHUFFLE_STATE_WAITING, text);
-        source->opening.next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
-    }
-    shuffle_streams_arm(st, source->opening.next_status_ms);
+    shuffle_streams_arm(st, opening->next_status_ms);
+}
+
+/* Returns the node of the only sink, or 0 if there are none or several. */
+static uint64_t only_node(const struct shuffle_wire_sinks *sinks)
+{
+    return shuffle_wire_sinks_count(sinks) == 1 ? shuffle_wire_sink_at(sinks, 0).node : 0;
 }
 
 /* Tells the client that its stage has too few sinks. `live` lists the present ones. */
@@ -78,41 +89,43 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
     const char *stage = source->stage->name;
     const struct shuffle_sink *own = source->stage->sink;
     char nodes[SHUFFLE_MESSAGE_BYTES];
-    char text[2 * SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
 
     if ((own != NULL && own->state == SHUFFLE_SINK_GATHERING &&
-                shuffle_workers_why_waiting(st, own, text)) ||
-            (count == 0 && shuffle_stage_why_no_epochs(st, source->stage, text) != NULL)) {
-        shuffle_open_send_notify(st, source, text);
+                shuffle_workers_why_waiting(st, own, &why)) ||
+            (count == 0 && shuffle_stage_why_no_epochs(st, source->stage, &why))) {
+        shuffle_open_send_notify(st, source, &why);
         return;
     }
-    /* Clients of release 0.3 and later look for the words "no node has one". */
     if (source->want == 1) {
-        (void)snprintf(
-                text, sizeof(text), "waiting for a sink of stage %s: no node has one", stage);
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
+                "waiting for a sink of stage %s: " SHUFFLE_RELEASED_NO_SINK, stage);
     } else if (count == 0) {
-        (void)snprintf(text, sizeof(text), "waiting for %u sinks of stage %s: no node has one",
-                source->want, stage);
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
+                "waiting for %u sinks of stage %s: " SHUFFLE_RELEASED_NO_SINK, source->want, stage);
     } else {
-        (void)snprintf(text, sizeof(text),
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, only_node(live),
                 "waiting for %u sinks of stage %s: only %zu %s running, on %s", source->want, stage,
                 count, count == 1 ? "is" : "are", shuffle_nodes_text(live, nodes));
     }
-    shuffle_open_send_notify(st, source, text);
+    shuffle_open_send_notify(st, source, &why);
 }
 
 /* Tells the client that the source is waiting for its sinks to answer OPEN. */
 static void notify_opening(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
+    bool has_obstacle = source->opening.obstacle[0] != '\0';
+    uint64_t node = only_node(&sinks);
     char nodes[SHUFFLE_MESSAGE_BYTES];
-    char text[2 * SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
 
-    (void)snprintf(text, sizeof(text), "waiting for the sink%s of stage %s on %s to respond%s%s",
+    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING,
+            node == 0 && has_obstacle ? source->opening.obstacle_node : node,
+            "waiting for the sink%s of stage %s on %s to respond%s%s",
             source->placement.sinks_count == 1 ? "" : "s", source->stage->name,
-            shuffle_nodes_text(&sinks, nodes), source->opening.obstacle[0] == '\0' ? "" : "; ",
-            source->opening.obstacle);
-    shuffle_open_send_notify(st, source, text);
+            shuffle_nodes_text(&sinks, nodes), has_obstacle ? "; " : "", source->opening.obstacle);
+    shuffle_open_send_notify(st, source, &why);
 }
 
 /* ---- which placement ---- */
@@ -296,8 +309,8 @@ static uint64_t next_retry_ms(struct shuffle_streams *st)
     return at_ms;
 }
 
-void shuffle_open_send_withdraw(
-        struct shuffle_streams *st, struct shuffle_source *source, const char *format, ...)
+void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_source *source,
+        uint64_t node, const char *format, ...)
 {
     char before[sizeof(source->opening.obstacle)];
     va_list args;
@@ -306,6 +319,7 @@ void shuffle_open_send_withdraw(
     va_start(args, format);
     (void)vsnprintf(source->opening.obstacle, sizeof(source->opening.obstacle), format, args);
     va_end(args);
+    source->opening.obstacle_node = node;
     source->opening.connecting = 0;
     if (strcmp(before, source->opening.obstacle) != 0) {
         source->opening.next_status_ms = st->now_ms; /* Report the reason with the next attempt. */
@@ -477,7 +491,7 @@ static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source 
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PLACE,
             .stage = bytes_text(source->stage->name),
             .count = source->want};
-    char text[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
 
     if (source->opening.asked_ms == 0) {
         source->opening.asked_ms = st->now_ms + 1;
@@ -485,10 +499,10 @@ static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source 
         want_links(st, live);
     }
     if (st->now_ms >= source->opening.asked_ms + ASK_NOTIFY_MS) {
-        (void)snprintf(text, sizeof(text),
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
                 "waiting for the other nodes to report their sinks of stage %s",
                 source->stage->name);
-        shuffle_open_send_notify(st, source, text);
+        shuffle_open_send_notify(st, source, &why);
     } else {
         shuffle_streams_arm(st, source->opening.asked_ms + ASK_NOTIFY_MS);
     }
@@ -502,16 +516,16 @@ static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source
     struct shuffle_wire_sinks ignored =
             shuffle_open_send_list_sinks(st, bytes_text(source->stage->name), &none);
     char nodes[SHUFFLE_MESSAGE_BYTES];
-    char text[2 * SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
 
     if (shuffle_wire_sinks_count(&ignored) == 0) {
         return false;
     }
-    (void)snprintf(text, sizeof(text),
+    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, only_node(&ignored),
             "waiting for %u exactly-once sinks of stage %s: at-most-once sinks on %s do not count; "
             "restart them with --commit-to",
             source->want, source->stage->name, shuffle_nodes_text(&ignored, nodes));
-    shuffle_open_send_notify(st, source, text);
+    shuffle_open_send_notify(st, source, &why);
     return true;
 }
 
@@ -520,18 +534,18 @@ static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source
 static void open_partitions(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *placed)
 {
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
     if (placed != NULL) {
         open_first_streams(st, source, placed);
         return;
     }
     source->opening.asked_ms = 0;
-    if (shuffle_stage_why_waiting(st, source->stage, text) == NULL) {
-        (void)snprintf(text, sizeof(text),
+    if (!shuffle_stage_why_waiting(st, source->stage, &why)) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
                 "waiting for the cluster to place the partitions of stage %s", source->stage->name);
     }
-    shuffle_open_send_notify(st, source, text);
+    shuffle_open_send_notify(st, source, &why);
 }
 
 void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source)
@@ -571,8 +585,9 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     }
     if (source->name.text[0] != '\0') {
         shuffle_open_send_notify(st, source,
-                "waiting for an exactly-once sink, which a named source needs; the stage's sinks "
-                "are at-most-once (no --commit-to)");
+                &(struct shuffle_reason){.code = SHUFFLE_WAIT_MORE_SINKS,
+                        .text = "waiting for an exactly-once sink, which a named source needs; the "
+                                "stage's sinks are at-most-once (no --commit-to)"});
         return;
     }
     take_if_newer(&live, &source->opening.hint_sinks, &sinks);
@@ -656,12 +671,12 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
             [SHUFFLE_OPENED_NO_SINK] = "has no sink for the stage at the moment",
             [SHUFFLE_OPENED_OTHER_PLACEMENT] = "is using a different set of sinks",
             [SHUFFLE_OPENED_FULL] = "has no memory for another source at the moment",
-            /* The Python client looks for these words. */
-            [SHUFFLE_OPENED_FORMAT] = "takes records of another format",
+            [SHUFFLE_OPENED_FORMAT] = SHUFFLE_RELEASED_OTHER_FORMAT,
     };
     struct shuffle_source *source = out->source;
     unsigned long long node = out->sink.node;
     char text[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason refusal;
 
     if (opened->code == SHUFFLE_OPENED_NO_SINK && out->source->mode->sink_lost(st, out)) {
         return;
@@ -671,11 +686,11 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
         if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
             keep_hint(source, &opened->sinks);
             shuffle_open_send_withdraw(
-                    st, source, "node %llu is using a different set of sinks", node);
+                    st, source, node, "node %llu is using a different set of sinks", node);
             return;
         }
         if (opened->code != SHUFFLE_OPENED_FORMAT) {
-            shuffle_open_send_withdraw(st, source, "node %llu %s%s", node, why[opened->code],
+            shuffle_open_send_withdraw(st, source, node, "node %llu %s%s", node, why[opened->code],
                     source->mode->is_placed_by_epochs && opened->code == SHUFFLE_OPENED_FULL
                             ? ", or is waiting for a commit to finish"
                             : "");
@@ -684,9 +699,9 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
             }
             return;
         }
-        (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", source->stage->name,
-                node, why[opened->code]);
-        shuffle_notify_refused(st, source->program.client, text);
+        (void)shuffle_reason_set(&refusal, SHUFFLE_REFUSED_FORMAT, node,
+                "the sink of %s on node %llu %s", source->stage->name, node, why[opened->code]);
+        shuffle_notify_refused(st, source->program.client, &refusal);
         shuffle_source_abandon(st, source);
     } else if (opened->code == SHUFFLE_OPENED_FULL) {
         out->retry_ms = next_retry_ms(st);
@@ -774,6 +789,7 @@ void shuffle_open_send_on_connecting(
         return;
     }
     source->opening.connecting = out->sink.node;
+    source->opening.obstacle_node = out->sink.node;
     (void)snprintf(source->opening.obstacle, sizeof(source->opening.obstacle),
             "still connecting to %s", to);
     if (at_ms < source->opening.next_status_ms) {

@@ -16,6 +16,7 @@
 #pragma once
 
 #include "shuffle/flow/outstream.h"
+#include "shuffle/wire/reason.h"
 
 struct shuffle_source;
 struct shuffle_stage;
@@ -41,8 +42,8 @@ void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_sour
 
 /* Sends the client the reason why the source waits. An unchanged reason is repeated only every
  * SHUFFLE_STATUS_MS. */
-void shuffle_open_send_notify(
-        struct shuffle_streams *st, struct shuffle_source *source, const char *reason);
+void shuffle_open_send_notify(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_reason *why);
 
 /* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
  * to SHUFFLE_SINKS_MAX. The result points into the scratch buffer. */
@@ -67,9 +68,9 @@ bool shuffle_open_send_on_answer(struct shuffle_streams *st, struct shuffle_outs
         const struct shuffle_wire_opened *opened);
 
 /* Sends FAIL 1 to all sinks, and schedules the next attempt. The formatted text is the reason,
- * which the client is told in the next STATE 1. */
+ * which the client is told in the next STATE 1. It concerns `node`, which may be 0. */
 void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_source *source,
-        const char *format, ...) __attribute__((format(printf, 3, 4)));
+        uint64_t node, const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /* Retries the handshake when that is due, and repeats OPEN to nodes that lacked memory. */
 void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *source);

@@ -79,11 +79,10 @@ void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
         const struct shuffle_wire_attach *attach)
 {
-    char text[SHUFFLE_MESSAGE_BYTES];
-    const char *why = shuffle_workers_refusal_reason(st, sink, attach, text, sizeof(text));
+    struct shuffle_reason why;
 
-    if (why != NULL) {
-        shuffle_notify_refused(st, client, why);
+    if (shuffle_workers_why_refused(st, sink, attach, &why)) {
+        shuffle_notify_refused(st, client, &why);
         return;
     }
     if (sink->workers == NULL) {
@@ -123,8 +122,9 @@ void shuffle_sink_attach(
     }
     if (commits && !st->options.can_commit) {
         shuffle_notify_refused(st, client,
-                "exactly-once delivery needs a data directory, and this node has none; set "
-                "node.data_dir");
+                &(struct shuffle_reason){.code = SHUFFLE_REFUSED_NO_DATA_DIR,
+                        .text = "exactly-once delivery needs a data directory, and this node has "
+                                "none; set node.data_dir"});
         return;
     }
     sink = xcalloc(1, sizeof(*sink));
@@ -149,49 +149,47 @@ void shuffle_sink_attach(
     shuffle_sink_update(st, sink);
 }
 
-/* Returns the reason why the sink is waiting, written to `text`, or NULL if it is not. */
-static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sink *sink,
-        char text[static SHUFFLE_MESSAGE_BYTES])
+/* If the sink is waiting, fills in `why` and returns true. */
+static bool why_sink_waits(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
 {
     if (sink->mode->is_placed_by_epochs) {
-        return sink->status.had_source && !shuffle_stage_is_long_stalled(st, sink->stage)
-                       ? NULL
-                       : shuffle_stage_why_waiting(st, sink->stage, text);
+        return (!sink->status.had_source || shuffle_stage_is_long_stalled(st, sink->stage)) &&
+               shuffle_stage_why_waiting(st, sink->stage, why);
     }
-    if (shuffle_workers_why_waiting(st, sink, text)) {
-        return text;
+    if (shuffle_workers_why_waiting(st, sink, why)) {
+        return true;
     }
     if (sink->state != SHUFFLE_SINK_RUNNING || !shuffle_sink_is_late(st, sink)) {
         sink->status.late_ms = 0;
-        return NULL;
+        return false;
     }
     if (sink->status.late_ms == 0) {
         sink->status.late_ms = st->now_ms;
     }
     if (st->options.asks_for_placement && st->now_ms < sink->status.late_ms + LATE_NOTIFY_MS) {
         shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
-        return NULL;
+        return false;
     }
-    (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+    return shuffle_reason_set(why, SHUFFLE_WAIT_EARLIER_SOURCES, 0,
             "waiting for the next checkpoint (weft barrier), or for the running sources of stage "
             "%s to finish: they started before this sink",
             sink->stage->name);
-    return text;
 }
 
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    char text[SHUFFLE_MESSAGE_BYTES];
-    const char *why = why_sink_waits(st, sink, text);
+    struct shuffle_reason why;
+    bool is_waiting = why_sink_waits(st, sink, &why);
 
-    if (why == NULL && sink->status.is_waiting) {
-        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_ATTACHED, "");
+    if (!is_waiting && sink->status.is_waiting) {
+        shuffle_notify_ready(st, sink->program.client, "");
     }
-    if (why != NULL && (!sink->status.is_waiting || st->now_ms >= sink->status.next_ms)) {
-        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_WAITING, why);
+    if (is_waiting && (!sink->status.is_waiting || st->now_ms >= sink->status.next_ms)) {
+        shuffle_notify_waiting(st, sink->program.client, &why);
         sink->status.next_ms = st->now_ms + SHUFFLE_STATUS_MS;
     }
-    sink->status.is_waiting = why != NULL;
+    sink->status.is_waiting = is_waiting;
     if (sink->status.is_waiting) {
         shuffle_streams_arm(st, sink->status.next_ms);
     }
@@ -211,7 +209,7 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
         shuffle_window_keep_keys(in);
     }
     if (!sink->status.had_source || sink->status.is_waiting) {
-        shuffle_notify_state(st, sink->program.client, SHUFFLE_STATE_ATTACHED,
+        shuffle_notify_ready(st, sink->program.client,
                 sink->status.had_source ? "" : "the first source has come");
         sink->status.had_source = true;
         sink->status.is_waiting = false;

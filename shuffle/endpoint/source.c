@@ -19,6 +19,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     LINGER_MS = 3000, /* how long sinks may take to publish the last records */
@@ -302,7 +303,9 @@ void shuffle_source_drain(
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     if (!shuffle_source_is_established(source)) {
-        shuffle_notify_refused(st, source->program.client, "the node is shutting down");
+        shuffle_notify_refused(st, source->program.client,
+                &(struct shuffle_reason){.code = SHUFFLE_REFUSED_SHUTTING_DOWN,
+                        .text = "the node is shutting down"});
         shuffle_source_abandon(st, source);
         return;
     }
@@ -319,8 +322,8 @@ void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstre
 {
     shuffle_outstream_unlink(st, out);
     if (!shuffle_source_is_established(out->source)) {
-        shuffle_open_send_withdraw(st, out->source, "the connection to node %llu was lost",
-                (unsigned long long)out->sink.node);
+        shuffle_open_send_withdraw(st, out->source, out->sink.node,
+                "the connection to node %llu was lost", (unsigned long long)out->sink.node);
         return;
     }
     shuffle_open_send_arm_deadline(st, out);
@@ -331,8 +334,8 @@ void shuffle_source_unreachable(
         struct shuffle_streams *st, struct shuffle_outstream *out, const char *why)
 {
     if (out->state == SHUFFLE_OUT_WANTED && !shuffle_source_is_established(out->source)) {
-        shuffle_open_send_withdraw(st, out->source, "node %llu cannot be reached: %s",
-                (unsigned long long)out->sink.node, why);
+        shuffle_open_send_withdraw(st, out->source, out->sink.node,
+                "node %llu cannot be reached: %s", (unsigned long long)out->sink.node, why);
     }
 }
 
@@ -433,15 +436,15 @@ static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *o
             fail_node(st, out, SHUFFLE_FAIL_NODE_LOST,
                     out->retry_ms == 0 ? "cannot be reached" : "has no memory for another source");
         } else {
-            shuffle_open_send_withdraw(st, out->source, "node %llu cannot be reached",
-                    (unsigned long long)out->sink.node);
+            shuffle_open_send_withdraw(st, out->source, out->sink.node,
+                    "node %llu cannot be reached", (unsigned long long)out->sink.node);
         }
         return true;
     }
     if (!is_established && !out->source->mode->is_placed_by_epochs &&
             shuffle_members_is_dead(&st->members, out->sink.node, out->sink.generation)) {
-        shuffle_open_send_withdraw(
-                st, out->source, "node %llu is dead", (unsigned long long)out->sink.node);
+        shuffle_open_send_withdraw(st, out->source, out->sink.node, "node %llu is dead",
+                (unsigned long long)out->sink.node);
         return true;
     }
     if (is_established && has_restarted(st, out)) {
@@ -561,14 +564,12 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
 static void fail_given_up(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct bytes text)
 {
-    const struct bytes prefix = bytes_text(SHUFFLE_FAIL_COLUMNS_PREFIX);
     char reason[REASON_MAX + 1];
 
-    if (!bytes_starts_with(text, prefix)) {
+    if (!shuffle_released_strip_columns(&text)) {
         fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
         return;
     }
-    text = bytes_skip(text, prefix.size);
     if (text.size > REASON_MAX) {
         text = bytes_trim_partial_utf8(bytes_of(text.data, REASON_MAX));
     }
@@ -584,8 +585,8 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
     }
     if (!shuffle_source_is_established(out->source)) {
         shuffle_outstream_unlink(st, out);
-        shuffle_open_send_withdraw(st, out->source, "node %llu no longer has a sink for the stage",
-                (unsigned long long)out->sink.node);
+        shuffle_open_send_withdraw(st, out->source, out->sink.node,
+                "node %llu no longer has a sink for the stage", (unsigned long long)out->sink.node);
         return true;
     }
     if (is_complete(out)) {

@@ -102,42 +102,45 @@ static size_t count_max(const struct shuffle_sink *sink)
     return expected_workers(sink) > 1 ? expected_workers(sink) : SHUFFLE_WORKERS_MAX;
 }
 
-const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
-        size_t text_bytes)
+bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach, struct shuffle_reason *why)
 {
     unsigned long long node = st->options.id;
     const char *stage = sink->stage->name;
 
     if (sink->mode->is_exactly_once != shuffle_role_commits(attach->role)) {
-        (void)snprintf(text, text_bytes,
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "node %llu already has a sink of %s, which is %s; the sinks of a stage must all "
                 "use the same delivery mode",
                 node, stage, sink->mode->name);
-    } else if (!shuffle_compat_can_share(sink, attach)) {
-        (void)snprintf(text, text_bytes, "node %llu already has a sink of %s", node, stage);
-    } else if (!sink->mode->admits_late_workers && shuffle_sink_is_ending(sink)) {
-        (void)snprintf(text, text_bytes,
+    }
+    if (!shuffle_compat_can_share(sink, attach)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
+                "node %llu already has a sink of %s", node, stage);
+    }
+    if (!sink->mode->admits_late_workers && shuffle_sink_is_ending(sink)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "node %llu already has a sink of %s, which is writing its last records", node,
                 stage);
-    } else if (shuffle_attach_workers(attach) != expected_workers(sink)) {
-        (void)snprintf(text, text_bytes,
+    }
+    if (shuffle_attach_workers(attach) != expected_workers(sink)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "the other sinks of %s on node %llu expect a different number of workers; use the "
                 "same for all",
                 stage, node);
-    } else if (attach->want != sink->want) {
-        (void)snprintf(text, text_bytes,
+    }
+    if (attach->want != sink->want) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "the other sinks of %s on node %llu expect a different number of sources; use the "
                 "same for all",
                 stage, node);
-    } else if (sink->workers != NULL && sink->workers->claims == NULL &&
-               sink->workers->count == count_max(sink)) {
-        (void)snprintf(text, text_bytes, "node %llu is at its limit of %zu sinks of %s", node,
-                count_max(sink), stage);
-    } else {
-        return NULL;
     }
-    return text;
+    if (sink->workers != NULL && sink->workers->claims == NULL &&
+            sink->workers->count == count_max(sink)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_LIMIT, node,
+                "node %llu is at its limit of %zu sinks of %s", node, count_max(sink), stage);
+    }
+    return false;
 }
 
 static bool has_number(const struct shuffle_workers *all, uint32_t number)
@@ -170,9 +173,9 @@ void shuffle_workers_repeat_status(struct shuffle_streams *st, const struct shuf
 {
     uint32_t client = worker->program.client;
 
-    shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
+    shuffle_notify_ready(st, client, "");
     if (worker->sink->status.had_source) {
-        shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "the first source has come");
+        shuffle_notify_ready(st, client, "the first source has come");
     }
 }
 
@@ -234,16 +237,15 @@ size_t shuffle_workers_missing(const struct shuffle_sink *sink)
 }
 
 bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
-        char text[static SHUFFLE_MESSAGE_BYTES])
+        struct shuffle_reason *why)
 {
     const struct shuffle_instream *in = sink->streams;
 
     if (sink->state == SHUFFLE_SINK_GATHERING) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+        return shuffle_reason_set(why, SHUFFLE_WAIT_MORE_WORKERS, st->options.id,
                 "waiting for %zu more of the %zu workers of stage %s on node %llu",
                 shuffle_workers_missing(sink), sink->workers->expected, sink->stage->name,
                 (unsigned long long)st->options.id);
-        return true;
     }
     if (sink->keyless_count == 0 || sink->workers == NULL || sink->workers->count == 1) {
         return false;
@@ -251,11 +253,10 @@ bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct 
     while (!in->may_lack_keys) {
         in = in->next;
     }
-    (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+    return shuffle_reason_set(why, SHUFFLE_WAIT_EARLIER_SOURCES, in->source.node,
             "the first sink of %s on this node receives all records, because node %llu sends them "
             "with an older version of Weft",
             sink->stage->name, (unsigned long long)in->source.node);
-    return true;
 }
 
 /* ---- frames to the workers ---- */

@@ -104,10 +104,9 @@ void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink
 
 void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Returns the reason why the client cannot join the sink, written to `text`, or NULL if it can. */
-const char *shuffle_workers_refusal_reason(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
-        size_t text_bytes);
+/* If the client cannot join the sink, fills in `why` and returns true. */
+bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
 
 /* Adds a worker, under its previous number if that is free. The first worker is active at once, unless it must claim a partition. */
 void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
@@ -129,10 +128,9 @@ void shuffle_workers_end_sink(struct shuffle_streams *st, struct shuffle_sink *s
 /* Returns how many more workers must attach before the sink accepts records. */
 size_t shuffle_workers_missing(const struct shuffle_sink *sink);
 
-/* If some workers of an at-most-once sink receive no records, writes the reason to `text` and
- * returns true. */
+/* If some workers of an at-most-once sink receive no records, fills in `why` and returns true. */
 bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
-        char text[static SHUFFLE_MESSAGE_BYTES]);
+        struct shuffle_reason *why);
 
 /* Handles GRANT, MARK, DONE or FAIL from a worker. Returns false if the frame violates the
  * protocol. */

@@ -68,12 +68,25 @@ void shuffle_notify(
     push_frame(st, &action, frame);
 }
 
-void shuffle_notify_state(
-        struct shuffle_streams *st, uint32_t client, enum shuffle_state_code code, const char *text)
+void shuffle_notify_ready(struct shuffle_streams *st, uint32_t client, const char *text)
 {
-    const struct shuffle_wire_state state = {(uint8_t)code, bytes_text(text)};
+    shuffle_notify(st, client, SHUFFLE_TAG_STATE,
+            &(struct shuffle_wire_state){SHUFFLE_STATE_ATTACHED, bytes_text(text)});
+}
 
-    shuffle_notify(st, client, SHUFFLE_TAG_STATE, &state);
+static void notify_reason(struct shuffle_streams *st, uint32_t client,
+        enum shuffle_state_code state, const struct shuffle_reason *why)
+{
+    shuffle_notify(
+            st, client, SHUFFLE_TAG_REASON, &(struct shuffle_wire_reason){why->code, why->node});
+    shuffle_notify(st, client, SHUFFLE_TAG_STATE,
+            &(struct shuffle_wire_state){(uint8_t)state, bytes_text(why->text)});
+}
+
+void shuffle_notify_waiting(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_reason *why)
+{
+    notify_reason(st, client, SHUFFLE_STATE_WAITING, why);
 }
 
 /* Writes the first vnode of each sink, as decimal numbers separated by spaces. */
@@ -206,9 +219,10 @@ void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
     push_to_client(st, &action, bytes_of(NULL, 0));
 }
 
-void shuffle_notify_refused(struct shuffle_streams *st, uint32_t client, const char *text)
+void shuffle_notify_refused(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_reason *why)
 {
-    shuffle_notify_state(st, client, SHUFFLE_STATE_REFUSED, text);
+    notify_reason(st, client, SHUFFLE_STATE_REFUSED, why);
     shuffle_notify_close(st, client);
 }
 

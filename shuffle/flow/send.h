@@ -23,9 +23,12 @@ void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t strea
 void shuffle_notify(
         struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
 
-/* Sends STATE, which tells a client whether it is attached, waiting or refused. */
-void shuffle_notify_state(struct shuffle_streams *st, uint32_t client, enum shuffle_state_code code,
-        const char *text);
+/* Sends STATE 0, which tells a sink or a source of the stage laminar that it is attached. */
+void shuffle_notify_ready(struct shuffle_streams *st, uint32_t client, const char *text);
+
+/* Sends REASON and STATE 1, which tell a client why it is waiting. */
+void shuffle_notify_waiting(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_reason *why);
 
 /* Tells a source that it is established. If the source sends hashes, the text lists one vnode of
  * each sink, so that the client can address every sink that owns keys. */
@@ -55,8 +58,9 @@ void shuffle_notify_close(struct shuffle_streams *st, uint32_t client);
 /* Sends DONE, and closes the connection. */
 void shuffle_notify_done(struct shuffle_streams *st, uint32_t client, uint64_t acked);
 
-/* Sends STATE 2 with the reason for a refusal, and closes the connection. */
-void shuffle_notify_refused(struct shuffle_streams *st, uint32_t client, const char *text);
+/* Sends REASON and STATE 2 with the reason for a refusal, and closes the connection. */
+void shuffle_notify_refused(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_reason *why);
 
 /* Returns the default message for a FAIL code. */
 const char *shuffle_fail_text(enum shuffle_fail_code code);

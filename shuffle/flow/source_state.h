@@ -22,7 +22,7 @@
 #include "shuffle/state/marks.h"
 #include "shuffle/state/key_owners.h"
 #include "shuffle/state/positions.h"
-#include "shuffle/state/stage_reasons.h"
+#include "shuffle/wire/reason.h"
 
 enum shuffle_source_state {
     SHUFFLE_SOURCE_WAITING,
@@ -74,8 +74,9 @@ struct shuffle_source_opening {
     uint8_t *hint; /* the memory of `hint_sinks` */
     struct shuffle_wire_sinks hint_sinks; /* the placement that the latest refusal suggested */
     char obstacle[192]; /* why the latest attempt failed; may be empty */
+    uint64_t obstacle_node; /* the node that `obstacle` concerns, or 0 */
     uint64_t connecting; /* the node whose pending connection is the obstacle, or 0 */
-    char waits_for[STAGE_REASON_BYTES]; /* the latest reason for waiting */
+    struct shuffle_reason waits_for; /* the latest reason for waiting; its text may be empty */
     uint64_t next_status_ms; /* when the client is sent that reason again */
 };
 

@@ -105,25 +105,24 @@ void shuffle_stage_close_all(struct shuffle_streams *st)
 
 /* ---- waiting ---- */
 
-const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES])
+bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, struct shuffle_reason *why)
 {
     const struct stage_reason *reason =
             stage_reasons_find(&st->without_epochs, bytes_text(stage->name));
     int room;
 
     if (reason == NULL) {
-        return NULL;
+        return false;
     }
     room = (int)(STAGE_REASON_BYTES - sizeof(" (stage )") - strlen(stage->name));
-    (void)snprintf(text, STAGE_REASON_BYTES, "%.*s (stage %s)",
+    return shuffle_reason_set(why, reason->code, reason->node, "%.*s (stage %s)",
             (int)reason->text.size < room ? (int)reason->text.size : room,
             (const char *)reason->text.data, stage->name);
-    return text;
 }
 
-const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES])
+bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        struct shuffle_reason *why)
 {
     const struct shuffle_partition *all =
             shuffle_partitions_of(&st->partitions, bytes_text(stage->name));
@@ -137,11 +136,10 @@ const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
             (void)snprintf(holder, sizeof(holder), ", last held by node %llu",
                     (unsigned long long)all[i].holder.node);
         }
-        (void)snprintf(text, STAGE_REASON_BYTES, "waiting for partition %u/%u of stage %s%s", i,
-                all->count, stage->name, holder);
-        return text;
+        return shuffle_reason_set(why, SHUFFLE_WAIT_PARTITION_MISSING, all[i].holder.node,
+                "waiting for partition %u/%u of stage %s%s", i, all->count, stage->name, holder);
     }
-    return shuffle_stage_why_no_epochs(st, stage, text);
+    return shuffle_stage_why_no_epochs(st, stage, why);
 }
 
 bool shuffle_stage_is_long_stalled(

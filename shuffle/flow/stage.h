@@ -82,14 +82,13 @@ struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes 
 
 void shuffle_stage_close_all(struct shuffle_streams *st);
 
-/* If the exactly-once stage gets no epochs at present, writes the reason and returns `text`.
- * Otherwise returns NULL. */
-const char *shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES]);
+/* If the exactly-once stage gets no epochs at present, fills in `why` and returns true. */
+bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, struct shuffle_reason *why);
 
 /* Like shuffle_stage_why_no_epochs, but also reports a fixed partition that has no worker. */
-const char *shuffle_stage_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, char text[static STAGE_REASON_BYTES]);
+bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        struct shuffle_reason *why);
 
 /* True if the stage has been stalled for so long that its running programs are told why. */
 bool shuffle_stage_is_long_stalled(

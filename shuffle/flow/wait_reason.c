@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/macros.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/stage_reasons.h"
@@ -31,14 +32,17 @@ static const char *const texts[] = {
         [SHUFFLE_WAIT_PEER_NOT_ACCEPTING] = "waiting for node $N, which is not accepting records",
 };
 
-const char *shuffle_wait_reason_text(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, struct shuffle_wait_reason reason,
-        char text[static STAGE_REASON_BYTES])
+bool shuffle_wait_reason_set(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        enum shuffle_reason_code code, uint64_t node, struct shuffle_reason *why)
 {
+    char *text = why->text;
     size_t size = 0;
 
-    assert(reason.code != SHUFFLE_WAIT_NONE);
-    for (const char *at = texts[reason.code]; *at != '\0' && size < STAGE_REASON_BYTES; at++) {
+    assert(code < COUNT_OF(texts) && texts[code] != NULL);
+    why->code = (uint8_t)code;
+    /* Either end may be the cause of a missing connection. */
+    why->node = code == SHUFFLE_WAIT_DISCONNECTED ? 0 : node;
+    for (const char *at = texts[code]; *at != '\0' && size < STAGE_REASON_BYTES; at++) {
         size_t room = STAGE_REASON_BYTES - size;
 
         if (*at != '$') {
@@ -50,8 +54,8 @@ const char *shuffle_wait_reason_text(const struct shuffle_streams *st,
             size += (size_t)snprintf(text + size, room, "%s", stage->name);
         } else {
             size += (size_t)snprintf(
-                    text + size, room, "%" PRIu64, *at == 'N' ? reason.node : st->options.id);
+                    text + size, room, "%" PRIu64, *at == 'N' ? node : st->options.id);
         }
     }
-    return text;
+    return true;
 }

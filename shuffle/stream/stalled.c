@@ -27,12 +27,12 @@ static bool is_stalled_since(const struct shuffle_streams *st, uint64_t progress
 }
 
 static void add_wait(const struct shuffle_streams *st, struct stage_reasons *found,
-        const struct shuffle_stage *stage, struct shuffle_wait_reason reason)
+        const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node)
 {
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
-    stage_reasons_add(found, bytes_text(stage->name), "%s",
-            shuffle_wait_reason_text(st, stage, reason, text));
+    (void)shuffle_wait_reason_set(st, stage, code, node, &why);
+    stage_reasons_put(found, bytes_text(stage->name), &why);
 }
 
 /* ---- sources ---- */
@@ -60,53 +60,47 @@ static const struct shuffle_outstream *find_stalled_stream(
 }
 
 /* A stage that has lost its last sink is not cut, so no epoch would report the loss. */
-static struct shuffle_wait_reason find_lost_sink(const struct shuffle_source *source)
+static bool find_lost_sink(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_reason *why)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 
         if (out->state == SHUFFLE_OUT_LOST) {
-            return (struct shuffle_wait_reason){SHUFFLE_WAIT_SINK_LOST, out->sink.node};
+            return shuffle_wait_reason_set(
+                    st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node, why);
         }
     }
-    return (struct shuffle_wait_reason){.code = SHUFFLE_WAIT_NONE};
+    return false;
 }
 
-/* Returns what an established at-most-once source is waiting for. */
-static struct shuffle_wait_reason find_stall(
-        const struct shuffle_streams *st, const struct shuffle_source *source)
+/* Finds what an established at-most-once source is waiting for. */
+static bool find_stall(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_reason *why)
 {
     const struct shuffle_outstream *out = find_stalled_stream(st, source);
-    struct shuffle_wait_reason reason = {.code = SHUFFLE_WAIT_NONE};
 
     if (out != NULL) {
-        reason.code = out->state == SHUFFLE_OUT_OPEN ? SHUFFLE_WAIT_SINK_NOT_READING
-                                                     : SHUFFLE_WAIT_SINK_UNREACHABLE;
-        reason.node = out->sink.node;
-    } else if (source->spill.is_held) {
-        reason.code = SHUFFLE_WAIT_ROTATION;
-    } else if (source->opening.unanswered > 0) {
-        reason.code = SHUFFLE_WAIT_NEW_SINKS;
+        return shuffle_wait_reason_set(st, source->stage,
+                out->state == SHUFFLE_OUT_OPEN ? SHUFFLE_WAIT_SINK_NOT_READING
+                                               : SHUFFLE_WAIT_SINK_UNREACHABLE,
+                out->sink.node, why);
     }
-    return reason;
+    if (source->spill.is_held) {
+        return shuffle_wait_reason_set(st, source->stage, SHUFFLE_WAIT_ROTATION, 0, why);
+    }
+    return source->opening.unanswered > 0 &&
+           shuffle_wait_reason_set(st, source->stage, SHUFFLE_WAIT_NEW_SINKS, 0, why);
 }
 
-/* If the established source is stalled, writes the reason to `text` and returns true. */
+/* If the established source is stalled, fills in `why` and returns true. */
 static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
-        char text[static STAGE_REASON_BYTES])
+        struct shuffle_reason *why)
 {
-    bool is_exactly_once = source->mode->is_exactly_once;
-    struct shuffle_wait_reason reason;
-
-    if (is_exactly_once && shuffle_stage_why_waiting(st, source->stage, text) != NULL) {
-        return true;
+    if (source->mode->is_exactly_once) {
+        return shuffle_stage_why_waiting(st, source->stage, why) || find_lost_sink(st, source, why);
     }
-    reason = is_exactly_once ? find_lost_sink(source) : find_stall(st, source);
-    if (reason.code == SHUFFLE_WAIT_NONE) {
-        return false;
-    }
-    (void)shuffle_wait_reason_text(st, source->stage, reason, text);
-    return true;
+    return find_stall(st, source, why);
 }
 
 /* Ends the stall of a source whose records move again. If the stall was reported, they must first
@@ -129,27 +123,25 @@ static void update_source(
         struct shuffle_streams *st, struct shuffle_source *source, struct stage_reasons *found)
 {
     struct bytes stage = bytes_text(source->stage->name);
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
     if (!shuffle_source_is_established(source)) {
-        if (source->opening.waits_for[0] != '\0') {
-            stage_reasons_add(found, stage, "%s", source->opening.waits_for);
+        if (source->opening.waits_for.text[0] != '\0') {
+            stage_reasons_put(found, stage, &source->opening.waits_for);
         }
         return;
     }
-    if (!find_obstacle(st, source, text)) {
+    if (!find_obstacle(st, source, &why)) {
         end_wait(st, source);
         return;
     }
     source->stall.found_ms = st->now_ms;
-    if (!source->mode->is_exactly_once || stage_reasons_find(found, stage) == NULL) {
-        stage_reasons_add(found, stage, "%s", text);
-    }
+    stage_reasons_put(found, stage, &why);
     if (source->stall.since_ms == 0) {
         source->stall.since_ms = st->now_ms;
     }
     if (st->now_ms >= source->stall.since_ms + SHUFFLE_STALLED_REPORT_MS) {
-        shuffle_open_send_notify(st, source, text);
+        shuffle_open_send_notify(st, source, &why);
         source->stall.is_reported = true;
     }
 }
@@ -182,16 +174,15 @@ static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuff
 static void update_sink(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct stage_reasons *found)
 {
-    char text[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
 
     if (sink->mode->is_exactly_once) {
         shuffle_sink_update(st, sink);
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
-        (void)shuffle_workers_why_waiting(st, sink, text);
-        stage_reasons_add(found, bytes_text(sink->stage->name), "%s", text);
+        (void)shuffle_workers_why_waiting(st, sink, &why);
+        stage_reasons_put(found, bytes_text(sink->stage->name), &why);
     } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
-        add_wait(st, found, sink->stage,
-                (struct shuffle_wait_reason){SHUFFLE_WAIT_SINK_NOT_READING, st->options.id});
+        add_wait(st, found, sink->stage, SHUFFLE_WAIT_SINK_NOT_READING, st->options.id);
     }
 }
 
@@ -202,17 +193,15 @@ static void update_laminar(struct shuffle_streams *st, struct stage_reasons *fou
     const struct shuffle_laminar *laminar = st->laminar;
 
     if (laminar->is_paused && laminar->stage.sink == NULL) {
-        add_wait(st, found, &laminar->stage,
-                (struct shuffle_wait_reason){SHUFFLE_WAIT_BUFFER_FULL, st->options.id});
+        add_wait(st, found, &laminar->stage, SHUFFLE_WAIT_BUFFER_FULL, st->options.id);
     }
     for (size_t i = 0; i < laminar->sources_count; i++) {
         const struct shuffle_laminar_source *source = &laminar->sources[i];
         bool is_offering = source->offered_bytes > 0;
 
         if ((is_offering || source->is_drained) && is_stalled_since(st, source->progress_ms)) {
-            add_wait(st, found, &laminar->stage,
-                    (struct shuffle_wait_reason){SHUFFLE_WAIT_PEER_NOT_ACCEPTING,
-                            is_offering ? source->offered_peer : source->peer});
+            add_wait(st, found, &laminar->stage, SHUFFLE_WAIT_PEER_NOT_ACCEPTING,
+                    is_offering ? source->offered_peer : source->peer);
         }
     }
 }
@@ -223,10 +212,7 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
 
     st->now_ms = now_ms;
     for (size_t i = 0; i < st->without_epochs.count; i++) {
-        const struct stage_reason *wait = &st->without_epochs.items[i];
-
-        stage_reasons_add(
-                &found, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);
+        stage_reasons_copy(&found, &st->without_epochs.items[i]);
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         update_source(st, s, &found);

@@ -50,8 +50,7 @@ static bool is_empty_or_number(struct bytes digits)
 
 /* Validates the name field of ATTACH, whose meaning depends on the role. Returns an error message,
  * or NULL if the field is valid. */
-static const char *find_attach_name_error(
-        const struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
+static const char *find_attach_name_error(const struct shuffle_wire_attach *attach)
 {
     struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
 
@@ -72,36 +71,20 @@ static const char *find_attach_name_error(
     if (!shuffle_wire_is_stage(attach->name)) {
         return "the name of a source must be 1 to 64 letters, digits, dots, dashes or underscores";
     }
-    return st->options.can_commit ? NULL
-                                  : "named sources need a data directory, and this node has none; "
-                                    "set node.data_dir";
+    return NULL;
 }
 
-/* Returns the reason why the client may not attach, or NULL if it may. `text` may be used for the
- * reason. */
-static const char *refusal_reason(const struct shuffle_streams *st,
-        const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES])
+/* Returns an error message if the fields of ATTACH are invalid on any node, and otherwise NULL. */
+static const char *find_attach_error(const struct shuffle_wire_attach *attach)
 {
-    if (st->drain_at_ms != 0) {
-        return "the node is shutting down";
-    }
-    if (!shuffle_wire_is_stage(attach->stage)) {
-        return "the name of a stage must be 1 to 64 letters, digits, dots, dashes or underscores";
-    }
-    if (!shuffle_record_is_format(attach->format)) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "there is no record format %u; the formats are 1 to 4", attach->format);
-        return text;
-    }
     if (attach->role == SHUFFLE_ROLE_PARTITION && shuffle_attach_parts(attach).partitions == 0) {
         return "a partition must have the form I/N, where N is 1 to 256 and I is less than N";
     }
-    if (attach->name.size > 0 && find_attach_name_error(st, attach) != NULL) {
-        return find_attach_name_error(st, attach);
+    if (attach->name.size > 0 && find_attach_name_error(attach) != NULL) {
+        return find_attach_name_error(attach);
     }
     if (attach->role != SHUFFLE_ROLE_SOURCE && attach->format == SHUFFLE_FORMAT_HASHED) {
-        return "record format 4 is only for sources; a sink must use format 1 "
-               "or 2";
+        return "record format 4 is only for sources; a sink must use format 1 or 2";
     }
     if (shuffle_role_commits(attach->role) && attach->format == SHUFFLE_FORMAT_LAMINAR) {
         return "LaminarDB records cannot be delivered exactly once";
@@ -110,32 +93,60 @@ static const char *refusal_reason(const struct shuffle_streams *st,
             attach->format != SHUFFLE_FORMAT_WHOLE) {
         return "a sink that shares its stage with other workers must use record format 1";
     }
+    return NULL;
+}
+
+/* If the client may not attach, fills in `why` and returns true. */
+static bool why_refused(const struct shuffle_streams *st, const struct shuffle_wire_attach *attach,
+        struct shuffle_reason *why)
+{
+    const char *error = find_attach_error(attach);
+    bool is_source = attach->role == SHUFFLE_ROLE_SOURCE;
+
+    if (st->drain_at_ms != 0) {
+        return shuffle_reason_set(
+                why, SHUFFLE_REFUSED_SHUTTING_DOWN, 0, "the node is shutting down");
+    }
+    if (!shuffle_wire_is_stage(attach->stage)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
+                "the name of a stage must be 1 to 64 letters, digits, dots, dashes or underscores");
+    }
+    if (!shuffle_record_is_format(attach->format)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_FORMAT, 0,
+                "there is no record format %u; the formats are 1 to 4", attach->format);
+    }
+    if (error != NULL) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0, "%s", error);
+    }
+    if (is_source && attach->name.size > 0 && !st->options.can_commit) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_NO_DATA_DIR, 0,
+                "named sources need a data directory, and this node has none; set node.data_dir");
+    }
     if (adds_exactly_once_sink(st, attach) &&
             count_exactly_once_sinks(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
-        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_LIMIT, 0,
                 "this node is at its limit of %d exactly-once sinks, counting one for each stage; "
                 "stop the sinks of another stage, or use another node",
                 SHUFFLE_COMMIT_SINKS_MAX);
-        return text;
     }
     if ((attach->format == SHUFFLE_FORMAT_LAMINAR) != bytes_equal_text(attach->stage, "laminar")) {
-        return "the stage laminar requires record format 3, which no other stage may use";
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
+                "the stage laminar requires record format 3, which no other stage may use");
     }
-    return attach->role == SHUFFLE_ROLE_SOURCE ? NULL
-                                               : shuffle_claims_refusal_reason(st, attach, text);
+    return !is_source && shuffle_claims_why_refused(st, attach, why);
 }
 
 void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         const struct shuffle_wire_attach *attach)
 {
-    char text[SHUFFLE_MESSAGE_BYTES];
-    const char *why = refusal_reason(st, attach, text);
+    struct shuffle_reason why;
+    bool is_refused = why_refused(st, attach, &why);
 
     shuffle_streams_enter(st, now_ms);
     assert(client != 0 && shuffle_source_find(st, client) == NULL &&
             shuffle_sink_find(st, client) == NULL);
-    if (why != NULL) {
-        shuffle_notify_refused(st, client, why);
+    if (is_refused) {
+        shuffle_notify_refused(st, client, &why);
     } else if (attach->role != SHUFFLE_ROLE_SOURCE) {
         shuffle_sink_attach(st, client, attach);
     } else if (attach->format == SHUFFLE_FORMAT_LAMINAR) {

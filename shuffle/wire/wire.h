@@ -45,6 +45,7 @@ enum shuffle_tag {
     SHUFFLE_TAG_HEADER = 0x45,
     SHUFFLE_TAG_WORKER = 0x46,
     SHUFFLE_TAG_POSITION = 0x47,
+    SHUFFLE_TAG_REASON = 0x48,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
@@ -107,8 +108,8 @@ bool shuffle_wire_is_stage(struct bytes name);
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame);
 
 /* Decodes a payload into `frame`, which then borrows from the payload. Returns false if fields
- * are missing, values are impossible, or extra bytes follow. PING, GRANT, NEED, DONE and WORKER
- * may have extra bytes, which are ignored so that later releases can add fields. */
+ * are missing, values are impossible, or extra bytes follow. PING, GRANT, NEED, DONE, WORKER and
+ * REASON may have extra bytes, which are ignored so that later releases can add fields. */
 bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame);
 
 /* Flags of a barrier and of a MARK. Unknown flags are forwarded unchanged. */
@@ -280,10 +281,6 @@ enum shuffle_fail_code {
     SHUFFLE_FAIL_SOURCE_LOST = 5,
 };
 
-/* Begins the text of a FAIL with which a sink's node stops a source because of its CSV header. The
- * rest of the text is for the user. A new code would be malformed for earlier releases. */
-#define SHUFFLE_FAIL_COLUMNS_PREFIX "columns:"
-
 struct shuffle_wire_fail {
     uint32_t stream;
     uint64_t taken;
@@ -390,6 +387,14 @@ struct shuffle_wire_state {
     struct bytes text; /* UTF-8 */
 };
 
+/* REASON precedes each STATE that reports a wait or a refusal, and carries the code of its text.
+ * It is a frame of its own, because released clients take the whole rest of STATE as text, and
+ * ignore unknown frames. */
+struct shuffle_wire_reason {
+    uint8_t code; /* enum shuffle_reason_code, or a code of a later release */
+    uint64_t node; /* The node that the reason concerns, or 0. */
+};
+
 enum shuffle_outcome_code {
     SHUFFLE_OUTCOME_COMMITTED = 1,
     SHUFFLE_OUTCOME_ABORTED = 2,
@@ -397,7 +402,7 @@ enum shuffle_outcome_code {
 };
 
 enum {
-    SHUFFLE_REASON_BYTES = 512, /* size of an outcome's text with its NUL */
+    SHUFFLE_REASON_BYTES = 512, /* size of the text of a reason or outcome, with its NUL */
 };
 
 struct shuffle_wire_outcome {

@@ -7,7 +7,7 @@ import socket
 from support.cluster import ClusterTest
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "local.md"
-STATE, REFUSED = 0x43, 2
+STATE, REASON, REFUSED = 0x43, 0x48, 2
 
 # A connection's name, a direction, and bytes that may continue on indented lines.
 STEP = re.compile(r"^(\w+) +([<>]) (.*(?:\n +\S.*)*)", re.MULTILINE)
@@ -23,11 +23,12 @@ def exchange():
 
 
 def next_frame(connection):
-    """Returns the next frame, skipping the informational STATE frames that the page leaves out."""
+    """Returns the next frame, skipping the informational frames that the page leaves out."""
     while True:
         frame = connection.read(4)
         frame += connection.read(int.from_bytes(frame, "big"))
-        if len(frame) <= 6 or frame[4] != STATE or frame[5] == REFUSED:
+        if len(frame) <= 6 or frame[4] not in (STATE, REASON) or \
+                frame[4:6] == bytes([STATE, REFUSED]):
             return frame
 
 

@@ -8,7 +8,7 @@ import struct
 from support.cluster import ClusterTest, allow_files, wait_until
 
 PROGRAMS = 1024  # node/local/local.h
-ATTACH, STATE = 0x42, 0x43
+ATTACH, STATE, REASON = 0x42, 0x43, 0x48
 SOURCE, SINK = 1, 2
 ATTACHED, WAITING, REFUSED = 0, 1, 2
 MEMORY_KIB = 64 * 1024  # more than without programs
@@ -39,6 +39,8 @@ class Program:
         """(code, text) of the next STATE."""
         size, tag = struct.unpack(">IB", self.read_exactly(5))
         payload = self.read_exactly(size - 1)
+        if tag == REASON:
+            return self.state()
         if tag != STATE:
             raise AssertionError(f"frame {tag:#x}: {payload}")
         return payload[0], payload[1:].decode()

@@ -189,9 +189,14 @@ static inline const char *expect_result(
 
 static inline void expect_state(struct world *w, size_t program, uint8_t code, const char *word)
 {
+    struct shuffle_wire_reason reason;
     struct shuffle_wire_state state;
     struct frame frame;
 
+    assert_true(take(w, program, &frame));
+    assert_int_equal(frame.tag, SHUFFLE_TAG_REASON);
+    assert_true(shuffle_wire_decode(frame.tag, frame.payload, &reason));
+    assert_int_equal(shuffle_reason_is_refusal(reason.code), code == SHUFFLE_STATE_REFUSED);
     assert_true(take(w, program, &frame));
     assert_int_equal(frame.tag, SHUFFLE_TAG_STATE);
     assert_true(shuffle_wire_decode(frame.tag, frame.payload, &state));

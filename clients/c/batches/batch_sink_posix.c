@@ -362,6 +362,8 @@ static int on_no_room(struct batch_sink *s)
 /* Handles a failed sink: it ran out of room, or the node left it out, exited or refused it. */
 static int on_lost(struct batch_sink *s)
 {
+    struct lifecycle *l = &s->committer.lifecycle;
+    bool is_rejected = sink_is_rejected(s->sink);
     struct error why;
 
     if (s->is_at_limit || s->files.is_full) {
@@ -374,8 +376,10 @@ static int on_lost(struct batch_sink *s)
     (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
     detach_batch_sink(s);
     /* The partition check has already chosen the next step if it disconnected the sink. */
-    if (s->committer.lifecycle.step == LIFECYCLE_ATTACH) {
-        lifecycle_refused(&s->committer.lifecycle, client_now_ms(), why.text);
+    if (l->step == LIFECYCLE_ATTACH && is_rejected) {
+        lifecycle_rejected(l, why.text);
+    } else if (l->step == LIFECYCLE_ATTACH) {
+        lifecycle_refused(l, client_now_ms(), why.text);
     }
     return 0;
 }

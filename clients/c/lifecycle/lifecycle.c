@@ -69,12 +69,11 @@ void lifecycle_node_absent(struct lifecycle *l, uint64_t now_ms, const char *rea
     wait_for(l, now_ms, LIFECYCLE_WAIT_NODE);
 }
 
-/* A permanent refusal is recognized by its advice. The word "partition" alone would also match the
- * name of a stage or the path of a socket. */
-static bool is_permanent(const char *reason)
+void lifecycle_rejected(struct lifecycle *l, const char *reason)
 {
-    return strstr(reason, "weft forget stage") != NULL ||
-           strstr(reason, "without --partition") != NULL;
+    assert(l->step == LIFECYCLE_ATTACH);
+    (void)error_set(&l->message, 0, "%s", reason);
+    l->step = LIFECYCLE_FAILED;
 }
 
 /* The node may accept the sink later, when it has restarted or another program has exited. */
@@ -85,7 +84,7 @@ void lifecycle_refused(struct lifecycle *l, uint64_t now_ms, const char *reason)
         l->refusal_deadline_ms = now_ms + LIFECYCLE_REFUSED_MS;
     }
     (void)error_set(&l->message, 0, "%s", reason);
-    if (now_ms >= l->refusal_deadline_ms || is_permanent(reason)) {
+    if (now_ms >= l->refusal_deadline_ms) {
         l->step = LIFECYCLE_FAILED;
     } else {
         wait_for(l, now_ms, LIFECYCLE_WAIT_NODE);

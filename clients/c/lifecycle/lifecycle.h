@@ -60,7 +60,8 @@ enum lifecycle_step {
     /* Perform a pass of `settle`, and call lifecycle_settled. */
     LIFECYCLE_SETTLE,
     /* Attach the sink and write its records, with further passes whenever they are due. Then call
-     * lifecycle_input_ended, lifecycle_detached, lifecycle_node_absent or lifecycle_refused.
+     * lifecycle_input_ended, lifecycle_detached, lifecycle_node_absent, lifecycle_refused or
+     * lifecycle_rejected.
      * A sink with a partition calls lifecycle_granted when it receives the frame WORKER. */
     LIFECYCLE_ATTACH,
     /* While the sink stays attached and handles no frames, perform a pass of `settle`, read the
@@ -172,9 +173,11 @@ void lifecycle_node_answered(struct lifecycle *l, const struct outcome_node *nod
 /* No node is listening. The sink waits for one without a limit. */
 void lifecycle_node_absent(struct lifecycle *l, uint64_t now_ms, const char *reason);
 
-/* The node did not answer, did not accept the sink, or has dropped it. A refusal that concerns
- * the stage's partitions is permanent, and fails the sink at once. */
+/* The node did not answer, did not accept the sink, or has dropped it. */
 void lifecycle_refused(struct lifecycle *l, uint64_t now_ms, const char *reason);
+
+/* The node has refused the sink permanently (see sink_is_rejected), which fails it at once. */
+void lifecycle_rejected(struct lifecycle *l, const char *reason);
 
 /* The attached sink has received an event, so earlier refusals no longer count. */
 void lifecycle_accepted(struct lifecycle *l);

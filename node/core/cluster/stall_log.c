@@ -45,7 +45,7 @@ void node_check_waits(struct node *n)
         if (stage_reasons_find(&n->waits.logged, wait->stage) == NULL) {
             log_wait(n, wait);
         }
-        stage_reasons_add(&reported, wait->stage, "%s", "");
+        stage_reasons_copy(&reported, wait);
         reported.items[reported.count - 1].since_ms = wait->since_ms;
     }
     for (size_t i = 0; i < n->waits.logged.count; i++) {

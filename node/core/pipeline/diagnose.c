@@ -8,6 +8,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/pipeline/complete.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     /* Shorter waits are normal: workers start and finish one after another, and a sink takes time
@@ -175,21 +176,11 @@ static const char *presence_text(enum pipeline_presence presence)
                                        : "is not answering";
 }
 
-static bool contains(struct bytes text, const char *part)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        if (bytes_starts_with(bytes_skip(text, i), bytes_text(part))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void describe_disk(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)
 {
     say(d, "the disk");
     say_text(d, " of ", sink->directory);
-    if (contains(sink->error, "No space left") || contains(sink->error, "is full")) {
+    if (shuffle_released_is_disk_full(sink->error)) {
         say(d, " on node %" PRIu64 " is full", sink->node);
     } else {
         say(d, " on node %" PRIu64 " cannot be written", sink->node);
@@ -220,27 +211,11 @@ static void describe_missing(struct pipeline_diagnosis *d, const struct pipeline
     }
 }
 
-/* Returns the first node that the reason for a wait mentions, or 0. Reasons exist only as texts,
- * because they also come from the leader and from earlier releases. */
-static uint64_t find_mentioned_node(const char *text)
-{
-    static const char word[] = " node ";
-
-    for (const char *at = strstr(text, word); at != NULL; at = strstr(at + 1, word)) {
-        const char *digits = at + sizeof(word) - 1;
-        uint64_t id;
-
-        if (bytes_to_u64(bytes_of(digits, strspn(digits, "0123456789")), &id)) {
-            return id;
-        }
-    }
-    return 0;
-}
-
+/* The sentence of a stage's wait begins with "waiting", unless its code is unknown. */
 static void describe_wait(struct pipeline_diagnosis *d, const struct node *n,
         const struct pipeline_view *view, const struct pipeline_wait *wait)
 {
-    uint64_t mentioned = find_mentioned_node(wait->text);
+    uint64_t mentioned = wait->reason.node;
     enum pipeline_presence presence = pipeline_presence_of(n, view, mentioned);
 
     d->node = mentioned != 0 ? mentioned : wait->node;
@@ -248,8 +223,7 @@ static void describe_wait(struct pipeline_diagnosis *d, const struct node *n,
         say(d, "node %" PRIu64 " %s, and ", mentioned, presence_text(presence));
     }
     say(d, "node %" PRIu64 " %s %s", wait->node,
-            bytes_starts_with(bytes_text(wait->text), bytes_text("waiting ")) ? "is" : "reports:",
-            wait->text);
+            wait->reason.code == SHUFFLE_REASON_UNKNOWN ? "reports:" : "is", wait->text);
 }
 
 static void describe_error(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)

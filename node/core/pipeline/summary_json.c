@@ -11,6 +11,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sink_reports.h"
 #include "node/core/report/report_internal.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     ENVELOPE_BYTES = 256, /* This is enough for everything in a summary except its rows. */
@@ -39,6 +40,8 @@ static void add_stage(
     }
     if (wait != NULL) {
         json_add_bytes(row, "obstacle", wait->text);
+        json_add_number(row, "obstacle_code", wait->code);
+        json_add_digits(row, "obstacle_node", wait->node);
         json_add_number(row, "obstacle_ms", n->now_ms - wait->since_ms);
     }
 }
@@ -161,6 +164,15 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
     pipeline_view_add_sink(view, stage, &sink);
 }
 
+static struct shuffle_wire_reason read_reason(struct json_object *row, struct bytes text)
+{
+    if (!has_number(row, "obstacle_code")) {
+        return shuffle_released_wait(text);
+    }
+    return (struct shuffle_wire_reason){
+            (uint8_t)json_number(row, "obstacle_code"), read_digits(row, "obstacle_node")};
+}
+
 /* Keeps the longest wait. An earlier release does not say how long it has been waiting, so its
  * wait is given the shortest duration that is still reported. */
 static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_object *row)
@@ -172,6 +184,7 @@ static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_o
     if (text.size > 0 && (stage->wait.node == 0 || duration_ms > stage->wait.duration_ms)) {
         stage->wait.node = node;
         stage->wait.duration_ms = duration_ms;
+        stage->wait.reason = read_reason(row, text);
         (void)snprintf(stage->wait.text, sizeof(stage->wait.text), "%.*s", (int)text.size,
                 (const char *)text.data);
     }

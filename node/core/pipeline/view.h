@@ -76,6 +76,7 @@ struct pipeline_node {
 struct pipeline_wait {
     uint64_t node; /* 0 if no node is waiting. */
     uint64_t duration_ms;
+    struct shuffle_wire_reason reason;
     char text[PIPELINE_TEXT_BYTES];
 };
 

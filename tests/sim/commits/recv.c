@@ -474,6 +474,8 @@ static void on_sink_over(struct world *w, struct world_recv *r)
         lifecycle_detached(&r->life);
     } else if (sink->state == WORLD_DONE) {
         lifecycle_input_ended(&r->life, now_ms(w), false);
+    } else if (shuffle_reason_is_permanent(sink->reason.code)) {
+        lifecycle_rejected(&r->life, sink->text);
     } else if (sink->is_refused && strstr(sink->text, "partition") != NULL) {
         lifecycle_refused(&r->life, now_ms(w), sink->text);
     } else {

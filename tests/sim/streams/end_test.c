@@ -480,6 +480,9 @@ CLUSTER_TEST(sigterm_lets_streams_end_and_refuses_new_ones, 2)
     /* The streams refuse too, should the node pass ATTACH on. */
     shuffle_streams_attach(cluster_streams(1), cluster_now_ms(1), 1000, &attach);
     assert_true(shuffle_streams_next(cluster_streams(1), &answer));
+    assert_int_equal(answer.tag, SHUFFLE_TAG_REASON);
+    assert_int_equal(answer.payload.data[0], SHUFFLE_REFUSED_SHUTTING_DOWN);
+    assert_true(shuffle_streams_next(cluster_streams(1), &answer));
     assert_true(shuffle_wire_decode(SHUFFLE_TAG_STATE, answer.payload, &refusal));
     assert_true(bytes_equal_text(refusal.text, "the node is shutting down"));
     assert_true(shuffle_streams_next(cluster_streams(1), &answer));

@@ -228,6 +228,7 @@ static void on_mark(struct script *s, const struct shuffle_wire_mark *mark)
 static void on_frame(struct script *s, const struct frame *frame)
 {
     union {
+        struct shuffle_wire_reason reason;
         struct shuffle_wire_state state;
         struct shuffle_wire_data data;
         struct shuffle_wire_grant grant;
@@ -242,6 +243,9 @@ static void on_frame(struct script *s, const struct frame *frame)
     switch (frame->tag) {
     case SHUFFLE_TAG_DATA:
         on_data(s, &m.data);
+        break;
+    case SHUFFLE_TAG_REASON:
+        assert_int_not_equal(m.reason.code, SHUFFLE_REASON_UNKNOWN);
         break;
     case SHUFFLE_TAG_STATE:
         on_state(s, &m.state);

@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/wire/released_texts.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -29,6 +30,7 @@ struct program {
     size_t marks;
     size_t outcomes;
     struct shuffle_wire_mark mark;
+    struct shuffle_wire_reason reason;
     uint8_t state;
     char text[2 * SHUFFLE_MESSAGE_BYTES]; /* of the latest STATE */
     uint8_t fail_code;
@@ -83,8 +85,13 @@ static void take_frame(struct program *p, uint8_t tag, struct bytes payload)
     } else if (tag == SHUFFLE_TAG_MARK) {
         assert_true(shuffle_wire_decode(tag, payload, &p->mark));
         p->marks++;
+    } else if (tag == SHUFFLE_TAG_REASON) {
+        assert_true(shuffle_wire_decode(tag, payload, &p->reason));
     } else if (tag == SHUFFLE_TAG_STATE) {
         assert_true(shuffle_wire_decode(tag, payload, &state));
+        /* A released client must come to the same conclusion from the text alone. */
+        assert_int_equal(shuffle_reason_is_permanent(p->reason.code),
+                shuffle_reason_is_permanent(shuffle_released_refusal(state.text)));
         p->state = state.code;
         (void)snprintf(p->text, sizeof(p->text), "%.*s", (int)state.text.size, state.text.data);
     } else if (tag == SHUFFLE_TAG_FAIL) {

@@ -114,6 +114,8 @@ static void take_client_frame(struct fixture *f, const struct shuffle_streams_ac
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, a->payload, &f->mark));
         assert_int_equal(f->mark.records_before, f->frames);
         f->marks++;
+    } else if (a->tag == SHUFFLE_TAG_REASON) {
+        assert_true(shuffle_wire_decode(a->tag, a->payload, &(struct shuffle_wire_reason){0}));
     } else if (a->tag == SHUFFLE_TAG_STATE) {
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_STATE, a->payload, &state));
         f->state = state.code;

@@ -1,5 +1,6 @@
 /* Golden bytes of all frames in docs/wire.md, "Frames" and "Streams", and in
  * docs/local.md, in both directions, with all truncations. */
+#include "shuffle/wire/reason.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 
@@ -100,6 +101,8 @@ static const struct golden goldens[] = {
                 FRAME(fail, .stream = 1, .taken = 1041, .code = SHUFFLE_FAIL_SOURCE_LOST,
                         .text = TEXT("gone")),
                 13, TAIL_FREE},
+        {"REASON", "0000000a 48 32 0300000000000000",
+                FRAME(reason, .code = SHUFFLE_WAIT_SINK_LOST, .node = 3), 9, TAIL_GROWS},
         {"PING", "00000009 21 0102000000000000", &(const uint64_t){513}, 8, TAIL_GROWS},
         {"CONTROL", "00000004 20 02 7b7d", FRAME(control, SHUFFLE_CONTROL_ACK, TEXT("{}")), 1,
                 TAIL_FREE},

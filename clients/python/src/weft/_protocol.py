@@ -12,6 +12,8 @@ from functools import partial
 from typing import Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
 
 from ._atomic import Transactions, at_once, commit
+from ._released_texts import (FORMAT, PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK,
+                              refusal_code)
 from ._xxh3 import fastest_xxh3
 
 Record = Union[bytes, str]
@@ -20,8 +22,8 @@ _Event = TypeVar("_Event")
 
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
-WORKER, POSITION = 0x46, 0x47
-ATTACHED, WAITING = 0, 1
+WORKER, POSITION, REASON = 0x46, 0x47, 0x48
+ATTACHED, WAITING, REFUSED = 0, 1, 2
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
 FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
 WHOLE, KEYED, HASHED = 1, 2, 4
@@ -49,9 +51,7 @@ _KEYED = struct.Struct("<III")
 _HASHED = struct.Struct("<QI")
 _ATTACH = struct.Struct("<BBIB")
 
-# The protocol has no code for a refusal of format HASHED, so these parts of its text identify it.
-# The first comes from a node of release 0.1, and the second from a sink that asks for KEYED.
-_FORMAT_REFUSALS = (b"there is no record format 4", b"takes records of another format")
+_PERMANENT_REFUSALS = (PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK)
 _AFTER_END = "a record cannot be sent after the end of the input"
 
 
@@ -195,7 +195,10 @@ class Stream:
         self.is_attached = False
         self.is_over = False
         self.reason = ""  # Why the stream has failed, or "" if it has not.
+        self.is_rejected = False  # The refusal is permanent, so attaching again would not help.
         self.waits_for = "the node has not answered yet"
+        # The code in the latest REASON frame. A node sends one before each refusal, or never.
+        self._reason_code: Optional[int] = None
         self._on_mark = on_mark
         self._on_outcome = on_outcome
 
@@ -228,6 +231,9 @@ class Stream:
                       f"which interrupted the {self.role}")
             raise
 
+    def _refusal_code(self, state: bytes) -> int:
+        return refusal_code(state[1:]) if self._reason_code is None else self._reason_code
+
     def _handle_state(self, payload: bytes) -> None:
         text = payload[1:].decode()
         if payload[0] == ATTACHED:
@@ -236,6 +242,7 @@ class Stream:
         elif payload[0] == WAITING:
             self.waits_for = text
         else:
+            self.is_rejected = self._refusal_code(payload) in _PERMANENT_REFUSALS
             raise self.fail(text)
 
     def _report_mark(self, payload: bytes) -> None:
@@ -487,7 +494,7 @@ class SourceStream(Stream):
         """Returns True if the frame refuses the format HASHED and the source may attach again,
         which it may only while its program cannot have seen `committed`."""
         return (self._hash is not None and not self.is_attached and not self.has_ended
-                and tag == STATE and any(text in payload for text in _FORMAT_REFUSALS))
+                and tag == STATE and payload[0] == REFUSED and self._refusal_code(payload) == FORMAT)
 
     def _fall_back_to_keyed(self) -> None:
         at_once(partial(setattr, self, "_hash", None), partial(self.input.clear),
@@ -534,6 +541,8 @@ class SourceStream(Stream):
             self._fall_back_to_keyed()
         elif tag == STATE:
             self._handle_state(payload)
+        elif tag == REASON:
+            self._reason_code = payload[0]
         elif tag == POSITION:
             self._handle_position(payload)
         elif tag == GRANT:
@@ -645,6 +654,8 @@ class SinkStream(Stream):
     def _handle(self, tag: int, payload: bytes) -> None:
         if tag == STATE:
             self._handle_state(payload)
+        elif tag == REASON:
+            self._reason_code = payload[0]
         elif tag == OUTCOME:
             self._report_outcome(payload)
         elif tag == MARK and _MARK.unpack_from(payload)[4] & DRAIN:

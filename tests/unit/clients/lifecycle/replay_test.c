@@ -5,6 +5,7 @@
 
 #include "clients/c/lifecycle/lifecycle.h"
 #include "tests/cmocka.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     LINE_BYTES = 1024,
@@ -238,6 +239,8 @@ static bool attach(struct replay *r)
     }
     if (r->is_granted) {
         lifecycle_granted(&r->life, number_at(r->event, 1));
+    } else if (shuffle_reason_is_permanent(shuffle_released_refusal(bytes_text(r->event)))) {
+        lifecycle_rejected(&r->life, r->event);
     } else if (starts_with(r->event, "refused") || event_is(r, "dropped")) {
         lifecycle_refused(&r->life, r->now_ms, r->event);
     } else if (event_is(r, "detached")) {

@@ -1,0 +1,22 @@
+"""Backward compatibility: derives reason codes from the refusals of releases 0.1 to 0.4.
+
+Nodes of those releases send only a sentence, without a REASON frame. This is the only module that
+examines the words of such a sentence. Its counterpart in C is shuffle/wire/released_texts.h."""
+
+from __future__ import annotations
+
+# The reason codes by which this library decides (docs/local.md, "Reason codes").
+UNKNOWN, FORMAT, PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK = 0, 2, 7, 8, 9
+
+# The first match applies. The word "partition" alone would also match the name of a stage.
+_REFUSALS = (
+    (b"there is no record format", FORMAT),
+    (b"takes records of another format", FORMAT),
+    (b"weft forget stage STAGE", PARTITIONS_FULL),
+    (b"weft forget stage", PARTITION_COUNT),
+    (b"without --partition", UNPARTITIONED_SINK),
+)
+
+
+def refusal_code(text: bytes) -> int:
+    return next((code for words, code in _REFUSALS if words in text), UNKNOWN)

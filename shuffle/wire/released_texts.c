@@ -1,0 +1,76 @@
+#include "shuffle/wire/released_texts.h"
+
+/* Advances `text` beyond the first occurrence of `words`. Returns false if there is none. */
+static bool skip_past(struct bytes *text, const char *words)
+{
+    struct bytes wanted = bytes_text(words);
+
+    for (; text->size >= wanted.size; *text = bytes_skip(*text, 1)) {
+        if (bytes_starts_with(*text, wanted)) {
+            *text = bytes_skip(*text, wanted.size);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool contains(struct bytes text, const char *words)
+{
+    return skip_past(&text, words);
+}
+
+/* The word "partition" alone would also match the name of a stage. */
+enum shuffle_reason_code shuffle_released_refusal(struct bytes text)
+{
+    if (contains(text, SHUFFLE_RELEASED_FORGET_STAGE)) {
+        return contains(text, "would exceed its limit") ? SHUFFLE_REFUSED_PARTITIONS_FULL
+                                                        : SHUFFLE_REFUSED_PARTITION_COUNT;
+    }
+    return contains(text, SHUFFLE_RELEASED_WITHOUT_PARTITION) ? SHUFFLE_REFUSED_UNPARTITIONED_SINK
+                                                              : SHUFFLE_REASON_UNKNOWN;
+}
+
+static enum shuffle_reason_code code_of_wait(struct bytes text)
+{
+    if (text.size == 0) {
+        return SHUFFLE_WAIT_RESTING;
+    }
+    if (contains(text, SHUFFLE_RELEASED_NO_SINK)) {
+        return contains(text, SHUFFLE_RELEASED_CANNOT_STORE) ? SHUFFLE_WAIT_SINK_CANNOT_STORE
+                                                             : SHUFFLE_WAIT_NO_SINK;
+    }
+    return bytes_starts_with(text, bytes_text("waiting ")) ? SHUFFLE_WAIT_OTHER
+                                                           : SHUFFLE_REASON_UNKNOWN;
+}
+
+static uint64_t first_named_node(struct bytes text)
+{
+    while (skip_past(&text, " node")) {
+        size_t end = 1;
+        uint64_t id;
+
+        while (end < text.size && text.data[end] >= '0' && text.data[end] <= '9') {
+            end++;
+        }
+        if (end > 1 && text.data[0] == ' ' && bytes_to_u64(bytes_of(text.data + 1, end - 1), &id)) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+struct shuffle_wire_reason shuffle_released_wait(struct bytes text)
+{
+    return (struct shuffle_wire_reason){(uint8_t)code_of_wait(text), first_named_node(text)};
+}
+
+bool shuffle_released_is_disk_full(struct bytes error)
+{
+    return contains(error, SHUFFLE_RELEASED_DISK_FULL) || contains(error, "No space left");
+}
+
+bool shuffle_released_strip_columns(struct bytes *text)
+{
+    return bytes_starts_with(*text, bytes_text(SHUFFLE_RELEASED_COLUMNS)) &&
+           skip_past(text, SHUFFLE_RELEASED_COLUMNS);
+}

@@ -1,0 +1,47 @@
+/* Backward compatibility: the words that releases 0.1 to 0.4 use in place of reason codes.
+ *
+ * Those releases have no codes (shuffle/wire/reason.h). Their clients and nodes decide by searching
+ * a sentence for certain words, which has two consequences:
+ *
+ * - The sentences that we send must keep those words. They are defined here, and must never change.
+ *   The rest of each sentence may be reworded.
+ * - A sentence from such a release arrives without a code, so we must derive the code from its
+ *   words. This is the only file that does so. Call it only if the peer has sent no code.
+ *
+ * The Python client has its own counterpart, _released_texts.py. */
+#pragma once
+
+#include "shuffle/wire/reason.h"
+
+/* A released sink stops retrying if a refusal contains one of these. Only the refusals for which
+ * shuffle_reason_is_permanent is true may contain them. */
+#define SHUFFLE_RELEASED_FORGET_STAGE "weft forget stage"
+#define SHUFFLE_RELEASED_WITHOUT_PARTITION "without --partition"
+
+/* A released Python source attaches again with another format if a refusal contains these words. */
+#define SHUFFLE_RELEASED_OTHER_FORMAT "takes records of another format"
+
+/* A released `weft send` suggests starting a sink if its reason for waiting contains the first
+ * words and not the second. */
+#define SHUFFLE_RELEASED_NO_SINK "no node has one"
+#define SHUFFLE_RELEASED_CANNOT_STORE "cannot store records"
+
+/* A released node reports a full disk if the disk error of a sink contains these words. */
+#define SHUFFLE_RELEASED_DISK_FULL "is full"
+
+/* Begins the text of a FAIL with which a sink's node stops a source because of its CSV header. A
+ * released node would reject a FAIL with a new code as malformed. */
+#define SHUFFLE_RELEASED_COLUMNS "columns:"
+
+/* Returns the code of a refusal, as far as any client decides by it, or SHUFFLE_REASON_UNKNOWN. */
+enum shuffle_reason_code shuffle_released_refusal(struct bytes text);
+
+/* Returns the code of a wait, and the first node that the text names. An empty text, which occurs
+ * among the stages that a cut skips, means SHUFFLE_WAIT_RESTING. */
+struct shuffle_wire_reason shuffle_released_wait(struct bytes text);
+
+/* True if the disk error in a sink's report says that the disk is full. */
+bool shuffle_released_is_disk_full(struct bytes error);
+
+/* If the text of a FAIL begins with SHUFFLE_RELEASED_COLUMNS, removes that and returns true. */
+bool shuffle_released_strip_columns(struct bytes *text);
