@@ -11,9 +11,7 @@
  * when all records are acknowledged. */
 #include "clients/c/sink_posix.h"
 
-#include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "clients/c/stream_posix.h"
@@ -23,8 +21,6 @@
 enum {
     SINK_WINDOW_BYTES = 1 << 20,
     SINK_GRANT_BYTES = SINK_WINDOW_BYTES / 4,
-    NUMBER_BYTES = 22, /* 20 digits, a separator and a NUL */
-    NAME_BYTES = 5 * NUMBER_BYTES,
 };
 
 struct weft_sink {
@@ -146,62 +142,40 @@ static struct shuffle_records batch_of(const struct weft_sink *s, struct bytes r
             records, (uint8_t)s->format, s->format == WEFT_LAMINAR ? SIZE_MAX : SHUFFLE_RECORD_MAX);
 }
 
-/* The name of a shared sink is [I/N:][SINCE.][NUMBER][+ENDED]. */
-static void write_shared_name(const struct sink_options *o, char name[static NAME_BYTES])
-{
-    char partition[2 * NUMBER_BYTES] = "";
-    char since[NUMBER_BYTES] = "";
-    char number[NUMBER_BYTES] = "";
-    char ended[NUMBER_BYTES] = "";
-
-    if (o->partition.count != 0) {
-        (void)snprintf(partition, sizeof(partition), "%" PRIu32 "/%" PRIu32 ":", o->partition.index,
-                o->partition.count);
-    }
-    if (o->since != WEFT_NO_EPOCH) {
-        (void)snprintf(since, sizeof(since), "%" PRIu64 ".", o->since);
-    }
-    if (o->number != 0) {
-        (void)snprintf(number, sizeof(number), "%" PRIu32, o->number);
-    }
-    if (o->ended != 0) {
-        (void)snprintf(ended, sizeof(ended), "+%" PRIu32, o->ended);
-    }
-    (void)snprintf(name, NAME_BYTES, "%s%s%s%s", partition, since, number, ended);
-}
-
-/* An ATTACH frame carries the options of each role in its name. The result borrows `name`. */
+/* The result borrows `name`, into which the sink's options are encoded. */
 static struct shuffle_wire_attach attach_of(
-        const struct sink_options *o, char name[static NAME_BYTES])
+        const struct sink_options *o, char name[static SHUFFLE_SINK_OPTIONS_BYTES])
 {
     struct shuffle_wire_attach attach = {
             .role = SHUFFLE_ROLE_SINK, .format = (uint8_t)o->format, .want = o->sources};
+    struct shuffle_sink_options options = {.since = o->since};
 
-    name[0] = '\0';
     switch (o->kind) {
     case SINK_AT_MOST_ONCE:
         break;
     case SINK_FIXED_WORKER:
-        (void)snprintf(name, NAME_BYTES, "%" PRIu32, o->workers);
+        options.has_workers = true;
+        options.workers = o->workers;
         break;
     case SINK_COMMITTING:
         attach.role = SHUFFLE_ROLE_COMMITTING_SINK;
-        if (o->since != WEFT_NO_EPOCH) {
-            (void)snprintf(name, NAME_BYTES, "%" PRIu64, o->since);
-        }
         break;
     case SINK_SHARED:
         attach.role = o->partition.count != 0 ? SHUFFLE_ROLE_PARTITION : SHUFFLE_ROLE_WORKER;
-        write_shared_name(o, name);
+        options.number = o->number;
+        options.ended = o->ended;
+        options.partition = o->partition.index;
+        options.partitions = o->partition.count;
         break;
     }
-    attach.name = bytes_text(name);
+    options.has_since = shuffle_role_commits(attach.role) && o->since != WEFT_NO_EPOCH;
+    attach.name = shuffle_sink_options_format(attach.role, &options, name);
     return attach;
 }
 
 struct weft_sink *sink_open(const char *path, int fd, const struct sink_options *options)
 {
-    char name[NAME_BYTES];
+    char name[SHUFFLE_SINK_OPTIONS_BYTES];
     struct shuffle_wire_attach attach = attach_of(options, name);
     struct weft_sink *s = calloc(1, sizeof(*s));
 

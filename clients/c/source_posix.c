@@ -218,7 +218,7 @@ static void on_grant(struct weft_source *s, struct bytes payload)
     if (shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
         s->record_max = grant.record_max;
         s->committed = grant.taken;
-        s->has_ended |= grant.is_paused != 0;
+        s->has_ended |= grant.has_ended != 0;
         s->has_grant = true;
     }
 }

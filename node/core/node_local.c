@@ -61,11 +61,8 @@ static void wait_until_active(
 static void resume_earlier_run(
         struct node *n, uint32_t client, const struct shuffle_wire_attach *attach)
 {
-    struct bytes digits = shuffle_attach_parts(attach).since;
-    uint64_t since;
-
-    if (shuffle_role_commits(attach->role) && bytes_to_u64(digits, &since)) {
-        shuffle_streams_set_since(&n->streams, node_program_of(client), since);
+    if (attach->options.has_since) {
+        shuffle_streams_set_since(&n->streams, node_program_of(client), attach->options.since);
         node_update_ended_sources(n);
     }
 }

@@ -120,7 +120,7 @@ bool shuffle_claims_why_refused(const struct shuffle_streams *st,
 {
     const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, attach->stage);
     const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
-    uint32_t wanted = shuffle_attach_parts(attach).partitions;
+    uint32_t wanted = attach->options.partitions;
 
     if (all != NULL && wanted != all->count) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_PARTITION_COUNT, 0,
@@ -170,24 +170,25 @@ static void notify_standbys(
 void shuffle_claims_add(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_attach *attach)
 {
-    struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
+    const struct shuffle_sink_options *options = &attach->options;
     struct shuffle_workers *all = worker->sink->workers;
 
     if (all->claims == NULL) {
         all->claims = xcalloc(1, sizeof(*all->claims));
-        all->claims->partitions = parts.partitions;
-        all->claims->first = parts.partition;
+        all->claims->partitions = options->partitions;
+        all->claims->first = options->partition;
     }
-    assert(parts.partitions == all->claims->partitions);
-    worker->claim.index = parts.partition;
+    assert(options->partitions == all->claims->partitions);
+    worker->claim.index = options->partition;
     worker->claim.attached_ms = st->now_ms;
-    worker->claim.has_since = bytes_to_u64(parts.since, &worker->claim.since);
-    (void)bytes_to_u64(parts.ended, &worker->claim.ended);
-    if (parts.partition != all->claims->first) {
+    worker->claim.has_since = options->has_since;
+    worker->claim.since = options->since;
+    worker->claim.ended = options->ended;
+    if (options->partition != all->claims->first) {
         shuffle_workers_keep_keys(worker->sink);
     }
-    if (all->claims->is_held[parts.partition]) {
-        notify_standbys(st, worker->sink, parts.partition);
+    if (all->claims->is_held[options->partition]) {
+        notify_standbys(st, worker->sink, options->partition);
     }
     publish_claims(st);
 }

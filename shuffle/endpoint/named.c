@@ -143,7 +143,7 @@ static void grant_name(
                         .records = name->position_at, .position = name->position});
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT,
                 &(struct shuffle_wire_grant){
-                        .taken = name->records, .is_paused = name->ended != 0});
+                        .taken = name->records, .has_ended = name->ended != 0});
         shuffle_open_send_try(st, source);
     }
 }

@@ -101,10 +101,9 @@ static uint64_t ended_before(const struct shuffle_streams *st, struct shuffle_st
     bool is_same = shuffle_role_commits(attach->role) && stage->evicted_ms != 0 &&
                    attach->want == stage->evicted_want &&
                    st->now_ms < stage->evicted_ms + SHUFFLE_REATTACH_MS;
-    uint64_t reported = 0;
+    uint64_t reported = attach->options.ended;
 
     stage->evicted_ms = 0;
-    (void)bytes_to_u64(shuffle_attach_parts(attach).ended, &reported);
     return is_same && stage->evicted_ended > reported ? stage->evicted_ended : reported;
 }
 

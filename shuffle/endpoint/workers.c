@@ -154,13 +154,11 @@ static bool has_number(const struct shuffle_workers *all, uint32_t number)
 }
 
 /* Returns the worker's previous number if it is free, and otherwise the lowest free number. */
-static uint32_t choose_number(const struct shuffle_workers *all, struct bytes former)
+static uint32_t choose_number(const struct shuffle_workers *all, uint64_t before)
 {
     uint32_t number = 1;
-    uint64_t before;
 
-    if (bytes_to_u64(former, &before) && before > 0 && before <= UINT32_MAX &&
-            !has_number(all, (uint32_t)before)) {
+    if (before > 0 && before <= UINT32_MAX && !has_number(all, (uint32_t)before)) {
         return (uint32_t)before;
     }
     while (has_number(all, number)) {
@@ -211,15 +209,14 @@ void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, 
         const struct shuffle_wire_attach *attach)
 {
     struct shuffle_workers *all = sink->workers;
-    struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
     const struct shuffle_worker *worker;
 
     all->expected = (size_t)shuffle_attach_workers(attach);
     if (attach->role == SHUFFLE_ROLE_PARTITION) {
-        shuffle_claims_add(st, new_worker(st, sink, client, parts.partition + 1), attach);
+        shuffle_claims_add(st, new_worker(st, sink, client, attach->options.partition + 1), attach);
         return;
     }
-    worker = new_worker(st, sink, client, choose_number(all, parts.number));
+    worker = new_worker(st, sink, client, choose_number(all, attach->options.number));
     if (all->active_count == 0) {
         shuffle_shares_begin(st, sink);
     } else if (!all->needs_keys) {

@@ -38,7 +38,7 @@ enum {
 struct shuffle_worker_claim {
     uint32_t index; /* of the partition */
     uint64_t attached_ms;
-    /* What the worker reported about its run in ATTACH; see struct shuffle_attach_parts. */
+    /* What the worker reported about its run in ATTACH; see struct shuffle_sink_options. */
     bool has_since;
     uint64_t since;
     uint64_t ended; /* once the worker is active, this includes its suspended run */

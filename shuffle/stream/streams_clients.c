@@ -41,47 +41,23 @@ static bool adds_exactly_once_sink(
     return shuffle_role_commits(attach->role) && (stage == NULL || stage->sink == NULL);
 }
 
-static bool is_empty_or_number(struct bytes digits)
-{
-    uint64_t number;
-
-    return digits.size == 0 || bytes_to_u64(digits, &number);
-}
-
-/* Validates the name field of ATTACH, whose meaning depends on the role. Returns an error message,
- * or NULL if the field is valid. */
-static const char *find_attach_name_error(const struct shuffle_wire_attach *attach)
-{
-    struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
-
-    if (shuffle_role_commits(attach->role)) {
-        return is_empty_or_number(parts.since) && is_empty_or_number(parts.number) &&
-                               is_empty_or_number(parts.ended)
-                       ? NULL
-                       : "the epoch and worker number of an exactly-once sink must be decimal "
-                         "numbers";
-    }
-    if (attach->role == SHUFFLE_ROLE_SINK) {
-        uint64_t workers = shuffle_attach_workers(attach);
-
-        return workers >= 1 && workers <= SHUFFLE_WORKERS_MAX
-                       ? NULL
-                       : "the number of workers must be between 1 and 256";
-    }
-    if (!shuffle_wire_is_stage(attach->name)) {
-        return "the name of a source must be 1 to 64 letters, digits, dots, dashes or underscores";
-    }
-    return NULL;
-}
-
 /* Returns an error message if the fields of ATTACH are invalid on any node, and otherwise NULL. */
 static const char *find_attach_error(const struct shuffle_wire_attach *attach)
 {
-    if (attach->role == SHUFFLE_ROLE_PARTITION && shuffle_attach_parts(attach).partitions == 0) {
+    uint64_t workers = shuffle_attach_workers(attach);
+
+    if (attach->role == SHUFFLE_ROLE_PARTITION && attach->options.partitions == 0) {
         return "a partition must have the form I/N, where N is 1 to 256 and I is less than N";
     }
-    if (attach->name.size > 0 && find_attach_name_error(attach) != NULL) {
-        return find_attach_name_error(attach);
+    if (shuffle_role_commits(attach->role) && attach->options.is_malformed) {
+        return "the epoch and worker number of an exactly-once sink must be decimal numbers";
+    }
+    if (attach->options.is_malformed || workers < 1 || workers > SHUFFLE_WORKERS_MAX) {
+        return "the number of workers must be between 1 and 256";
+    }
+    if (attach->role == SHUFFLE_ROLE_SOURCE && attach->name.size > 0 &&
+            !shuffle_wire_is_stage(attach->name)) {
+        return "the name of a source must be 1 to 64 letters, digits, dots, dashes or underscores";
     }
     if (attach->role != SHUFFLE_ROLE_SOURCE && attach->format == SHUFFLE_FORMAT_HASHED) {
         return "record format 4 is only for sources; a sink must use format 1 or 2";
@@ -89,7 +65,7 @@ static const char *find_attach_error(const struct shuffle_wire_attach *attach)
     if (shuffle_role_commits(attach->role) && attach->format == SHUFFLE_FORMAT_LAMINAR) {
         return "LaminarDB records cannot be delivered exactly once";
     }
-    if ((shuffle_role_is_worker(attach->role) || shuffle_attach_workers(attach) > 1) &&
+    if ((shuffle_role_is_worker(attach->role) || workers > 1) &&
             attach->format != SHUFFLE_FORMAT_WHOLE) {
         return "a sink that shares its stage with other workers must use record format 1";
     }

@@ -84,45 +84,6 @@ void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t f
     writer_u64le(w, first);
 }
 
-/* Parses the prefix I/N: into `parts`, and returns the rest of the name. */
-static struct bytes parse_partition(struct bytes name, struct shuffle_attach_parts *parts)
-{
-    struct bytes index_digits = bytes_cut(&name, '/');
-    struct bytes count_digits = bytes_cut(&name, ':');
-    uint64_t index;
-    uint64_t count;
-
-    if (bytes_to_u64(index_digits, &index) && bytes_to_u64(count_digits, &count) && index < count &&
-            count <= SHUFFLE_PARTITIONS_MAX) {
-        parts->partition = (uint32_t)index;
-        parts->partitions = (uint32_t)count;
-    }
-    return name;
-}
-
-struct shuffle_attach_parts shuffle_attach_parts(const struct shuffle_wire_attach *attach)
-{
-    struct shuffle_attach_parts parts = {.since = attach->name};
-    struct bytes rest = attach->name;
-    size_t size;
-
-    if (!shuffle_role_is_worker(attach->role)) {
-        return parts;
-    }
-    if (attach->role == SHUFFLE_ROLE_PARTITION) {
-        rest = parse_partition(rest, &parts);
-    }
-    parts.since = bytes_cut(&rest, '.');
-    size = rest.size;
-    parts.number = bytes_cut(&rest, '+');
-    if (rest.size == size) {
-        parts.number = rest;
-    } else {
-        parts.ended = rest;
-    }
-    return parts;
-}
-
 const char *shuffle_outcome_name(enum shuffle_outcome_code outcome)
 {
     static const char *const names[] = {
@@ -470,6 +431,11 @@ bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame)
         if (!get_item(&r, i, (uint8_t *)frame + i->at)) {
             return false;
         }
+    }
+    if (tag == SHUFFLE_TAG_ATTACH) {
+        struct shuffle_wire_attach *attach = frame;
+
+        attach->options = shuffle_sink_options_parse(attach->role, attach->name);
     }
     return !r.failed && r.rest.size == 0 && is_consistent(tag, frame);
 }

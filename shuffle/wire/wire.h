@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "base/reader.h"
 #include "base/writer.h"
+#include "shuffle/wire/sink_options.h"
 
 enum shuffle_tag {
     SHUFFLE_TAG_BARRIER = 0x02,
@@ -244,8 +245,14 @@ struct shuffle_wire_grant {
     uint32_t stream;
     uint64_t taken; /* records that the sink has acknowledged */
     uint64_t limit; /* record bytes allowed since the start of the stream */
-    /* Nonzero if the source should hold back the records that it reads from now on. */
-    uint8_t is_paused;
+    union {
+        /* Between nodes: nonzero if the source should hold back the records that it reads from
+         * now on. */
+        uint8_t is_paused;
+        /* To a named source's program: nonzero if the previous source with that name reached the
+         * end of its input. */
+        uint8_t has_ended;
+    };
     /* The largest record allowed, with its header. 0 means SHUFFLE_RECORD_COMMON_MAX. */
     uint32_t record_max;
     /* The commit interval that an exactly-once sink wants. 0 means SHUFFLE_COMMIT_MS. */
@@ -343,37 +350,15 @@ struct shuffle_wire_attach {
      * that passes 0 never reaches the end of its input. */
     uint32_t want;
     struct bytes stage; /* not validated by decoding, so that an error message can quote it */
-    /* The meaning depends on the role, and the field may be empty. A source passes the name
-     * under which it resumes. An at-most-once sink passes the number of workers. For an
-     * exactly-once sink, see struct shuffle_attach_parts. */
+    /* The name under which a source resumes, or the encoded options of a sink. It may be empty. */
     struct bytes name;
+    struct shuffle_sink_options options; /* Decoding parses `name`. Encoding ignores this. */
 };
 
-/* The decimal numbers that an exactly-once sink encodes in the name field of ATTACH. The syntax
- * is [SINCE.][NUMBER][+ENDED] for SHUFFLE_ROLE_WORKER, the same preceded by I/N: for
- * SHUFFLE_ROLE_PARTITION, and [SINCE] otherwise. */
-struct shuffle_attach_parts {
-    /* I and N. Both are 0 for other roles, and unless 0 <= I < N <= SHUFFLE_PARTITIONS_MAX. */
-    uint32_t partition;
-    uint32_t partitions;
-    /* Named sources that ended after this epoch count towards the end of the sink's input. */
-    struct bytes since;
-    struct bytes number; /* the worker's previous number */
-    struct bytes ended; /* How many other sources had ended when the worker detached. */
-};
-
-struct shuffle_attach_parts shuffle_attach_parts(const struct shuffle_wire_attach *attach);
-
-/* Returns how many at-most-once sinks must attach to the stage on this node before the node
- * accepts records for it, or 0 if the name field is not a number. */
+/* Returns how many sinks must attach to the stage on this node before it accepts records. */
 static inline uint64_t shuffle_attach_workers(const struct shuffle_wire_attach *attach)
 {
-    uint64_t count;
-
-    if (attach->role != SHUFFLE_ROLE_SINK || attach->name.size == 0) {
-        return 1;
-    }
-    return bytes_to_u64(attach->name, &count) ? count : 0;
+    return attach->options.has_workers ? attach->options.workers : 1;
 }
 
 enum shuffle_state_code {

@@ -267,8 +267,10 @@ static void close_node(struct node *node)
 
 static void attach(struct node *node, uint8_t role, uint32_t want)
 {
-    struct shuffle_wire_attach attach = {
-            role, SHUFFLE_FORMAT_KEYED, want, bytes_text("words"), {NULL, 0}};
+    struct shuffle_wire_attach attach = {.role = role,
+            .format = SHUFFLE_FORMAT_KEYED,
+            .want = want,
+            .stage = bytes_text("words")};
 
     shuffle_streams_attach(&node->streams, uv_now(&loop), CLIENT, &attach);
     drain(node);

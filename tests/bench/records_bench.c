@@ -161,10 +161,14 @@ static void turn(struct bench *b)
 
 static void attach(struct bench *b)
 {
-    struct shuffle_wire_attach sink = {
-            SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 1, {(const uint8_t *)"words", 5}, {NULL, 0}};
-    struct shuffle_wire_attach source = {SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, SINKS,
-            {(const uint8_t *)"words", 5}, {NULL, 0}};
+    struct shuffle_wire_attach sink = {.role = SHUFFLE_ROLE_SINK,
+            .format = SHUFFLE_FORMAT_WHOLE,
+            .want = 1,
+            .stage = bytes_text("words")};
+    struct shuffle_wire_attach source = {.role = SHUFFLE_ROLE_SOURCE,
+            .format = SHUFFLE_FORMAT_WHOLE,
+            .want = SINKS,
+            .stage = bytes_text("words")};
     struct shuffle_member_sink theirs = {.stage = sink.stage, .number = 1};
 
     for (size_t i = 0; i < SINKS; i++) {

@@ -26,6 +26,7 @@ static void try_frame(uint8_t tag, struct bytes payload, struct writer *w)
         struct shuffle_wire_greet greet;
         struct shuffle_wire_open open;
         struct shuffle_wire_opened opened;
+        struct shuffle_wire_attach attach;
         struct shuffle_wire_outcome outcome;
         struct shuffle_wire_header header;
         struct shuffle_wire_position position;

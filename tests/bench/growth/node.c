@@ -181,7 +181,7 @@ static void attach(
 {
     struct growth_client *c = &n->clients[client];
     struct shuffle_wire_attach attach = {
-            role, SHUFFLE_FORMAT_WHOLE, want, bytes_text(stage), {NULL, 0}};
+            .role = role, .format = SHUFFLE_FORMAT_WHOLE, .want = want, .stage = bytes_text(stage)};
 
     assert(client < GROWTH_CLIENTS_MAX);
     if (bytes_equal_text(attach.stage, "laminar")) {

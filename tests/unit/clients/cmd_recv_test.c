@@ -257,18 +257,19 @@ static void run(struct story *s, const char *flags)
 static void attach(struct story *s)
 {
     struct shuffle_wire_attach attach;
-    struct bytes number;
-    struct bytes since;
 
     take(&s->fake);
     peer_expect(s->p, SHUFFLE_TAG_ATTACH, &attach);
     assert_int_equal(
             attach.role, s->number != NULL ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_COMMITTING_SINK);
-    number = shuffle_attach_parts(&attach).number;
-    since = shuffle_attach_parts(&attach).since;
-    assert_true(bytes_equal_text(number, s->number != NULL ? s->number : ""));
+    assert_false(attach.options.is_malformed);
+    assert_int_equal(attach.options.number, s->number != NULL ? strtoull(s->number, NULL, 10) : 0);
     assert_int_equal(attach.format, SHUFFLE_FORMAT_WHOLE);
-    (void)snprintf(s->since, sizeof(s->since), "%.*s", (int)since.size, (const char *)since.data);
+    s->since[0] = '\0';
+    if (attach.options.has_since) {
+        (void)snprintf(
+                s->since, sizeof(s->since), "%llu", (unsigned long long)attach.options.since);
+    }
     peer_expect(s->p, SHUFFLE_TAG_GRANT, &s->p->grant);
     peer_send_state(s->p, SHUFFLE_STATE_ATTACHED, "");
     s->p->sent = 0;

@@ -162,7 +162,8 @@ static struct program *attach_as(
                     .format = format,
                     .want = client == SOURCE ? N + 1 : 1,
                     .stage = bytes_text("orders"),
-                    .name = bytes_text(name)});
+                    .name = bytes_text(name),
+                    .options = shuffle_sink_options_parse(role, bytes_text(name))});
     settle(f);
     return &f->programs[client];
 }
@@ -849,7 +850,9 @@ static bool is_admitted(struct fixture *f, uint32_t client)
             &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_PARTITION,
                     .format = SHUFFLE_FORMAT_WHOLE,
                     .stage = bytes_text(stage),
-                    .name = bytes_text(name)});
+                    .name = bytes_text(name),
+                    .options =
+                            shuffle_sink_options_parse(SHUFFLE_ROLE_PARTITION, bytes_text(name))});
     while (shuffle_streams_next(&f->st, &action)) {
     }
     return shuffle_program_find(&f->st, client) != NULL;

@@ -127,19 +127,20 @@ static const struct golden goldens[] = {
         {"RESULT", "00000009 41 03000000 01 01 7b7d", FRAME(result, 3, 1, true, TEXT("{}")), 6,
                 TAIL_FREE},
         {"ATTACH", "0000000d 42 02 01 02000000 05776f726473",
-                FRAME(attach, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 2, TEXT("words"), TEXT("")),
+                FRAME(attach, .role = SHUFFLE_ROLE_SINK, .format = SHUFFLE_FORMAT_WHOLE, .want = 2,
+                        .stage = TEXT("words"), .name = TEXT("")),
                 12, TAIL_FREE},
         {"ATTACH with a name", "00000013 42 01 01 01000000 05776f726473 696d706f7274",
-                FRAME(attach, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, 1, TEXT("words"),
-                        TEXT("import")),
+                FRAME(attach, .role = SHUFFLE_ROLE_SOURCE, .format = SHUFFLE_FORMAT_WHOLE,
+                        .want = 1, .stage = TEXT("words"), .name = TEXT("import")),
                 12, TAIL_FREE},
         {"ATTACH of a worker", "0000000e 42 04 01 02000000 05776f726473 33",
-                FRAME(attach, SHUFFLE_ROLE_WORKER, SHUFFLE_FORMAT_WHOLE, 2, TEXT("words"),
-                        TEXT("3")),
+                FRAME(attach, .role = SHUFFLE_ROLE_WORKER, .format = SHUFFLE_FORMAT_WHOLE,
+                        .want = 2, .stage = TEXT("words"), .name = TEXT("3")),
                 12, TAIL_FREE},
         {"ATTACH of a partition", "00000016 42 05 01 02000000 05776f726473 322f333a 31372e2b31",
-                FRAME(attach, SHUFFLE_ROLE_PARTITION, SHUFFLE_FORMAT_WHOLE, 2, TEXT("words"),
-                        TEXT("2/3:17.+1")),
+                FRAME(attach, .role = SHUFFLE_ROLE_PARTITION, .format = SHUFFLE_FORMAT_WHOLE,
+                        .want = 2, .stage = TEXT("words"), .name = TEXT("2/3:17.+1")),
                 12, TAIL_FREE},
         {"STATE", "00000007 43 01 7761697473", FRAME(state, SHUFFLE_STATE_WAITING, TEXT("waits")),
                 1, TAIL_FREE},
@@ -252,27 +253,51 @@ TEST(every_frame_is_read_and_each_truncation_refused)
     }
 }
 
-static struct shuffle_attach_parts parts_of(uint8_t role, const char *name)
+static struct shuffle_sink_options options_of(uint8_t role, const char *name)
 {
-    return shuffle_attach_parts(
-            &(struct shuffle_wire_attach){.role = role, .name = bytes_text(name)});
+    return shuffle_sink_options_parse(role, bytes_text(name));
+}
+
+TEST(sink_options_are_formatted_as_they_are_parsed)
+{
+    static const struct {
+        uint8_t role;
+        const char *name;
+    } rows[] = {{SHUFFLE_ROLE_SINK, ""}, {SHUFFLE_ROLE_SINK, "0"}, {SHUFFLE_ROLE_SINK, "3"},
+            {SHUFFLE_ROLE_COMMITTING_SINK, "0"}, {SHUFFLE_ROLE_WORKER, "0."},
+            {SHUFFLE_ROLE_WORKER, "2"}, {SHUFFLE_ROLE_WORKER, "+1"},
+            {SHUFFLE_ROLE_WORKER, "17.2+1"}, {SHUFFLE_ROLE_PARTITION, "2/3:"},
+            {SHUFFLE_ROLE_PARTITION, "2/3:18446744073709551615.+1"}};
+    char text[SHUFFLE_SINK_OPTIONS_BYTES];
+
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
+        struct shuffle_sink_options options = options_of(rows[i].role, rows[i].name);
+
+        assert_false(options.is_malformed);
+        assert_true(bytes_equal_text(
+                shuffle_sink_options_format(rows[i].role, &options, text), rows[i].name));
+    }
+    assert_true(options_of(SHUFFLE_ROLE_COMMITTING_SINK, "17.").is_malformed);
+    assert_true(options_of(SHUFFLE_ROLE_WORKER, "17.x+1").is_malformed);
+    assert_false(options_of(SHUFFLE_ROLE_SOURCE, "x").is_malformed);
 }
 
 TEST(a_partition_precedes_the_name_of_a_worker)
 {
     static const char *const invalid[] = {
             "", "2/3", "3/3:", "0/0:", "0/257:", "/3:", "2/:", "-1/3:", "2:3/", "0/4294967297:"};
-    struct shuffle_attach_parts parts = parts_of(SHUFFLE_ROLE_PARTITION, "2/3:17.+1");
+    struct shuffle_sink_options options = options_of(SHUFFLE_ROLE_PARTITION, "2/3:17.+1");
 
-    assert_int_equal(parts.partition, 2);
-    assert_int_equal(parts.partitions, 3);
-    assert_true(bytes_equal_text(parts.since, "17"));
-    assert_int_equal(parts.number.size, 0);
-    assert_true(bytes_equal_text(parts.ended, "1"));
-    assert_int_equal(parts_of(SHUFFLE_ROLE_PARTITION, "255/256:").partitions, 256);
-    assert_int_equal(parts_of(SHUFFLE_ROLE_WORKER, "2/3:").partitions, 0);
+    assert_int_equal(options.partition, 2);
+    assert_int_equal(options.partitions, 3);
+    assert_true(options.has_since);
+    assert_int_equal(options.since, 17);
+    assert_int_equal(options.number, 0);
+    assert_int_equal(options.ended, 1);
+    assert_int_equal(options_of(SHUFFLE_ROLE_PARTITION, "255/256:").partitions, 256);
+    assert_int_equal(options_of(SHUFFLE_ROLE_WORKER, "2/3:").partitions, 0);
     for (size_t i = 0; i < COUNT_OF(invalid); i++) {
-        assert_int_equal(parts_of(SHUFFLE_ROLE_PARTITION, invalid[i]).partitions, 0);
+        assert_int_equal(options_of(SHUFFLE_ROLE_PARTITION, invalid[i]).partitions, 0);
     }
 }
 

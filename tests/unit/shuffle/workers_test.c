@@ -173,7 +173,10 @@ static void echo(struct fixture *f, uint32_t client)
 
 static void attach_as(struct fixture *f, uint32_t client, const struct shuffle_wire_attach *attach)
 {
-    shuffle_streams_attach(&f->st, f->now_ms, client, attach);
+    struct shuffle_wire_attach decoded = *attach;
+
+    decoded.options = shuffle_sink_options_parse(attach->role, attach->name);
+    shuffle_streams_attach(&f->st, f->now_ms, client, &decoded);
     turn(f);
 }
 

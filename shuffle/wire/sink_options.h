@@ -1,0 +1,40 @@
+/* The options of a sink, which ATTACH carries as decimal numbers in its field `name`
+ * (docs/local.md). The syntax depends on the sink's role, and each part in brackets is optional:
+ *
+ *   SHUFFLE_ROLE_SINK              [WORKERS]
+ *   SHUFFLE_ROLE_COMMITTING_SINK   [SINCE]
+ *   SHUFFLE_ROLE_WORKER            [SINCE.][NUMBER][+ENDED]
+ *   SHUFFLE_ROLE_PARTITION         PARTITION/PARTITIONS:[SINCE.][NUMBER][+ENDED]
+ *
+ * Only this module knows the syntax. shuffle_wire_decode parses the options of each ATTACH. */
+#pragma once
+
+#include "base/bytes.h"
+
+enum {
+    SHUFFLE_SINK_OPTIONS_BYTES = 96, /* Enough for the longest options. */
+};
+
+/* An option that is absent, or does not apply to the role, is 0. */
+struct shuffle_sink_options {
+    /* How many at-most-once sinks must attach to the stage on this node before the node accepts
+     * records for it. */
+    bool has_workers;
+    uint64_t workers;
+    /* Named sources that ended after this epoch count towards the end of the sink's input. */
+    bool has_since;
+    uint64_t since;
+    uint64_t number; /* The number that the worker had before it was left out. */
+    uint64_t ended; /* How many other sources had ended when the worker detached. */
+    /* Parsing leaves both 0 unless partition < partitions <= SHUFFLE_PARTITIONS_MAX. */
+    uint32_t partition;
+    uint32_t partitions;
+    bool is_malformed; /* Parsing has found a part, other than the partition, that is no number. */
+};
+
+/* `role` is an enum shuffle_role. A source has no options. */
+struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct bytes name);
+
+/* Writes the options into `text`, and returns them as the field `name`. */
+struct bytes shuffle_sink_options_format(uint8_t role, const struct shuffle_sink_options *options,
+        char text[static SHUFFLE_SINK_OPTIONS_BYTES]);
