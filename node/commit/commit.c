@@ -45,26 +45,28 @@ enum {
 static bool restore(struct commit *c, const char *stored)
 {
     struct control_memory memory;
-    struct control_commit state;
-    struct control_commit accepted;
+    struct epoch_message msg;
+    const struct epoch_state *state = &msg.state;
+    struct epoch_message accepted;
     bool ok;
 
     control_memory_init(&memory);
-    ok = control_read_commit(&memory, bytes_text(stored), &state) && state.step == CONTROL_STATE &&
-         commit_log_merge(&c->log, state.log) &&
-         (state.accepted.size == 0 ||
-                 (control_read_commit(&c->memory, state.accepted, &accepted) &&
-                         commit_value_set(c, &c->acceptor.accepted, &accepted)));
+    ok = epoch_message_read(&memory, bytes_text(stored), &msg) && msg.kind == EPOCH_STATE &&
+         commit_log_merge(&c->log, state->log) &&
+         (state->accepted.size == 0 ||
+                 (epoch_message_read(&c->memory, state->accepted, &accepted) &&
+                         accepted.kind == EPOCH_ACCEPT &&
+                         commit_value_set(c, &c->acceptor.accepted, &accepted.accept)));
     if (ok) {
-        c->acceptor.promised = commit_term_of(&state);
-        commit_roster_read(&c->roster, &state);
-        commit_self(c)->epochs.history = state.history;
-        commit_self(c)->epochs.disk = state.disk;
-        c->keeper = state.keeper;
-        c->keeper_epoch = state.keeper_epoch != 0 ? state.keeper_epoch : state.epoch;
-        commit_placement_table_replace(c, &state);
-        commit_name_table_replace(c, &state, 0);
-        commit_partition_table_read(&c->partitions, &state);
+        c->acceptor.promised = state->promised;
+        commit_roster_read(&c->roster, &state->roster);
+        commit_self(c)->epochs.history = state->roster.history;
+        commit_self(c)->epochs.disk = state->disk;
+        c->keeper = state->keeper;
+        c->keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch;
+        commit_placement_table_replace(c, state);
+        commit_name_table_replace(c, state, 0);
+        commit_partition_table_read(&c->partitions, state);
         c->startup.may_be_stale = c->placements_count > 0 || c->partitions.changed_epoch != 0;
     }
     control_memory_close(&memory);
@@ -215,13 +217,13 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
     commit_outbox_ask_leader(
-            c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
+            c, now_ms, &(struct epoch_message){EPOCH_WANT_OUTCOME, .want_outcome = {epoch}});
     commit_tick(c, now_ms);
 }
 
 void commit_request_epoch(struct commit *c, uint64_t now_ms)
 {
-    commit_outbox_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+    commit_outbox_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
     commit_tick(c, now_ms);
 }
 
@@ -229,8 +231,8 @@ void commit_request_stage(
         struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms)
 {
     commit_outbox_ask_leader(c, now_ms,
-            &(struct control_commit){
-                    .step = CONTROL_WANT, .stage = stage, .interval_ms = interval_ms});
+            &(struct epoch_message){
+                    EPOCH_WANT_CUT, .want_cut = {.stage = stage, .interval_ms = interval_ms}});
     commit_tick(c, now_ms);
 }
 
@@ -240,10 +242,9 @@ void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_
 
     if (leader != 0) {
         commit_outbox_send(c, leader,
-                &(struct control_commit){.step = CONTROL_WANT,
-                        .stage = stage,
-                        .interval_ms = interval_ms,
-                        .is_deferred = true});
+                &(struct epoch_message){EPOCH_WANT_CUT,
+                        .want_cut = {
+                                .stage = stage, .interval_ms = interval_ms, .is_deferred = true}});
     }
 }
 
@@ -261,7 +262,7 @@ void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error)
     struct commit_answer answer = commit_disk_end_write(c, now_ms, error);
 
     if (answer.to != 0) {
-        commit_acceptor_send_answer(c, answer.to, answer.step);
+        commit_acceptor_send_answer(c, answer.to, answer.kind);
     }
     commit_tick(c, now_ms);
 }
@@ -281,7 +282,7 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
     commit_name_table_list_changes(c, names);
     shuffle_partitions_copy(&c->local_cut.written_partitions, partitions);
     if (c->local_cut.has_sinks && !commit_is_durable(c)) {
-        commit_disk_answer_when_stored(c, now_ms, c->local_cut.leader, CONTROL_WRITTEN);
+        commit_disk_answer_when_stored(c, now_ms, c->local_cut.leader, EPOCH_WRITTEN);
     } else {
         commit_local_cut_send_written(c);
     }
@@ -298,8 +299,8 @@ void commit_on_cut_failed(
     if (c->local_cut.can_skip_stages) {
         commit_report_blocked(c, now_ms, blocked);
     } else {
-        commit_outbox_send_state(c, c->local_cut.leader, CONTROL_REFUSE, c->local_cut.attempt,
-                "a stage is not ready to commit");
+        commit_outbox_refuse(
+                c, c->local_cut.leader, c->local_cut.attempt, "a stage is not ready to commit");
         commit_tick(c, now_ms);
     }
 }
@@ -341,7 +342,7 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
         }
         /* The election for the next epoch will reveal any missed epochs. */
     } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
-        commit_outbox_request_state(c, leader);
+        commit_outbox_send_state(c, leader, EPOCH_STATE_REQUEST);
         c->startup.request_ms = now_ms + ASK_MS;
     } else {
         commit_learner_confirm_placements(c);

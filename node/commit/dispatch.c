@@ -5,34 +5,37 @@
 #include "node/commit/acceptor/outbox.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
+#include "node/commit/leader/phases.h"
+#include "node/commit/leader/wants.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
+#include "node/commit/policy/partition_plan.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
 
 static void on_decided(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *value)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_value *value)
 {
     bool is_newer = value->epoch > commit_log_head(&c->log);
 
     if (is_newer && commit_history_of_proposer(value) == c->roster.history &&
-            commit_compare_terms(commit_term_of(value), c->lead.term) != 0) {
-        commit_leadership_yield(c, value->round);
+            commit_compare_terms(value->term, c->lead.term) != 0) {
+        commit_leadership_yield(c, value->term.round);
     }
     if (commit_acceptor_is_next(c, value)) {
         commit_learner_apply(c, now_ms, value);
     } else if (is_newer) {
-        commit_outbox_request_state(c, from);
+        commit_outbox_send_state(c, from, EPOCH_STATE_REQUEST);
     }
 }
 
 /* Handles a STATE. If it contains epochs that this node lacks, another leader has decided them, so
  * this node gives up any term of its own. */
-static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *state)
+static void on_member_state(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
 {
-    if (state->history == c->roster.history && state->epoch > commit_log_head(&c->log)) {
-        commit_leadership_yield(c, state->round);
+    if (state->roster.history == c->roster.history && state->epoch > commit_log_head(&c->log)) {
+        commit_leadership_yield(c, state->promised.round);
     }
     commit_catch_up_adopt(c, now_ms, state);
 }
@@ -40,22 +43,83 @@ static void on_member_state(struct commit *c, uint64_t now_ms, const struct cont
 /* A BLOCKED from a member lists the stages that it cannot cut. A BLOCKED from the leader lists all
  * waiting stages. */
 static void on_blocked(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *msg)
 {
     if (commit_leadership_find_leader(c) == c->options.id) {
-        commit_leader_events_receive(c, now_ms, from, msg);
+        commit_leader_events_on_blocked(c, now_ms, from, msg);
     } else {
         commit_waiting_on_report(c, now_ms, msg);
         commit_action_queue_push_members(c, msg);
     }
 }
 
+static void dispatch(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_message *msg)
+{
+    switch (msg->kind) {
+    case EPOCH_ELECT:
+        commit_acceptor_on_elect(c, now_ms, from, &msg->elect);
+        break;
+    case EPOCH_PREPARE_CUT:
+        commit_acceptor_on_prepare(c, now_ms, from, &msg->prepare_cut);
+        break;
+    case EPOCH_ACCEPT:
+        commit_acceptor_on_accept(c, now_ms, from, &msg->accept);
+        break;
+    case EPOCH_DECIDED:
+        on_decided(c, now_ms, from, &msg->decided);
+        break;
+    case EPOCH_CANCEL:
+        commit_acceptor_on_cancel(c, &msg->cancel);
+        break;
+    case EPOCH_PROMISE:
+        commit_leader_events_on_promise(c, now_ms, from, &msg->promise);
+        break;
+    case EPOCH_WRITTEN:
+        commit_phases_on_written(c, now_ms, from, &msg->written);
+        break;
+    case EPOCH_ACCEPTED:
+        commit_phases_on_accepted(c, now_ms, from, &msg->accepted);
+        break;
+    case EPOCH_REFUSE:
+        commit_leader_events_on_refuse(c, now_ms, from, &msg->refuse);
+        break;
+    case EPOCH_STATE:
+        on_member_state(c, now_ms, &msg->state);
+        break;
+    case EPOCH_STATE_REQUEST:
+        commit_leader_events_on_state_request(c, now_ms, from, &msg->state_request);
+        break;
+    case EPOCH_BLOCKED:
+        on_blocked(c, now_ms, from, &msg->blocked);
+        break;
+    case EPOCH_WANT_CUT:
+        commit_wants_on_cut(c, from, &msg->want_cut);
+        break;
+    case EPOCH_WANT_OUTCOME:
+        commit_wants_on_outcome(c, from, &msg->want_outcome);
+        break;
+    case EPOCH_WANT_NAMES:
+        commit_wants_on_names(c, from, &msg->want_names);
+        break;
+    case EPOCH_WANT_PARTITIONS:
+        commit_partition_plan_add_requests(c, from, &msg->want_partitions);
+        break;
+    case EPOCH_WANT_NEW_SINKS:
+        commit_wants_on_new_sinks(c, now_ms, &msg->want_new_sinks);
+        break;
+    case EPOCH_WANT_VOTER_REMOVAL:
+        commit_wants_on_voter_removal(c, now_ms, from, &msg->want_voter_removal);
+        break;
+    }
+}
+
 bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
         struct bytes text)
 {
-    struct control_commit msg;
+    struct epoch_message msg;
 
-    if (!control_read_commit(memory, text, &msg)) {
+    if (!epoch_message_read(memory, text, &msg)) {
         return false;
     }
     if (!c->options.has_disk) {
@@ -64,36 +128,7 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
     if (from == commit_leadership_find_leader(c)) {
         c->unanswered_since_ms = 0;
     }
-    switch (msg.step) {
-    case CONTROL_ELECT:
-        commit_acceptor_on_elect(c, now_ms, from, &msg);
-        break;
-    case CONTROL_PREPARE_CUT:
-        commit_acceptor_on_prepare(c, now_ms, from, &msg);
-        break;
-    case CONTROL_ACCEPT:
-        commit_acceptor_on_accept(c, now_ms, from, &msg);
-        break;
-    case CONTROL_DECIDED:
-        on_decided(c, now_ms, from, &msg);
-        break;
-    case CONTROL_CANCEL:
-        commit_acceptor_on_cancel(c, &msg);
-        break;
-    case CONTROL_STATE:
-        on_member_state(c, now_ms, &msg);
-        break;
-    case CONTROL_BLOCKED:
-        on_blocked(c, now_ms, from, &msg);
-        break;
-    case CONTROL_PROMISE:
-    case CONTROL_WRITTEN:
-    case CONTROL_ACCEPTED:
-    case CONTROL_REFUSE:
-    case CONTROL_WANT:
-        commit_leader_events_receive(c, now_ms, from, &msg);
-        break;
-    }
+    dispatch(c, now_ms, from, &msg);
     commit_tick(c, now_ms);
     return true;
 }

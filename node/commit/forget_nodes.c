@@ -118,11 +118,10 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
     bool has_quorum = commit_quorum_is_possible(c);
     bool has_voter = find_absent_voter(c, forget, true) != 0;
     bool may_force = !has_quorum && c->roster.history == forget->history;
-    const struct control_commit want = {.step = CONTROL_WANT,
-            .history = c->roster.history,
-            .roster_epoch = c->roster.epoch,
-            .forgets_voters = true,
-            .is_forced = may_force};
+    const struct epoch_message want = {
+            EPOCH_WANT_VOTER_REMOVAL, .want_voter_removal = {.history = c->roster.history,
+                                              .roster_epoch = c->roster.epoch,
+                                              .is_forced = may_force}};
     int code = may_force ? check_force(c, forget, err) : 0;
 
     *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);

@@ -30,11 +30,11 @@ void commit_partition_claims_send(
         struct commit *c, uint64_t now_ms, const struct shuffle_partition *requests, size_t count)
 {
     commit_outbox_ask_leader(c, now_ms,
-            &(struct control_commit){.step = CONTROL_WANT,
-                    .history = c->roster.history,
-                    .release_epoch = c->partitions.release_epoch,
-                    .partitions = requests,
-                    .partitions_count = count});
+            &(struct epoch_message){
+                    EPOCH_WANT_PARTITIONS, .want_partitions = {.history = c->roster.history,
+                                                   .release_epoch = c->partitions.release_epoch,
+                                                   .partitions = requests,
+                                                   .partitions_count = count}});
 }
 
 /* --- the claims of local workers --- */
@@ -199,7 +199,7 @@ static void wait_for_history(struct commit *c, uint64_t now_ms, const struct com
         return;
     }
     explain_delay(c, now_ms, claim);
-    commit_outbox_ask_leader(c, now_ms, &(struct control_commit){.step = CONTROL_WANT});
+    commit_outbox_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
 }
 
 /* Tells the worker why its claim is not granted, and returns whether to ask the leader for it. */

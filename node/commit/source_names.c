@@ -18,7 +18,8 @@
 static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
 {
     commit_outbox_ask_leader(c, now_ms,
-            &(struct control_commit){.step = CONTROL_WANT, .names = wanted, .names_count = 1});
+            &(struct epoch_message){
+                    EPOCH_WANT_NAMES, .want_names = {.names = wanted, .names_count = 1}});
     commit_tick(c, now_ms);
 }
 

@@ -10,6 +10,7 @@
 #include "base/text/base64.h"
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
+#include "node/control/epoch_message.h"
 
 enum {
     /* This exceeds the length of every field name and every entry of WORDS. */

@@ -10,7 +10,7 @@
 
 enum {
     /* The most fields that a table can have. */
-    FIELDS_MAX = 37,
+    FIELDS_MAX = 25,
     /* In `phases`: the field is absent if it is 0, false or empty. Earlier releases ignore it. */
     OPTIONAL = 1 << 30,
 };
@@ -52,6 +52,22 @@ enum kind {
     LEAVING, /* {"1":"1767225600000"} */
     NAMES,
     PARTITIONS,
+};
+
+/* The words of a STEP field, which names a message of the commit protocol on the wire. */
+enum step {
+    STEP_ELECT,
+    STEP_PREPARE,
+    STEP_ACCEPT,
+    STEP_DECIDED,
+    STEP_CANCEL,
+    STEP_PROMISE,
+    STEP_WRITTEN,
+    STEP_ACCEPTED,
+    STEP_REFUSE,
+    STEP_WANT,
+    STEP_STATE,
+    STEP_BLOCKED,
 };
 
 struct field {

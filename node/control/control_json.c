@@ -12,19 +12,11 @@ enum {
     COMMIT = 1 << CHECKPOINT_COMMIT,
     ABORT = 1 << CHECKPOINT_ABORT,
     ALL = PREPARE | COMMIT | ABORT,
-
-    /* These are sets of steps of the commit protocol (see struct control_commit). */
-    CUT = 1 << CONTROL_PREPARE_CUT,
-    VALUE = CUT | 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_CANCEL,
-    STATE = 1 << CONTROL_PROMISE | 1 << CONTROL_REFUSE | 1 << CONTROL_STATE,
-
-    ROSTER = VALUE | STATE | OPTIONAL,
 };
 
 #define A(member) offsetof(struct control_announcement, member)
 #define K(member) offsetof(struct control_ack, member)
 #define R(member) offsetof(struct control_request, member)
-#define S(member) offsetof(struct control_commit, member)
 #define L(member) offsetof(struct control_placing, member)
 #define M(member) offsetof(struct shuffle_member_epochs, member)
 
@@ -72,52 +64,6 @@ static const struct field REQUEST[] = {
         {"epoch", DIGITS, R(epoch), 0, 0},
 };
 
-static const struct field STEPS[] = {
-        {"step", STEP, S(step), 0, 0},
-        {"round", DIGITS, S(round), 0, 0},
-        {"by", DIGITS, S(term_leader), 0, 0},
-        {"epoch", DIGITS, S(epoch), 0, 0},
-        {"leader", DIGITS, S(proposer), 0, VALUE},
-        {"generation", DIGITS, S(generation), 0, VALUE},
-        {"attempt", DIGITS, S(attempt), 0,
-                VALUE | 1 << CONTROL_WRITTEN | 1 << CONTROL_REFUSE | 1 << CONTROL_BLOCKED},
-        {"cut", BOOLEAN, S(has_cut), 0, VALUE},
-        {"keeper", DIGITS, S(keeper), 0, VALUE | STATE},
-        {"keeper_epoch", NUMBER, S(keeper_epoch), 0, STATE | OPTIONAL},
-        {"place", PLACES, S(placements), S(placements_count), VALUE | STATE | 1 << CONTROL_WANT},
-        {"members", ASCENDING_IDS, S(members), S(members_count), CUT | 1 << CONTROL_BLOCKED},
-        {"wait_ms", NUMBER, S(sink_timeout_ms), 0, CUT | OPTIONAL},
-        {"without", REASONS, S(skipped_stages), S(skipped_stages_count),
-                VALUE | 1 << CONTROL_BLOCKED | OPTIONAL},
-        {"difference", DIGITS, S(stream_checksum), 0, 1 << CONTROL_WRITTEN},
-        {"cut_epoch", DIGITS, S(cut_epoch), 0, STATE},
-        {"behind", EPOCHS, S(lagging), S(lagging_count), STATE | OPTIONAL},
-        {"names", NAMES, S(names), S(names_count),
-                1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_WRITTEN |
-                        1 << CONTROL_WANT | STATE | OPTIONAL},
-        {"removal_epoch", DIGITS, S(removal_epoch), 0, STATE | OPTIONAL},
-        {"partitions", PARTITIONS, S(partitions), S(partitions_count),
-                1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_WRITTEN |
-                        1 << CONTROL_WANT | STATE | OPTIONAL},
-        {"passed", PASSED, S(passed_epochs), S(passed_epochs_count), STATE | OPTIONAL},
-        {"partitions_epoch", DIGITS, S(partitions_epoch), 0, STATE | OPTIONAL},
-        {"release_epoch", DIGITS, S(release_epoch), 0, STATE | 1 << CONTROL_WANT | OPTIONAL},
-        {"log", TEXT, S(log), 0, STATE},
-        {"accepted", TEXT, S(accepted), 0, STATE},
-        {"reason", TEXT, S(reason), 0, 1 << CONTROL_REFUSE | 1 << CONTROL_CANCEL},
-        {"history", DIGITS, S(history), 0, ROSTER | 1 << CONTROL_ELECT | 1 << CONTROL_WANT},
-        {"former", DIGITS, S(former_history), 0, ROSTER},
-        {"roster_epoch", DIGITS, S(roster_epoch), 0, ROSTER | 1 << CONTROL_WANT},
-        {"voters", VOTERS, S(voters), S(voters_count), ROSTER},
-        {"leaving", LEAVING, S(leaving), S(leaving_count), ROSTER},
-        {"disk", DIGITS, S(disk), 0, STATE | 1 << CONTROL_ACCEPTED | OPTIONAL},
-        {"forget", BOOLEAN, S(forgets_voters), 0, 1 << CONTROL_WANT | OPTIONAL},
-        {"force", BOOLEAN, S(is_forced), 0, 1 << CONTROL_WANT | OPTIONAL},
-        {"stage", STAGE, S(stage), 0, 1 << CONTROL_WANT | OPTIONAL},
-        {"interval_ms", NUMBER, S(interval_ms), 0, 1 << CONTROL_WANT | OPTIONAL},
-        {"later", BOOLEAN, S(is_deferred), 0, 1 << CONTROL_WANT | OPTIONAL},
-};
-
 static const struct field PLACING_FIELDS[] = {
         {"step", PLACING, L(step), 0, 0},
         {"stage", STAGE, L(stage), 0, 0},
@@ -142,7 +88,6 @@ static const struct field EPOCHS_FIELDS[] = {
 };
 
 static_assert(COUNT_OF(ANNOUNCEMENT) <= FIELDS_MAX, "room for all values");
-static_assert(COUNT_OF(STEPS) <= FIELDS_MAX, "room for all values");
 
 /* --- messages --- */
 
@@ -232,24 +177,6 @@ bool control_read_request(
     return ok;
 }
 
-/* A message that carries a roster must have both a history and voters, or neither. */
-static bool has_valid_roster(const struct control_commit *r)
-{
-    return ((1U << r->step) & (VALUE | STATE)) == 0 || (r->history != 0) == (r->voters_count > 0);
-}
-
-bool control_read_commit(struct control_memory *m, struct bytes json, struct control_commit *commit)
-{
-    struct control_commit read = {.round = 0};
-    struct field_text values[FIELDS_MAX];
-    bool ok = codec_read_message(m, json, STEPS, COUNT_OF(STEPS), values, &read) &&
-              codec_read_fields(m, STEPS, COUNT_OF(STEPS), values, 1U << read.step, &read) &&
-              has_valid_roster(&read);
-
-    *commit = ok ? read : (struct control_commit){.round = 0};
-    return ok;
-}
-
 bool control_read_placing(
         struct control_memory *m, struct bytes json, struct control_placing *placing)
 {
@@ -310,11 +237,6 @@ int control_write_ack(const struct control_ack *ack, char *text, size_t capacity
 int control_write_request(const struct control_request *request, char *text, size_t capacity)
 {
     return codec_write_message(REQUEST, COUNT_OF(REQUEST), 0, request, text, capacity);
-}
-
-int control_write_commit(const struct control_commit *commit, char *text, size_t capacity)
-{
-    return codec_write_message(STEPS, COUNT_OF(STEPS), 1U << commit->step, commit, text, capacity);
 }
 
 int control_write_placing(const struct control_placing *placing, char *text, size_t capacity)

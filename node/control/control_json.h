@@ -1,5 +1,6 @@
 /* Encoding and decoding of control messages: the JSON texts that nodes exchange about
- * checkpoints, commits and placements. Checkpoints use two KV entries:
+ * checkpoints and placements. epoch_message.h has the messages about commits. Checkpoints use two
+ * KV entries:
  *
  *   control:barrier      announcement (Prepare, Commit, Abort), by the leader
  *   control:barrier-ack  ack or refusal, by each member
@@ -25,11 +26,8 @@
  *   {"why":"drain","stages":["words"],"asked":"17",
  *    "leader":"0","generation":"0","epoch":"0"}
  *
- * The steps of a commit (node/commit/commit.h) are messages of another kind:
- *
- *   {"step":"prepare","round":"3","by":"1","epoch":"7",…}
- *
- * So are the messages about the placement of an at-most-once stage (node/placement/placement.h):
+ * The messages about the placement of an at-most-once stage (node/placement/placement.h) are of
+ * another kind:
  *
  *   {"step":"sink","stage":"words","ballot":"7","generation":"1767225600000",
  *    "number":"3","place":{"words":{"epoch":"5","sinks":[…]}}}
@@ -183,192 +181,6 @@ struct control_request {
     uint64_t epoch;
 };
 
-/* The messages of the commit protocol (node/commit/commit.h). */
-enum control_step {
-    /* The leader asks for promises to its term (phase 1 of Paxos). */
-    CONTROL_ELECT,
-    /* The leader asks the participants to write their parts of a cut. */
-    CONTROL_PREPARE_CUT,
-    /* The leader asks the voters to store a value (phase 2 of Paxos). */
-    CONTROL_ACCEPT,
-    /* The leader announces that a quorum has accepted the value. */
-    CONTROL_DECIDED,
-    /* The leader abandons the running cut. */
-    CONTROL_CANCEL,
-    /* A member answers ELECT. */
-    CONTROL_PROMISE,
-    /* A member answers PREPARE_CUT. */
-    CONTROL_WRITTEN,
-    /* A member answers ACCEPT. */
-    CONTROL_ACCEPTED,
-    /* A member rejects a leader's request, or requests the receiver's state. */
-    CONTROL_REFUSE,
-    /* A member asks the leader for an epoch, a source name, a partition or the removal of voters. */
-    CONTROL_WANT,
-    /* A node sends its state to a node that lags. The state is stored on disk in this form too. */
-    CONTROL_STATE,
-    /* A member lists the stages that it cannot cut, or the leader lists all waiting stages. */
-    CONTROL_BLOCKED,
-};
-
-/* The latest epoch whose cut included the stage. */
-struct control_stage_epoch {
-    struct bytes stage;
-    uint64_t epoch;
-};
-
-/* A node in a roster (node/commit/tables/roster.h). */
-struct control_node {
-    uint64_t id;
-    /* A voter has a disk id, and a node that is leaving has a generation. */
-    union {
-        uint64_t disk;
-        uint64_t generation;
-    };
-};
-
-/* A message of the commit protocol. All kinds of message share this struct. Two families of kinds
- * have almost the same fields:
- *
- *   value   A proposal for one epoch: PREPARE_CUT, ACCEPT, DECIDED or CANCEL.
- *   state   Everything that the sender stores on disk: PROMISE, REFUSE or STATE.
- *
- * Every message has the first group of fields below. The table lists what else each kind carries,
- * and all other fields are zero in a message that was received.
- *
- *   ELECT         history
- *   PREPARE_CUT   a value, members, sink_timeout_ms
- *   ACCEPT        a value, names, partitions
- *   DECIDED       a value, names, partitions
- *   CANCEL        a value, reason
- *   PROMISE       a state
- *   STATE         a state
- *   REFUSE        a state, attempt, reason
- *   WRITTEN       attempt, stream_checksum, names, partitions
- *   ACCEPTED      disk
- *   BLOCKED       attempt, blocked_stages, members
- *   WANT          places, names, partitions, release_epoch, history, roster_epoch, forgets_voters,
- *                 is_forced */
-struct control_commit {
-    /* --- Every message --- */
-
-    enum control_step step;
-    /* The round and the leader of a Paxos term. The round is 0 if there is no term. */
-    uint64_t round;
-    uint64_t term_leader;
-    /* The epoch that is being decided. In a state, ELECT or BLOCKED, it is the latest decided
-     * epoch. In a WANT, it is the epoch whose outcome the sender needs, or 0. */
-    uint64_t epoch;
-
-    /* --- Values --- */
-
-    /* These three fields identify the cut (commit_cut_id). WRITTEN, REFUSE and BLOCKED repeat only
-     * the attempt that they answer. */
-    uint64_t proposer;
-    uint64_t generation;
-    uint64_t attempt;
-    /* A value lists the stages that the leader has decided to skip, and a BLOCKED lists the stages
-     * that its sender cannot cut at present. Each stage comes with the reason. Both lists use the
-     * same field on the wire, so they share their storage. */
-    union {
-        const struct stage_reason *skipped_stages;
-        const struct stage_reason *blocked_stages;
-    };
-    union {
-        size_t skipped_stages_count;
-        size_t blocked_stages_count;
-    };
-    /* The epoch commits records. Otherwise it changes only placements, tables or the roster. */
-    bool has_cut;
-
-    /* --- Values and states --- */
-
-    /* A value lists the placements that change, and a state lists all placements. A WANT uses the
-     * same form to report lost sinks. */
-    const struct shuffle_cut_placement *placements;
-    size_t placements_count;
-    /* ACCEPT, DECIDED and WRITTEN list the source names that change, and a state lists all names. A
-     * WANT contains the name that it requests. */
-    const struct shuffle_name *names;
-    size_t names_count;
-    /* ACCEPT and DECIDED list the entries of the partition table that change, and a state lists all
-     * entries. WRITTEN lists the partitions that have records in the cut. In a WANT, an entry with
-     * a holder is a claim, and any other entry asks to forget the partition, or its whole stage if
-     * `count` is 0. */
-    const struct shuffle_partition *partitions;
-    size_t partitions_count;
-    /* The node whose disk alone holds the decisions, or 0 (node/commit/policy/keeper.h). */
-    uint64_t keeper;
-    /* The remaining fields of this group are the roster (node/commit/tables/roster.h). */
-    uint64_t history;
-    uint64_t former_history;
-    uint64_t roster_epoch;
-    const struct control_node *voters;
-    size_t voters_count;
-    const struct control_node *leaving;
-    size_t leaving_count;
-
-    /* --- States --- */
-
-    /* The log of decided epochs, as node/commit/tables/log.h encodes it. */
-    struct bytes log;
-    /* The ACCEPT message that the sender has accepted. It is empty if there is none. */
-    struct bytes accepted;
-    /* The epoch since which `keeper` has been the keeper. */
-    uint64_t keeper_epoch;
-    /* The latest epoch that had a cut. */
-    uint64_t cut_epoch;
-    /* The stages that the cut of `cut_epoch` skipped, each with the epoch of its own latest cut. */
-    const struct control_stage_epoch *lagging;
-    size_t lagging_count;
-    /* The latest epoch that removed a source name, or 0. */
-    uint64_t removal_epoch;
-    /* The two epochs of struct commit_partition_table. A WANT carries `release_epoch` too. */
-    uint64_t partitions_epoch;
-    uint64_t release_epoch;
-    /* For each of `partitions`, the epoch up to which a pipe has passed its input on. Trailing zeros
-     * are left out. Weft 0.4 and earlier send none. */
-    const uint64_t *passed_epochs;
-    size_t passed_epochs_count;
-    /* The sender's disk id, which ACCEPTED carries too. Weft 0.3 and earlier send none. */
-    uint64_t disk;
-
-    /* --- A WANT for one stage --- */
-
-    /* The stage that needs a cut. It is empty in all other requests. */
-    struct bytes stage;
-    /* The stage's commit interval, or 0 for the default. */
-    uint64_t interval_ms;
-    /* The interval has not passed yet, so the message only announces it. */
-    bool is_deferred;
-
-    /* --- PREPARE_CUT --- */
-
-    /* The members of the cut, in ascending order of id. A BLOCKED from the leader lists the members
-     * of the next cut. */
-    const uint64_t *members;
-    size_t members_count;
-    /* The time that sinks have to sync their records, or COMPAT_NO_SINK_TIMEOUT (compat.h). */
-    uint64_t sink_timeout_ms;
-
-    /* --- WRITTEN --- */
-
-    /* The sender's checksum of what its sources have sent and its sinks have received. */
-    uint64_t stream_checksum;
-
-    /* --- REFUSE and CANCEL --- */
-
-    /* A description of the cause, which may be empty. */
-    struct bytes reason;
-
-    /* --- WANT --- */
-
-    /* The sender asks the leader to remove the absent voters (`weft forget node`). */
-    bool forgets_voters;
-    /* The leader may use a forced recovery to remove them. */
-    bool is_forced;
-};
-
 /* Messages about the placement of an at-most-once stage. */
 enum control_placing_step {
     /* Asks the leader for the placement of the stage. */
@@ -422,8 +234,6 @@ bool control_read_announcement(
 bool control_read_ack(struct control_memory *m, struct bytes json, struct control_ack *ack);
 bool control_read_request(
         struct control_memory *m, struct bytes json, struct control_request *request);
-bool control_read_commit(
-        struct control_memory *m, struct bytes json, struct control_commit *commit);
 bool control_read_placing(
         struct control_memory *m, struct bytes json, struct control_placing *placing);
 bool control_read_sinks(struct control_memory *m, struct bytes json,
@@ -439,7 +249,6 @@ bool control_read_epochs(
 int control_write_announcement(const struct control_announcement *a, char *text, size_t capacity);
 int control_write_ack(const struct control_ack *ack, char *text, size_t capacity);
 int control_write_request(const struct control_request *request, char *text, size_t capacity);
-int control_write_commit(const struct control_commit *commit, char *text, size_t capacity);
 int control_write_placing(const struct control_placing *placing, char *text, size_t capacity);
 int control_write_sinks(
         const struct shuffle_member_sink *sinks, size_t count, char *text, size_t capacity);

@@ -196,45 +196,46 @@ static void send_commit_message(struct node *n, const struct commit_action *acti
     }
 }
 
-static void begin_cut(struct node *n, const struct control_commit *msg)
+static void begin_cut(struct node *n, const struct commit_action *action)
 {
+    const struct epoch_value *value = action->value;
     struct bytes stages[COMMIT_STAGES_MAX];
 
-    for (size_t i = 0; i < msg->placements_count; i++) {
-        stages[i] = msg->placements[i].stage;
+    for (size_t i = 0; i < value->placements_count; i++) {
+        stages[i] = value->placements[i].stage;
     }
     shuffle_streams_begin_commit_cut(&n->streams, n->now_ms,
             &(struct shuffle_commit_order){
-                    .cut_id = commit_cut_id(msg->proposer, msg->generation, msg->attempt),
-                    .epoch = msg->epoch,
-                    .members = msg->members,
-                    .members_count = msg->members_count,
+                    .cut_id = commit_cut_id(value->proposer, value->generation, value->attempt),
+                    .epoch = value->epoch,
+                    .members = action->members,
+                    .members_count = action->members_count,
                     .moved_stages = stages,
-                    .moved_stages_count = msg->placements_count,
-                    .skipped_stages = msg->skipped_stages,
-                    .skipped_stages_count = msg->skipped_stages_count,
-                    .can_skip_stages = msg->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT,
-                    .sink_timeout_ms = msg->sink_timeout_ms});
+                    .moved_stages_count = value->placements_count,
+                    .skipped_stages = value->skipped_stages,
+                    .skipped_stages_count = value->skipped_stages_count,
+                    .can_skip_stages = action->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT,
+                    .sink_timeout_ms = action->sink_timeout_ms});
 }
 
 static void apply_outcome(struct node *n, const struct commit_action *action)
 {
-    const struct control_commit *msg = action->message;
+    const struct epoch_value *value = action->value;
     struct shuffle_cut_outcome outcome = {
             .cut_id = action->cut_id, .epoch = action->epoch, .code = action->outcome, .text = ""};
 
-    if (msg != NULL) {
-        outcome.placements = msg->placements;
-        outcome.placements_count = msg->placements_count;
+    if (value != NULL) {
+        outcome.placements = value->placements;
+        outcome.placements_count = value->placements_count;
     }
     shuffle_streams_apply_commit_outcome(&n->streams, n->now_ms, &outcome);
     node_update_ended_sources(n);
 }
 
-static void install_placements(struct node *n, const struct control_commit *msg)
+static void install_placements(struct node *n, const struct epoch_value *value)
 {
-    shuffle_streams_install_placements(&n->streams, n->now_ms, msg == NULL ? NULL : msg->placements,
-            msg == NULL ? 0 : msg->placements_count);
+    shuffle_streams_install_placements(&n->streams, n->now_ms,
+            value == NULL ? NULL : value->placements, value == NULL ? 0 : value->placements_count);
     node_update_ended_sources(n);
 }
 
@@ -261,13 +262,13 @@ bool node_perform_commit_action(
         for_process->text = action->text;
         return true;
     case COMMIT_CUT:
-        begin_cut(n, action->message);
+        begin_cut(n, action);
         break;
     case COMMIT_OUTCOME:
         apply_outcome(n, action);
         break;
     case COMMIT_INSTALL_PLACEMENTS:
-        install_placements(n, action->message);
+        install_placements(n, action->value);
         break;
     case COMMIT_MISSED:
         shuffle_streams_on_missed_epochs(
@@ -282,7 +283,7 @@ bool node_perform_commit_action(
         break;
     case COMMIT_MEMBERS:
         shuffle_streams_set_cut_members(
-                &n->streams, n->now_ms, action->message->members, action->message->members_count);
+                &n->streams, n->now_ms, action->members, action->members_count);
         break;
     case COMMIT_NAMED:
         shuffle_streams_on_name_granted(

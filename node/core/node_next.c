@@ -134,7 +134,7 @@ static enum step next_of_commit(struct node *n, struct node_action *action)
         return RETURNED;
     }
     if ((next.type == COMMIT_OUTCOME || next.type == COMMIT_INSTALL_PLACEMENTS) &&
-            next.message != NULL && next.message->placements_count > 0) {
+            next.value != NULL && next.value->placements_count > 0) {
         pass_on_evictions(n);
     }
     return PASSED_ON;

@@ -8,6 +8,7 @@
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
 #include "node/control/control_json.h"
+#include "node/control/epoch_message.h"
 #include "node/core/pipeline/summary_json.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -74,14 +75,14 @@ static void try_placing(struct control_memory *m, struct bytes json, struct text
 
 static void try_commit(struct control_memory *m, struct bytes json, struct texts *t)
 {
-    struct control_commit commit;
+    struct epoch_message commit;
 
-    if (!control_read_commit(m, json, &commit)) {
+    if (!epoch_message_read(m, json, &commit)) {
         return;
     }
-    assert(control_write_commit(&commit, t->first, TEXT_BYTES) == 0);
-    assert(control_read_commit(m, bytes_text(t->first), &commit));
-    assert(control_write_commit(&commit, t->second, TEXT_BYTES) == 0);
+    assert(epoch_message_write(&commit, t->first, TEXT_BYTES) == 0);
+    assert(epoch_message_read(m, bytes_text(t->first), &commit));
+    assert(epoch_message_write(&commit, t->second, TEXT_BYTES) == 0);
     assert(strcmp(t->first, t->second) == 0);
 }
 

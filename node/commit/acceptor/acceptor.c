@@ -6,14 +6,7 @@
 #include "node/commit/state/history.h"
 #include "node/commit/state/value.h"
 
-/* Rejects a leader's request. The refusal carries this node's state, from which the leader can tell
- * the cause. */
-static void refuse(struct commit *c, uint64_t leader, uint64_t attempt)
-{
-    commit_outbox_send_state(c, leader, CONTROL_REFUSE, attempt, "");
-}
-
-bool commit_acceptor_is_next(const struct commit *c, const struct control_commit *value)
+bool commit_acceptor_is_next(const struct commit *c, const struct epoch_value *value)
 {
     return value->epoch == commit_log_head(&c->log) + 1 &&
            commit_history_of_proposer(value) == c->roster.history;
@@ -21,33 +14,34 @@ bool commit_acceptor_is_next(const struct commit *c, const struct control_commit
 
 /* The acceptor's rule: it takes part only in the next epoch of its own history, and only in a term
  * that is at least as high as the one that it has promised. */
-static bool may_take_part(const struct commit *c, const struct control_commit *msg)
+static bool may_take_part(const struct commit *c, const struct epoch_value *value)
 {
-    return commit_compare_terms(commit_term_of(msg), c->acceptor.promised) >= 0 &&
-           commit_acceptor_is_next(c, msg);
+    return commit_compare_terms(value->term, c->acceptor.promised) >= 0 &&
+           commit_acceptor_is_next(c, value);
 }
 
 /* A node with a history promises only to leaders of that history. Leaders of earlier releases send
  * no history, and learn from the refusal that they can no longer decide. */
 void commit_acceptor_on_elect(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *elect)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_elect *elect)
 {
-    if (commit_compare_terms(commit_term_of(elect), c->acceptor.promised) < 0 ||
+    if (commit_compare_terms(elect->term, c->acceptor.promised) < 0 ||
             (c->roster.history != 0 && elect->history != c->roster.history)) {
-        refuse(c, from, 0);
+        commit_outbox_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
-    c->acceptor.promised = commit_term_of(elect);
-    commit_disk_answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
+    c->acceptor.promised = elect->term;
+    commit_disk_answer_when_stored(c, now_ms, from, EPOCH_PROMISE);
 }
 
 void commit_acceptor_on_prepare(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_prepare_cut *prepare)
 {
-    uint64_t cut_id = commit_cut_id(prepare->proposer, prepare->generation, prepare->attempt);
+    const struct epoch_value *value = &prepare->value;
+    uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
 
-    if (!may_take_part(c, prepare)) {
-        refuse(c, from, prepare->attempt);
+    if (!may_take_part(c, value)) {
+        commit_outbox_refuse(c, from, value->attempt, "");
         return;
     }
     if (c->local_cut.cut_id == cut_id) {
@@ -57,34 +51,32 @@ void commit_acceptor_on_prepare(
         }
         return;
     }
-    c->acceptor.promised = commit_term_of(prepare);
+    c->acceptor.promised = value->term;
     commit_local_cut_begin(c, now_ms, from, prepare);
 }
 
 void commit_acceptor_on_accept(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *value)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_value *value)
 {
     if (!may_take_part(c, value) || !commit_value_set(c, &c->acceptor.accepted, value)) {
-        refuse(c, from, value->attempt);
+        commit_outbox_refuse(c, from, value->attempt, "");
         return;
     }
-    c->acceptor.promised = commit_term_of(value);
-    commit_disk_answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
+    c->acceptor.promised = value->term;
+    commit_disk_answer_when_stored(c, now_ms, from, EPOCH_ACCEPTED);
 }
 
-void commit_acceptor_on_cancel(struct commit *c, const struct control_commit *cancel)
+void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *cancel)
 {
-    if (c->local_cut.cut_id ==
-            commit_cut_id(cancel->proposer, cancel->generation, cancel->attempt)) {
+    if (c->local_cut.cut_id == commit_cut_id(cancel->value.proposer, cancel->value.generation,
+                                       cancel->value.attempt)) {
         commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
     }
 }
 
-void commit_acceptor_send_answer(struct commit *c, uint64_t to, enum control_step step)
+void commit_acceptor_send_answer(struct commit *c, uint64_t to, enum epoch_kind kind)
 {
-    const struct control_commit accepted = {.step = CONTROL_ACCEPTED,
-            .round = c->acceptor.accepted.term.round,
-            .term_leader = c->acceptor.accepted.term.leader,
+    const struct epoch_accepted accepted = {.term = c->acceptor.accepted.term,
             .epoch = c->acceptor.accepted.epoch,
             .disk = commit_self(c)->epochs.disk};
 
@@ -92,11 +84,11 @@ void commit_acceptor_send_answer(struct commit *c, uint64_t to, enum control_ste
         /* This node has promised a higher term to another leader in the meantime. */
         return;
     }
-    if (step == CONTROL_PROMISE) {
-        commit_outbox_send_state(c, to, step, 0, "");
-    } else if (step == CONTROL_WRITTEN) {
+    if (kind == EPOCH_PROMISE) {
+        commit_outbox_send_state(c, to, kind);
+    } else if (kind == EPOCH_WRITTEN) {
         commit_local_cut_send_written(c);
     } else if (c->acceptor.accepted.text != NULL) {
-        commit_outbox_send(c, to, &accepted);
+        commit_outbox_send(c, to, &(struct epoch_message){EPOCH_ACCEPTED, .accepted = accepted});
     }
 }

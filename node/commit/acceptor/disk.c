@@ -42,10 +42,10 @@ void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms)
 
 /* A waiting answer is replaced, because it belongs to a lower term or an earlier phase. */
 void commit_disk_answer_when_stored(
-        struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer)
+        struct commit *c, uint64_t now_ms, uint64_t to, enum epoch_kind answer)
 {
-    assert(answer == CONTROL_PROMISE || answer == CONTROL_WRITTEN || answer == CONTROL_ACCEPTED);
-    c->disk.next_answer = (struct commit_answer){.to = to, .step = answer};
+    assert(answer == EPOCH_PROMISE || answer == EPOCH_WRITTEN || answer == EPOCH_ACCEPTED);
+    c->disk.next_answer = (struct commit_answer){.to = to, .kind = answer};
     commit_disk_mark_dirty(c, now_ms);
 }
 

@@ -25,7 +25,7 @@ void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms);
 /* Sends PROMISE, WRITTEN or ACCEPTED once the current state is on disk. The answer replaces any
  * that is still waiting, which belongs to a lower term or an earlier phase. */
 void commit_disk_answer_when_stored(
-        struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer);
+        struct commit *c, uint64_t now_ms, uint64_t to, enum epoch_kind answer);
 
 /* Completes the running write. Returns the answer that may now be sent, whose `to` is 0 if there is
  * none. */

@@ -39,12 +39,12 @@ void commit_local_cut_cancel(struct commit *c, enum shuffle_outcome_code outcome
 }
 
 /* Returns whether the cut includes a placed stage that has a sink on this node. */
-static bool has_sinks(const struct commit *c, const struct control_commit *prepare)
+static bool has_sinks(const struct commit *c, const struct epoch_value *value)
 {
     const struct shuffle_member *self = commit_self(c);
 
     for (size_t i = 0; i < self->sinks_count; i++) {
-        if (!commit_skips_stage(prepare, self->sinks[i].stage) &&
+        if (!commit_skips_stage(value, self->sinks[i].stage) &&
                 commit_placement_table_find(c, self->sinks[i].stage) != NULL) {
             return true;
         }
@@ -52,7 +52,7 @@ static bool has_sinks(const struct commit *c, const struct control_commit *prepa
     for (size_t i = 0; i < c->claims.count; i++) {
         struct bytes stage = bytes_text(c->claims.items[i].partition.stage);
 
-        if (!commit_skips_stage(prepare, stage) && commit_placement_table_find(c, stage) != NULL) {
+        if (!commit_skips_stage(value, stage) && commit_placement_table_find(c, stage) != NULL) {
             return true;
         }
     }
@@ -60,29 +60,33 @@ static bool has_sinks(const struct commit *c, const struct control_commit *prepa
 }
 
 void commit_local_cut_begin(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_prepare_cut *prepare)
 {
-    assert(prepare->epoch == commit_log_head(&c->log) + 1);
-    assert(commit_compare_terms(commit_term_of(prepare), c->acceptor.promised) == 0);
+    const struct epoch_value *value = &prepare->value;
+
+    assert(value->epoch == commit_log_head(&c->log) + 1);
+    assert(commit_compare_terms(value->term, c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
     commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
-    c->local_cut.cut_id = commit_cut_id(prepare->proposer, prepare->generation, prepare->attempt);
+    c->local_cut.cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
     c->local_cut.is_written = false;
-    c->local_cut.epoch = prepare->epoch;
-    c->local_cut.attempt = prepare->attempt;
+    c->local_cut.epoch = value->epoch;
+    c->local_cut.attempt = value->attempt;
     c->local_cut.leader = from;
-    c->local_cut.has_sinks = has_sinks(c, prepare);
+    c->local_cut.has_sinks = has_sinks(c, value);
     c->local_cut.can_skip_stages = prepare->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT;
     c->local_cut.keepalive_ms =
             c->local_cut.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
-    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_CUT, .message = prepare});
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_CUT,
+                                        .value = value,
+                                        .members = prepare->members,
+                                        .members_count = prepare->members_count,
+                                        .sink_timeout_ms = prepare->sink_timeout_ms});
 }
 
 void commit_local_cut_send_written(struct commit *c)
 {
-    const struct control_commit written = {.step = CONTROL_WRITTEN,
-            .round = c->acceptor.promised.round,
-            .term_leader = c->acceptor.promised.leader,
+    const struct epoch_written written = {.term = c->acceptor.promised,
             .epoch = c->local_cut.epoch,
             .attempt = c->local_cut.attempt,
             .stream_checksum = c->local_cut.stream_checksum,
@@ -93,7 +97,8 @@ void commit_local_cut_send_written(struct commit *c)
 
     if (c->local_cut.cut_id != 0 && c->local_cut.is_written) {
         c->local_cut.keepalive_ms = DEADLINE_NEVER;
-        commit_outbox_send(c, c->local_cut.leader, &written);
+        commit_outbox_send(
+                c, c->local_cut.leader, &(struct epoch_message){EPOCH_WRITTEN, .written = written});
     }
 }
 
@@ -101,9 +106,7 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
 {
     const struct shuffle_member *self = commit_self(c);
     struct stage_reasons waits = {.items = NULL};
-    struct control_commit blocked = {.step = CONTROL_BLOCKED,
-            .round = c->acceptor.promised.round,
-            .term_leader = c->acceptor.promised.leader,
+    struct epoch_blocked blocked = {.term = c->acceptor.promised,
             .epoch = commit_log_head(&c->log),
             .attempt = c->local_cut.cut_id == 0 ? 0 : c->local_cut.attempt};
 
@@ -117,9 +120,9 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     commit_stages_trim(c, &waits);
-    blocked.blocked_stages = waits.items;
-    blocked.blocked_stages_count = waits.count;
-    commit_outbox_send(c, to, &blocked);
+    blocked.stages = waits.items;
+    blocked.stages_count = waits.count;
+    commit_outbox_send(c, to, &(struct epoch_message){EPOCH_BLOCKED, .blocked = blocked});
     stage_reasons_clear(&waits);
 }
 

@@ -15,7 +15,7 @@ void commit_local_cut_cancel(struct commit *c, enum shuffle_outcome_code outcome
 /* Begins this node's part in the cut of a PREPARE_CUT. The cut must be for the next epoch, and this
  * node must have promised its term. */
 void commit_local_cut_begin(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *prepare);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_prepare_cut *prepare);
 
 /* Sends WRITTEN to the leader, if this node's part of the running cut is complete. */
 void commit_local_cut_send_written(struct commit *c);

@@ -1,32 +1,39 @@
 #include "node/commit/acceptor/outbox.h"
 
+#include <assert.h>
+
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
 
-static bool encode_message(struct commit *c, const struct control_commit *msg)
+static bool encode_message(struct commit *c, const struct epoch_message *msg)
 {
-    return control_write_commit(msg, c->text, COMMIT_TEXT_BYTES) == 0;
+    return epoch_message_write(msg, c->text, COMMIT_TEXT_BYTES) == 0;
 }
 
-void commit_outbox_send(struct commit *c, uint64_t peer, const struct control_commit *msg)
+static void send_encoded(struct commit *c, uint64_t peer)
+{
+    commit_action_queue_push(
+            c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
+}
+
+void commit_outbox_send(struct commit *c, uint64_t peer, const struct epoch_message *msg)
 {
     if (encode_message(c, msg)) {
-        commit_action_queue_push(
-                c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
+        send_encoded(c, peer);
     }
 }
 
+/* Encodes a message that consists of this node's state, with `attempt` and `reason` if it is a
+ * REFUSE. */
 static bool encode_state(
-        struct commit *c, enum control_step step, uint64_t attempt, const char *reason)
+        struct commit *c, enum epoch_kind kind, uint64_t attempt, const char *reason)
 {
     struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
     struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
-    struct control_commit state = {.step = step,
-            .round = c->acceptor.promised.round,
-            .term_leader = c->acceptor.promised.leader,
+    struct epoch_state state = {.promised = c->acceptor.promised,
             .epoch = commit_log_head(&c->log),
-            .attempt = attempt,
+
             .keeper = c->keeper,
             .keeper_epoch = c->keeper_epoch,
             .placements = placements,
@@ -38,7 +45,7 @@ static bool encode_state(
             .removal_epoch = c->removal_epoch,
             .accepted =
                     bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text),
-            .reason = bytes_text(reason),
+
             .disk = commit_self(c)->epochs.disk};
 
     for (size_t i = 0; i < c->placements_count; i++) {
@@ -51,33 +58,35 @@ static bool encode_state(
                     (struct control_stage_epoch){stage, placement->cut_epoch};
         }
     }
-    commit_roster_write(&c->roster, &state);
+    commit_roster_write(&c->roster, &state.roster);
     commit_partition_table_write(&c->partitions, &state);
     commit_log_write(&c->log, &log);
     state.log = writer_bytes(&log);
-    return encode_message(c, &state);
+    if (kind == EPOCH_REFUSE) {
+        return encode_message(
+                c, &(struct epoch_message){kind, .refuse = {state, attempt, bytes_text(reason)}});
+    }
+    return encode_message(c, &(struct epoch_message){kind, .state = state});
 }
 
 bool commit_outbox_encode_state(struct commit *c)
 {
-    const uint64_t no_attempt = 0;
-    const char *no_reason = "";
-
-    return encode_state(c, CONTROL_STATE, no_attempt, no_reason);
+    return encode_state(c, EPOCH_STATE, 0, "");
 }
 
-void commit_outbox_send_state(struct commit *c, uint64_t peer, enum control_step step,
-        uint64_t attempt, const char *reason)
+void commit_outbox_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind)
 {
-    if (encode_state(c, step, attempt, reason)) {
-        commit_action_queue_push(
-                c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
+    assert(kind == EPOCH_STATE || kind == EPOCH_PROMISE || kind == EPOCH_STATE_REQUEST);
+    if (encode_state(c, kind, 0, "")) {
+        send_encoded(c, peer);
     }
 }
 
-void commit_outbox_request_state(struct commit *c, uint64_t peer)
+void commit_outbox_refuse(struct commit *c, uint64_t leader, uint64_t attempt, const char *reason)
 {
-    commit_outbox_send_state(c, peer, CONTROL_REFUSE, 0, "");
+    if (encode_state(c, EPOCH_REFUSE, attempt, reason)) {
+        send_encoded(c, leader);
+    }
 }
 
 /* Returns the leader, or 0, and starts to measure how long it takes to answer. */
@@ -91,7 +100,7 @@ static uint64_t await_leader(struct commit *c, uint64_t now_ms)
     return leader;
 }
 
-void commit_outbox_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want)
+void commit_outbox_ask_leader(struct commit *c, uint64_t now_ms, const struct epoch_message *want)
 {
     uint64_t leader = await_leader(c, now_ms);
 
@@ -109,9 +118,8 @@ void commit_outbox_send_lost_sink(
 
     shuffle_wire_put_sink(&w, sink);
     lost.sinks.packed = writer_bytes(&w);
-    commit_outbox_send(c, peer,
-            &(struct control_commit){
-                    .step = CONTROL_WANT, .placements = &lost, .placements_count = 1});
+    commit_outbox_send(
+            c, peer, &(struct epoch_message){EPOCH_WANT_NEW_SINKS, .want_new_sinks = {&lost, 1}});
 }
 
 void commit_outbox_report_lost_sink(

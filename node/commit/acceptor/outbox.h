@@ -4,21 +4,21 @@
 #include "node/commit/state/state.h"
 
 /* Sends a message, unless it is too long. */
-void commit_outbox_send(struct commit *c, uint64_t peer, const struct control_commit *msg);
+void commit_outbox_send(struct commit *c, uint64_t peer, const struct epoch_message *msg);
 
 /* Encodes this node's state as a STATE into `c->text`. Returns false if it is too long. */
 bool commit_outbox_encode_state(struct commit *c);
 
-/* Sends this node's state in a STATE, PROMISE or REFUSE. */
-void commit_outbox_send_state(struct commit *c, uint64_t peer, enum control_step step,
-        uint64_t attempt, const char *reason);
+/* Sends this node's state in a STATE, PROMISE or STATE_REQUEST. The peer answers a request unless it
+ * has fewer epochs than this node. */
+void commit_outbox_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind);
 
-/* Requests the peer's state. On the wire this is a REFUSE without an attempt. The peer answers
- * unless it has fewer epochs than this node. */
-void commit_outbox_request_state(struct commit *c, uint64_t peer);
+/* Rejects the leader's attempt. The refusal carries this node's state, from which the leader can
+ * tell the cause. */
+void commit_outbox_refuse(struct commit *c, uint64_t leader, uint64_t attempt, const char *reason);
 
 /* Sends a request to the leader, if there is one, and starts to wait for its answer. */
-void commit_outbox_ask_leader(struct commit *c, uint64_t now_ms, const struct control_commit *want);
+void commit_outbox_ask_leader(struct commit *c, uint64_t now_ms, const struct epoch_message *want);
 
 /* Tells the peer that the sink is lost. */
 void commit_outbox_send_lost_sink(

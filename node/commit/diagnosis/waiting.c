@@ -173,8 +173,8 @@ void commit_waiting_tick(struct commit *c, uint64_t now_ms)
     }
 }
 
-void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
+void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct epoch_blocked *msg)
 {
-    stage_reasons_set(&c->diagnosis.reported, msg->blocked_stages, msg->blocked_stages_count);
+    stage_reasons_set(&c->diagnosis.reported, msg->stages, msg->stages_count);
     c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
 }

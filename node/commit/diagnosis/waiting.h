@@ -19,4 +19,4 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms);
 void commit_waiting_tick(struct commit *c, uint64_t now_ms);
 
 /* Notes the waiting stages that the leader has listed in a BLOCKED. */
-void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *msg);
+void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct epoch_blocked *msg);

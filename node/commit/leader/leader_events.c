@@ -4,7 +4,6 @@
 #include "node/commit/acceptor/outbox.h"
 #include "node/commit/leader/phases.h"
 #include "node/commit/leader/stall_watch.h"
-#include "node/commit/leader/wants.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/policy/blocked.h"
 #include "node/commit/policy/keeper.h"
@@ -14,34 +13,54 @@
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/value.h"
 
 /* --- answers --- */
 
-/* Returns whether the sender of a refusal could learn something from this node's state. A refusal
- * without an attempt is an explicit request for that state. */
-static bool lacks_state(const struct commit *c, const struct control_commit *refusal)
+/* Returns whether the node with that state could learn something from this node's state. */
+static bool lacks_state(const struct commit *c, const struct epoch_state *state)
 {
-    uint64_t head = commit_log_head(&c->log);
-
-    return (c->roster.history != 0 && refusal->history != c->roster.history) ||
-           refusal->epoch < head || (refusal->epoch == head && refusal->attempt == 0);
+    return (c->roster.history != 0 && state->roster.history != c->roster.history) ||
+           state->epoch < commit_log_head(&c->log);
 }
 
-/* A member refuses if it has promised a higher term, has more or fewer epochs, belongs to another
- * history, or could not write its part of the cut. */
-static void on_refuse(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *refusal)
+/* Draws a leader's conclusions from the state of a member that has not followed it. The member may
+ * belong to another history, have more or fewer epochs, or have promised a higher term. */
+static void learn_from_dissent(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
     uint64_t head = commit_log_head(&c->log);
-    bool is_same_history = refusal->history == c->roster.history;
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, from);
 
-    if (lacks_state(c, refusal)) {
-        commit_outbox_send_state(c, from, CONTROL_STATE, 0, "");
-    }
     if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
         return;
+    }
+    if (commit_history_is_foreign_state(c, state)) {
+        commit_catch_up_adopt(c, now_ms, state);
+    } else if ((state->roster.history == c->roster.history && state->epoch > head) ||
+               commit_compare_terms(state->promised, c->lead.term) > 0) {
+        commit_leadership_yield(c, state->promised.round);
+        commit_catch_up_adopt(c, now_ms, state);
+    } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && state->epoch < head && entry != NULL &&
+               commit_participants_include(c, entry) && commit_quorum_must_ask(c, from)) {
+        /* The member lacked epochs. It can accept the value now that the state is on its way. */
+        commit_phases_send_accept(c, from);
+    }
+}
+
+void commit_leader_events_on_state_request(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
+{
+    if (lacks_state(c, state) || state->epoch == commit_log_head(&c->log)) {
+        commit_outbox_send_state(c, from, EPOCH_STATE);
+    }
+    learn_from_dissent(c, now_ms, from, state);
+}
+
+void commit_leader_events_on_refuse(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_refuse *refusal)
+{
+    if (lacks_state(c, &refusal->state)) {
+        commit_outbox_send_state(c, from, EPOCH_STATE);
     }
     if (c->lead.phase == COMMIT_PHASE_CUTTING && refusal->attempt == c->lead.attempts) {
         if (!commit_participants_can_skip_stages(c)) {
@@ -51,63 +70,23 @@ static void on_refuse(
         }
         commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
     }
-    if (commit_history_is_foreign_state(c, refusal)) {
-        commit_catch_up_adopt(c, now_ms, refusal);
-    } else if ((is_same_history && refusal->epoch > head) ||
-               commit_compare_terms(commit_term_of(refusal), c->lead.term) > 0) {
-        commit_leadership_yield(c, refusal->round);
-        commit_catch_up_adopt(c, now_ms, refusal);
-    } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && refusal->epoch < head && entry != NULL &&
-               commit_participants_include(c, entry) && commit_quorum_must_ask(c, from)) {
-        /* The member lacked epochs. It can accept the value now that the state is on its way. */
-        const struct control_commit value = commit_value_read(c, &c->lead.value);
+    learn_from_dissent(c, now_ms, from, &refusal->state);
+}
 
-        commit_outbox_send(c, from, &value);
+void commit_leader_events_on_promise(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *promise)
+{
+    if (commit_compare_terms(promise->promised, c->lead.term) == 0) {
+        commit_blocked_on_answer(c, now_ms, from);
+        commit_phases_on_promise(c, now_ms, from, promise);
     }
 }
 
-/* If the report affects the running cut, the cut is retried at once without the blocked stages. */
-static void on_blocked(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
+void commit_leader_events_on_blocked(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *report)
 {
-    if (commit_blocked_on_report(c, now_ms, from, msg)) {
+    if (commit_blocked_on_report(c, now_ms, from, report)) {
         commit_phases_cancel_cut(c, now_ms, 0);
-    }
-}
-
-void commit_leader_events_receive(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
-{
-    switch (msg->step) {
-    case CONTROL_PROMISE:
-        if (commit_compare_terms(commit_term_of(msg), c->lead.term) == 0) {
-            commit_blocked_on_answer(c, now_ms, from);
-            commit_phases_on_promise(c, now_ms, from, msg);
-        }
-        break;
-    case CONTROL_WRITTEN:
-        commit_phases_on_written(c, now_ms, from, msg);
-        break;
-    case CONTROL_ACCEPTED:
-        commit_phases_on_accepted(c, now_ms, from, msg);
-        break;
-    case CONTROL_REFUSE:
-        on_refuse(c, now_ms, from, msg);
-        break;
-    case CONTROL_BLOCKED:
-        on_blocked(c, now_ms, from, msg);
-        break;
-    case CONTROL_WANT:
-        commit_wants_receive(c, now_ms, from, msg);
-        break;
-    case CONTROL_ELECT:
-    case CONTROL_PREPARE_CUT:
-    case CONTROL_ACCEPT:
-    case CONTROL_DECIDED:
-    case CONTROL_CANCEL:
-    case CONTROL_STATE:
-        /* acceptor.c handles these. */
-        break;
     }
 }
 

@@ -34,7 +34,7 @@ static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_ph
 
 /* Sends the message to the participants that have not answered. The message, or its answer, may be
  * lost with a connection, so it is repeated. */
-static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *msg)
+static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct epoch_message *msg)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (!c->lead.participants[i].has_answered) {
@@ -46,18 +46,16 @@ static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct c
 
 /* --- election --- */
 
-struct control_commit commit_phases_make_elect_message(const struct commit *c)
+struct epoch_message commit_phases_make_elect_message(const struct commit *c)
 {
-    return (struct control_commit){.step = CONTROL_ELECT,
-            .round = c->lead.term.round,
-            .term_leader = c->lead.term.leader,
-            .epoch = commit_log_head(&c->log),
-            .history = c->roster.history};
+    return (struct epoch_message){EPOCH_ELECT, .elect = {.term = c->lead.term,
+                                                       .epoch = commit_log_head(&c->log),
+                                                       .history = c->roster.history}};
 }
 
 static void send_elect(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit elect = commit_phases_make_elect_message(c);
+    const struct epoch_message elect = commit_phases_make_elect_message(c);
 
     send_to_unanswered(c, now_ms, &elect);
 }
@@ -79,7 +77,7 @@ void commit_phases_begin_election(struct commit *c, uint64_t now_ms)
     commit_leadership_step_down(c);
     commit_agenda_remove(c, COMMIT_DUE_ROSTER); /* The end of the election reviews the roster. */
     c->highest_round = next_round(c);
-    c->lead.term = (struct commit_term){c->highest_round, c->options.id};
+    c->lead.term = (struct epoch_term){c->highest_round, c->options.id};
     c->lead.is_forced = commit_voters_need_force(c);
     begin_phase(c, now_ms, COMMIT_PHASE_ELECTING, COMMIT_WITH_SILENT);
     send_elect(c, now_ms);
@@ -99,24 +97,28 @@ static void end_election(struct commit *c, uint64_t now_ms)
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.term_progress = COMMIT_ELECTED;
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
-        struct control_commit msg = commit_value_read(c, value);
+        struct epoch_value msg = commit_value_read(c, value);
 
         /* A forced recovery only rescues records. Completing a change of the voters could restore
          * a majority, and continue a history that the absent voters may have continued too. */
         if (c->lead.is_forced && !msg.has_cut) {
             return;
         }
-        msg.round = c->lead.term.round;
-        msg.term_leader = c->lead.term.leader;
+        msg.term = c->lead.term;
         (void)commit_value_set(c, value, &msg);
         commit_phases_begin_accepting(c, now_ms);
     }
 }
 
-static bool read_accepted(struct commit *c, struct bytes text, struct control_commit *msg)
+static bool read_accepted(struct commit *c, struct bytes text, struct epoch_value *value)
 {
-    return text.size > 0 && control_read_commit(&c->memory, text, msg) &&
-           msg->step == CONTROL_ACCEPT;
+    struct epoch_message msg;
+
+    if (text.size == 0 || !epoch_message_read(&c->memory, text, &msg) || msg.kind != EPOCH_ACCEPT) {
+        return false;
+    }
+    *value = msg.accept;
+    return true;
 }
 
 /* Considers the accepted value that a promise reports. The leader keeps the value with the latest
@@ -125,22 +127,21 @@ static bool read_accepted(struct commit *c, struct bytes text, struct control_co
 static void note_accepted(struct commit *c, struct bytes text)
 {
     struct commit_value *best = &c->lead.value;
-    struct control_commit msg;
+    struct epoch_value msg;
 
     if (!read_accepted(c, text, &msg) || commit_history_of_proposer(&msg) != c->roster.history) {
         return;
     }
     if (best->text == NULL || msg.epoch > best->epoch ||
-            (msg.epoch == best->epoch &&
-                    commit_compare_terms(commit_term_of(&msg), best->term) > 0)) {
+            (msg.epoch == best->epoch && commit_compare_terms(msg.term, best->term) > 0)) {
         (void)commit_value_set(c, best, &msg);
     }
 }
 
 void commit_phases_on_promise(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *promise)
 {
-    struct control_commit accepted;
+    struct epoch_value accepted;
 
     if (promise->accepted.size > 0 && !read_accepted(c, promise->accepted, &accepted)) {
         /* The value may be decided, so a promise does not count without it. */
@@ -167,10 +168,10 @@ void commit_phases_on_promise(
 /* The next attempt begins after `pause_ms`. */
 void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 {
-    struct control_commit msg = commit_value_read(c, &c->lead.value);
+    const struct epoch_message msg = {
+            EPOCH_CANCEL, .cancel = {.value = commit_value_read(c, &c->lead.value)}};
 
     assert(c->lead.phase == COMMIT_PHASE_CUTTING);
-    msg.step = CONTROL_CANCEL;
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         commit_outbox_send(c, c->lead.participants[i].id, &msg);
     }
@@ -184,19 +185,19 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit prepare = commit_value_read(c, &c->lead.value);
+    struct epoch_prepare_cut prepare = {.value = commit_value_read(c, &c->lead.value)};
     size_t count = c->lead.participants_count;
     uint64_t *ids = xcalloc(count, sizeof(*ids));
 
     for (size_t i = 0; i < count; i++) {
         ids[i] = c->lead.participants[i].id;
     }
-    prepare.step = CONTROL_PREPARE_CUT;
     prepare.members = ids;
     prepare.members_count = count;
     prepare.sink_timeout_ms = commit_participants_can_skip_stages(c) ? c->lead.sink_timeout_ms
                                                                      : COMPAT_NO_SINK_TIMEOUT;
-    send_to_unanswered(c, now_ms, &prepare);
+    send_to_unanswered(
+            c, now_ms, &(struct epoch_message){EPOCH_PREPARE_CUT, .prepare_cut = prepare});
     free(ids);
 }
 
@@ -219,7 +220,7 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
 }
 
 /* Collects, at the leader, the changed names that a WRITTEN reports. */
-static void collect_names(struct commit *c, const struct control_commit *written)
+static void collect_names(struct commit *c, const struct epoch_written *written)
 {
     for (size_t i = 0; i < written->names_count; i++) {
         shuffle_names_set(&c->lead.named_sources, &written->names[i]);
@@ -230,7 +231,7 @@ static void collect_names(struct commit *c, const struct control_commit *written
  * participant's release does not support names. */
 static bool add_names_to_value(struct commit *c)
 {
-    struct control_commit msg;
+    struct epoch_value msg;
 
     if (c->lead.named_sources.count == 0) {
         return true;
@@ -243,7 +244,7 @@ static bool add_names_to_value(struct commit *c)
 }
 
 /* Collects, at the leader, the partitions that a WRITTEN reports. */
-static void collect_partitions(struct commit *c, const struct control_commit *written)
+static void collect_partitions(struct commit *c, const struct epoch_written *written)
 {
     for (size_t i = 0; i < written->partitions_count; i++) {
         struct shuffle_partition entry = written->partitions[i];
@@ -266,7 +267,7 @@ static bool is_from_holder(const struct commit *c, const struct shuffle_partitio
 static bool add_partitions_to_value(struct commit *c)
 {
     const struct shuffle_partitions *written = &c->lead.written_partitions;
-    struct control_commit msg;
+    struct epoch_value msg;
 
     if (written->count == 0) {
         return true;
@@ -283,21 +284,20 @@ static bool add_partitions_to_value(struct commit *c)
 }
 
 /* Returns whether the answer is for this term and for the epoch that is being decided. */
-static bool is_current(const struct commit *c, const struct control_commit *msg)
+static bool is_current(const struct commit *c, struct epoch_term term, uint64_t epoch)
 {
-    return commit_compare_terms(commit_term_of(msg), c->lead.term) == 0 &&
-           msg->epoch == commit_log_head(&c->log) + 1;
+    return commit_compare_terms(term, c->lead.term) == 0 && epoch == commit_log_head(&c->log) + 1;
 }
 
 /* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
  * are still in transit, or were lost with their sink. The cut is also retried if the new counts of
  * the named sources, or the partitions with records, cannot be added to the epoch. */
 void commit_phases_on_written(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *written)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_written *written)
 {
     struct commit_lead *lead = &c->lead;
 
-    if (lead->phase != COMMIT_PHASE_CUTTING || !is_current(c, written) ||
+    if (lead->phase != COMMIT_PHASE_CUTTING || !is_current(c, written->term, written->epoch) ||
             written->attempt != lead->attempts ||
             !commit_participants_count_answer(lead, from, 0)) {
         return;
@@ -319,10 +319,9 @@ void commit_phases_on_written(
 
 void commit_phases_decide(struct commit *c, uint64_t now_ms)
 {
-    struct control_commit value = commit_value_read(c, &c->lead.value);
+    struct epoch_value value = commit_value_read(c, &c->lead.value);
 
     assert(c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_quorum_is_reached(c));
-    value.step = CONTROL_DECIDED;
     if (c->lead.term_progress == COMMIT_OPENING) {
         c->lead.term_progress = COMMIT_ESTABLISHED;
     }
@@ -335,21 +334,26 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (c->lead.participants[i].id != c->options.id) {
-            commit_outbox_send(c, c->lead.participants[i].id, &value);
+            commit_outbox_send(c, c->lead.participants[i].id,
+                    &(struct epoch_message){EPOCH_DECIDED, .decided = value});
         }
     }
     commit_learner_apply(c, now_ms, &value);
 }
 
+void commit_phases_send_accept(struct commit *c, uint64_t to)
+{
+    commit_outbox_send(c, to,
+            &(struct epoch_message){EPOCH_ACCEPT, .accept = commit_value_read(c, &c->lead.value)});
+}
+
 static void send_accept(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit value = commit_value_read(c, &c->lead.value);
-
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
 
         if (!participant->has_answered && commit_quorum_must_ask(c, participant->id)) {
-            commit_outbox_send(c, participant->id, &value);
+            commit_phases_send_accept(c, participant->id);
         }
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
@@ -365,9 +369,9 @@ void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
 }
 
 void commit_phases_on_accepted(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *accepted)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_accepted *accepted)
 {
-    if (c->lead.phase == COMMIT_PHASE_ACCEPTING && is_current(c, accepted) &&
+    if (c->lead.phase == COMMIT_PHASE_ACCEPTING && is_current(c, accepted->term, accepted->epoch) &&
             commit_participants_count_answer(&c->lead, from, accepted->disk) &&
             commit_quorum_is_reached(c)) {
         commit_phases_decide(c, now_ms);

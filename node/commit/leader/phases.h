@@ -4,14 +4,14 @@
 #include "node/commit/state/state.h"
 
 /* Returns the ELECT of this node's term. */
-struct control_commit commit_phases_make_elect_message(const struct commit *c);
+struct epoch_message commit_phases_make_elect_message(const struct commit *c);
 
 /* Begins a term above all that this node has seen, and asks for promises (phase 1 of Paxos). */
 void commit_phases_begin_election(struct commit *c, uint64_t now_ms);
 
 /* These count an answer, and end the phase when it is complete. Late answers are ignored. */
 void commit_phases_on_promise(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *promise);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *promise);
 
 /* Cancels the running cut. The next attempt begins after `pause_ms`. */
 void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms);
@@ -20,7 +20,7 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
 void commit_phases_begin_cut(struct commit *c, uint64_t now_ms);
 
 void commit_phases_on_written(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *written);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_written *written);
 
 /* Announces and applies `lead.value`. A quorum must have accepted it. */
 void commit_phases_decide(struct commit *c, uint64_t now_ms);
@@ -29,8 +29,11 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms);
  * just run a cut, all participants must have written it, with a checksum of 0. */
 void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms);
 
+/* Sends `lead.value` to one voter. */
+void commit_phases_send_accept(struct commit *c, uint64_t to);
+
 void commit_phases_on_accepted(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *accepted);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_accepted *accepted);
 
 /* Resends ELECT or ACCEPT, or ends the phase if the missing answers are no longer needed. */
 void commit_phases_retransmit(struct commit *c, uint64_t now_ms);

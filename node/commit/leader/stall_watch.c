@@ -31,7 +31,7 @@ static void report_attached_lost(struct commit *c)
  * promise. */
 static void probe_silent(struct commit *c)
 {
-    const struct control_commit elect = commit_phases_make_elect_message(c);
+    const struct epoch_message elect = commit_phases_make_elect_message(c);
 
     for (size_t i = 0; i < c->blocked.silent_count; i++) {
         commit_outbox_send(c, c->blocked.silent[i].id, &elect);
@@ -58,17 +58,14 @@ static void add_waits_to_report(const struct commit *c, struct stage_reasons *wa
 static void report_waiting(struct commit *c)
 {
     uint64_t *ids = xcalloc(c->members->count + 1, sizeof(*ids));
-    struct control_commit blocked = {.step = CONTROL_BLOCKED,
-            .round = c->lead.term.round,
-            .term_leader = c->lead.term.leader,
-            .epoch = commit_log_head(&c->log),
-            .members = ids};
+    struct epoch_blocked blocked = {
+            .term = c->lead.term, .epoch = commit_log_head(&c->log), .members = ids};
     struct stage_reasons waits = {.items = NULL};
 
     add_waits_to_report(c, &waits);
     commit_stages_trim(c, &waits);
-    blocked.blocked_stages = waits.items;
-    blocked.blocked_stages_count = waits.count;
+    blocked.stages = waits.items;
+    blocked.stages_count = waits.count;
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
 
@@ -81,7 +78,8 @@ static void report_waiting(struct commit *c)
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (commit_participants_include(c, entry) && compat_knows_blocked(&entry->facts)) {
-            commit_outbox_send(c, entry->facts.id, &blocked);
+            commit_outbox_send(
+                    c, entry->facts.id, &(struct epoch_message){EPOCH_BLOCKED, .blocked = blocked});
         }
     }
     commit_action_queue_push_members(c, &blocked);

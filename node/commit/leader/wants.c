@@ -2,7 +2,6 @@
 
 #include "node/commit/acceptor/outbox.h"
 #include "node/commit/policy/name_plan.h"
-#include "node/commit/policy/partition_plan.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/name_table.h"
 #include "node/commit/state/participants.h"
@@ -14,16 +13,15 @@ enum {
     REQUEST_MS = 2000,
 };
 
-/* Notes, at the leader, that a WANT asks for the removal of voters. */
-static void on_voter_removal_wanted(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
+void commit_wants_on_voter_removal(struct commit *c, uint64_t now_ms, uint64_t from,
+        const struct epoch_want_voter_removal *want)
 {
     if (want->roster_epoch > c->roster.epoch) {
-        commit_outbox_request_state(c, from);
+        commit_outbox_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
     if (want->history != c->roster.history || want->roster_epoch != c->roster.epoch) {
-        commit_outbox_send_state(c, from, CONTROL_STATE, 0, "");
+        commit_outbox_send_state(c, from, EPOCH_STATE);
         return;
     }
     if (c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
@@ -34,8 +32,7 @@ static void on_voter_removal_wanted(
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
 }
 
-/* Notes, at the leader, the source names that a WANT asks to grant or remove. */
-static void on_names_wanted(struct commit *c, uint64_t from, const struct control_commit *want)
+void commit_wants_on_names(struct commit *c, uint64_t from, const struct epoch_want_names *want)
 {
     for (size_t i = 0; i < want->names_count &&
                        commit_participants_find_without_feature(c, compat_knows_names) == 0;
@@ -44,7 +41,7 @@ static void on_names_wanted(struct commit *c, uint64_t from, const struct contro
         const struct shuffle_name *known = commit_name_table_find(c, wanted);
 
         if (commit_name_plan_is_outdated(wanted, known)) {
-            commit_outbox_send_state(c, from, CONTROL_STATE, 0, "");
+            commit_outbox_send_state(c, from, EPOCH_STATE);
         } else if (known == NULL ? !commit_name_plan_has_room(c)
                                  : commit_name_table_is_held(c, known)) {
             /* A source may have ended since the latest cut, which only another cut can reveal. */
@@ -68,8 +65,7 @@ static bool is_cutting_for(const struct commit *c, uint64_t from)
            !participant->has_answered;
 }
 
-/* Schedules the cut that a member wants, unless the running cut serves the request. */
-static void on_cut_wanted(struct commit *c, uint64_t from, const struct control_commit *want)
+void commit_wants_on_cut(struct commit *c, uint64_t from, const struct epoch_want_cut *want)
 {
     struct commit_placement *placement =
             want->stage.size > 0 ? commit_placement_table_find_mutable(c, want->stage) : NULL;
@@ -87,34 +83,23 @@ static void on_cut_wanted(struct commit *c, uint64_t from, const struct control_
     }
 }
 
-/* A WANT has no field that asks for a cut. It does so unless it reports lost sinks, which it lists
- * in `placements`, or asks for source names or partitions. */
-static bool wants_cut(const struct control_commit *want)
+void commit_wants_on_outcome(struct commit *c, uint64_t from, const struct epoch_want_outcome *want)
 {
-    return want->placements_count == 0 && want->names_count == 0 && want->partitions_count == 0;
-}
-
-void commit_wants_receive(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
-{
-    if (want->forgets_voters) {
-        on_voter_removal_wanted(c, now_ms, from, want);
-        return;
-    }
-    on_names_wanted(c, from, want);
-    commit_partition_plan_add_requests(c, from, want);
-    if (wants_cut(want)) {
-        on_cut_wanted(c, from, want);
-    }
+    commit_wants_on_cut(c, from, &(struct epoch_want_cut){.is_deferred = false});
     if (want->epoch > c->agenda.wanted_epoch) {
         c->agenda.wanted_epoch = want->epoch;
     }
-    if (want->epoch != 0 && want->epoch <= commit_log_head(&c->log)) {
+    if (want->epoch <= commit_log_head(&c->log)) {
         /* The requested epoch is decided already, and the sender has missed it. */
-        commit_outbox_send_state(c, from, CONTROL_STATE, 0, "");
+        commit_outbox_send_state(c, from, EPOCH_STATE);
     }
-    for (size_t i = 0; i < want->placements_count; i++) {
-        const struct shuffle_cut_placement *lost = &want->placements[i];
+}
+
+void commit_wants_on_new_sinks(
+        struct commit *c, uint64_t now_ms, const struct epoch_want_new_sinks *want)
+{
+    for (size_t i = 0; i < want->lost_count; i++) {
+        const struct shuffle_cut_placement *lost = &want->lost[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&lost->sinks); k++) {
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&lost->sinks, k);

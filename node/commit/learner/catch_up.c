@@ -25,9 +25,10 @@ enum {
 
 static bool value_has_cut(struct commit *c, struct bytes value)
 {
-    struct control_commit msg;
+    struct epoch_message msg;
 
-    return value.size > 0 && control_read_commit(&c->memory, value, &msg) && msg.has_cut;
+    return value.size > 0 && epoch_message_read(&c->memory, value, &msg) &&
+           msg.kind == EPOCH_ACCEPT && msg.accept.has_cut;
 }
 
 /* Returns whether there is a cut at `cut_epoch` that only one of the two logs contains. A cut from
@@ -48,10 +49,10 @@ static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
 }
 
 static bool may_discard_state(
-        struct commit *c, const struct control_commit *state, const struct commit_log *log)
+        struct commit *c, const struct epoch_state *state, const struct commit_log *log)
 {
     return !has_cut_to_lose(c, log) &&
-           (c->roster.history == 0 || state->history < c->roster.history ||
+           (c->roster.history == 0 || state->roster.history < c->roster.history ||
                    is_cut_unshared(c, log, state->cut_epoch) || value_has_cut(c, state->accepted));
 }
 
@@ -70,14 +71,15 @@ static void discard_state(struct commit *c)
 /* Prepares this node to join the history of `state`, and returns false if it must not. On success
  * this node's log is a prefix of the state's log, possibly because it was discarded, and the caller
  * must adopt the state. */
-static bool join_history(struct commit *c, const struct control_commit *state)
+static bool join_history(struct commit *c, const struct epoch_state *state)
 {
-    bool is_successor = c->roster.history == 0 || c->roster.history == state->former_history;
+    bool is_successor = c->roster.history == 0 || c->roster.history == state->roster.former_history;
     struct commit_log log = {.count = 0};
 
-    assert(state->history != c->roster.history);
-    if (state->history == 0 || state->history == c->roster.former_history || state->epoch == 0 ||
-            !commit_log_merge(&log, state->log) || commit_log_head(&log) != state->epoch) {
+    assert(state->roster.history != c->roster.history);
+    if (state->roster.history == 0 || state->roster.history == c->roster.former_history ||
+            state->epoch == 0 || !commit_log_merge(&log, state->log) ||
+            commit_log_head(&log) != state->epoch) {
         return false;
     }
     if (!is_successor || !commit_log_extends(&log, &c->log)) {
@@ -95,12 +97,12 @@ static bool join_history(struct commit *c, const struct control_commit *state)
 
 /* Returns whether a state of this node's own history contradicts its log. If so, the node is
  * separated from the others from now on, as if it belonged to another history. */
-static bool separate_if_diverged(struct commit *c, const struct control_commit *state)
+static bool separate_if_diverged(struct commit *c, const struct epoch_state *state)
 {
     struct commit_log log = {.count = 0};
 
-    assert(state->history == c->roster.history);
-    if (state->history == 0 || !commit_log_merge(&log, state->log) ||
+    assert(state->roster.history == c->roster.history);
+    if (state->roster.history == 0 || !commit_log_merge(&log, state->log) ||
             commit_log_head(&log) < commit_log_head(&c->log) || commit_log_extends(&log, &c->log)) {
         return false;
     }
@@ -132,17 +134,17 @@ static void end_streams_that_missed_a_cut(
 
 /* Joins the state's history if it is not this node's own. Returns false if this node cannot join
  * it, or if the state contradicts this node's log, which separates the node from the others. */
-static bool reconcile_history(struct commit *c, const struct control_commit *state)
+static bool reconcile_history(struct commit *c, const struct epoch_state *state)
 {
-    if (state->history != c->roster.history) {
+    if (state->roster.history != c->roster.history) {
         return join_history(c, state);
     }
     return !separate_if_diverged(c, state);
 }
 
 /* A state with the same latest epoch as this node proves that the placements are current. */
-static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
-        const struct control_commit *state, bool is_other_history)
+static void learn_from_same_epoch(
+        struct commit *c, uint64_t now_ms, const struct epoch_state *state, bool is_other_history)
 {
     if (is_other_history && state->partitions_epoch > c->partitions.changed_epoch) {
         /* An earlier release has rewritten this node's state without partitions and owners. */
@@ -155,7 +157,7 @@ static void learn_from_same_epoch(struct commit *c, uint64_t now_ms,
     }
     if (is_other_history) {
         /* The roster is missing, as when an earlier release has rewritten the state. */
-        commit_learner_finish(c, now_ms, state);
+        commit_learner_finish(c, now_ms, &state->roster, state->keeper);
     }
 }
 
@@ -169,20 +171,20 @@ static bool is_starting_and_idle(const struct commit *c)
 }
 
 /* Copies a newer state, but holds its placements back from the streams until they are confirmed. */
-static void adopt_while_starting(struct commit *c, uint64_t now_ms,
-        const struct control_commit *state, uint64_t previous_head)
+static void adopt_while_starting(
+        struct commit *c, uint64_t now_ms, const struct epoch_state *state, uint64_t previous_head)
 {
     commit_placement_table_replace(c, state);
     commit_name_table_replace(c, state, previous_head);
     commit_partition_holders_replace(c, state);
     c->startup.may_be_stale = true;
-    commit_learner_finish(c, now_ms, state);
+    commit_learner_finish(c, now_ms, &state->roster, state->keeper);
 }
 
 /* Ends the running cut with the outcome that the merged log shows, ends the streams that have
  * missed a cut, and then applies the placements and tables of a newer state. */
-static void adopt_while_running(struct commit *c, uint64_t now_ms,
-        const struct control_commit *state, uint64_t previous_head)
+static void adopt_while_running(
+        struct commit *c, uint64_t now_ms, const struct epoch_state *state, uint64_t previous_head)
 {
     enum shuffle_outcome_code outcome =
             c->local_cut.cut_id == 0
@@ -190,6 +192,8 @@ static void adopt_while_running(struct commit *c, uint64_t now_ms,
                     : commit_log_find(&c->log, c->local_cut.epoch, c->local_cut.cut_id);
     uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->local_cut.epoch : 0;
     struct commit_action action = commit_local_cut_end(c, outcome);
+    const struct epoch_value all = {
+            .placements = state->placements, .placements_count = state->placements_count};
 
     commit_partition_holders_replace(c, state);
     commit_partition_holders_install(c);
@@ -202,16 +206,16 @@ static void adopt_while_running(struct commit *c, uint64_t now_ms,
         end_streams_that_missed_a_cut(c, previous_head, own_cut_epoch);
         action = (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS};
     }
-    action.message = state;
+    action.value = &all;
     commit_action_queue_push(c, action);
     commit_name_table_replace(c, state, previous_head);
     c->startup.may_be_stale = false;
-    commit_learner_finish(c, now_ms, state);
+    commit_learner_finish(c, now_ms, &state->roster, state->keeper);
 }
 
-void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct control_commit *state)
+void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
 {
-    bool is_other_history = state->history != c->roster.history;
+    bool is_other_history = state->roster.history != c->roster.history;
     uint64_t previous_head;
 
     if (!reconcile_history(c, state)) {
@@ -252,7 +256,7 @@ void commit_catch_up_tick(struct commit *c, uint64_t now_ms)
         const struct shuffle_member_entry *entry = &c->members->items[c->histories.turn++ % count];
 
         if (commit_history_is_other(c, entry)) {
-            commit_outbox_request_state(c, entry->facts.id);
+            commit_outbox_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
             c->histories.request_ms =
                     now_ms + (commit_self(c)->epochs.history == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
@@ -279,7 +283,7 @@ bool commit_catch_up_request_newer_table(struct commit *c)
         if (commit_participants_include(c, entry) &&
                 entry->facts.epochs.history == c->roster.history &&
                 entry->facts.epochs.partitions_epoch > commit_log_head(&c->log)) {
-            commit_outbox_request_state(c, entry->facts.id);
+            commit_outbox_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
             return true;
         }
     }

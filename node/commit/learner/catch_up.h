@@ -5,7 +5,7 @@
 #include "node/commit/state/state.h"
 
 /* Adopts another node's state if it contains epochs that this node lacks. */
-void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct control_commit *state);
+void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch_state *state);
 
 void commit_catch_up_tick(struct commit *c, uint64_t now_ms);
 

@@ -14,36 +14,37 @@
 
 /* Promises are valid only for the voters or the keeper for which they were collected, so a leader
  * that learns of a change has to be elected again. */
-static void adopt_roster_and_keeper(struct commit *c, const struct control_commit *decided)
+static void adopt_roster_and_keeper(
+        struct commit *c, const struct epoch_roster *roster, uint64_t keeper)
 {
-    bool has_changed = decided->history != c->roster.history ||
-                       decided->roster_epoch != c->roster.epoch ||
-                       (decided->history == 0 && decided->keeper != c->keeper);
+    bool has_changed = roster->history != c->roster.history || roster->epoch != c->roster.epoch ||
+                       (roster->history == 0 && keeper != c->keeper);
 
-    if (c->keeper != decided->keeper || c->keeper_epoch == 0) {
-        c->keeper = decided->keeper;
+    if (c->keeper != keeper || c->keeper_epoch == 0) {
+        c->keeper = keeper;
         c->keeper_epoch = commit_log_head(&c->log);
     }
-    if (decided->history != c->roster.history) {
-        commit_self(c)->epochs.history = decided->history;
+    if (roster->history != c->roster.history) {
+        commit_self(c)->epochs.history = roster->history;
     }
-    commit_roster_read(&c->roster, decided);
+    commit_roster_read(&c->roster, roster);
     if (has_changed) {
         commit_leadership_drop_forget_order(c);
         commit_leadership_step_down(c);
     }
 }
 
-void commit_learner_finish(struct commit *c, uint64_t now_ms, const struct control_commit *decided)
+void commit_learner_finish(
+        struct commit *c, uint64_t now_ms, const struct epoch_roster *roster, uint64_t keeper)
 {
-    if (decided->former_history != 0 && decided->former_history == c->roster.history) {
+    if (roster->former_history != 0 && roster->former_history == c->roster.history) {
         commit_history_note_recovery(c, now_ms);
     }
-    adopt_roster_and_keeper(c, decided);
+    adopt_roster_and_keeper(c, roster, keeper);
     if (c->acceptor.accepted.epoch <= commit_log_head(&c->log)) {
         commit_value_clear(&c->acceptor.accepted);
     }
-    if (decided->history != 0 && c->partitions.changed_epoch == 0 && c->claims.count > 0) {
+    if (roster->history != 0 && c->partitions.changed_epoch == 0 && c->claims.count > 0) {
         /* The first claims have been waiting for a history. */
         c->claims.review_ms = now_ms;
     }
@@ -51,7 +52,7 @@ void commit_learner_finish(struct commit *c, uint64_t now_ms, const struct contr
 }
 
 /* Records the value's epoch as the latest cut of every stage that the cut did not skip. */
-static void note_cut(struct commit *c, const struct control_commit *value)
+static void note_cut(struct commit *c, const struct epoch_value *value)
 {
     for (size_t i = 0; i < c->placements_count; i++) {
         if (!commit_skips_stage(value, bytes_text(c->placements[i].stage))) {
@@ -66,7 +67,7 @@ static void note_cut(struct commit *c, const struct control_commit *value)
 void commit_learner_confirm_placements(struct commit *c)
 {
     struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
-    const struct control_commit current = {
+    const struct epoch_value current = {
             .placements = placements, .placements_count = c->placements_count};
 
     for (size_t i = 0; i < c->placements_count; i++) {
@@ -76,12 +77,12 @@ void commit_learner_confirm_placements(struct commit *c)
     if (c->startup.may_be_stale) {
         commit_partition_holders_install(c);
         commit_action_queue_push(
-                c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .message = &current});
+                c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .value = &current});
     }
     c->startup.may_be_stale = false;
 }
 
-void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value)
+void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
 {
     uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
     struct commit_action action = commit_local_cut_end(
@@ -99,8 +100,8 @@ void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct contro
     }
     commit_partition_holders_apply(c, value);
     commit_placement_table_set(c, value->placements, value->placements_count);
-    action.message = value;
+    action.value = value;
     commit_action_queue_push(c, action);
     commit_name_table_apply(c, value);
-    commit_learner_finish(c, now_ms, value);
+    commit_learner_finish(c, now_ms, &value->roster, value->keeper);
 }

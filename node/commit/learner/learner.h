@@ -6,10 +6,11 @@
 
 /* The last step after a value was applied or a state was adopted. It updates the roster, drops an
  * accepted value that is now obsolete, and begins to store the new state. */
-void commit_learner_finish(struct commit *c, uint64_t now_ms, const struct control_commit *decided);
+void commit_learner_finish(
+        struct commit *c, uint64_t now_ms, const struct epoch_roster *roster, uint64_t keeper);
 
 /* Passes the placements to the streams, if they were held back as possibly stale. */
 void commit_learner_confirm_placements(struct commit *c);
 
 /* Applies a decided value, which must be for the epoch after the latest one in the log. */
-void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct control_commit *value);
+void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_value *value);

@@ -267,10 +267,10 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 /* Returns whether the report names a stage of the running cut. It also counts the report as a
  * keepalive, and notes the stages that were late. */
 static bool apply_report_to_cut(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *msg)
 {
     struct commit_participant *participant = commit_participants_find(&c->lead, from);
-    struct control_commit value;
+    struct epoch_value value;
     bool is_failed = false;
 
     if (c->lead.phase != COMMIT_PHASE_CUTTING || msg->attempt != c->lead.attempts ||
@@ -279,25 +279,25 @@ static bool apply_report_to_cut(
     }
     participant->heard_ms = now_ms;
     value = commit_value_read(c, &c->lead.value);
-    for (size_t i = 0; i < msg->blocked_stages_count; i++) {
-        if (commit_skips_stage(&value, msg->blocked_stages[i].stage)) {
+    for (size_t i = 0; i < msg->stages_count; i++) {
+        if (commit_skips_stage(&value, msg->stages[i].stage)) {
             continue;
         }
         is_failed = true;
         if (now_ms >= c->lead.phase_started_ms + c->lead.sink_timeout_ms) {
-            note_late(c, msg->blocked_stages[i].stage);
+            note_late(c, msg->stages[i].stage);
         }
     }
     return is_failed;
 }
 
 bool commit_blocked_on_report(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg)
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *msg)
 {
     struct commit_report *report = find_or_add_report(c, from);
     bool is_failed = apply_report_to_cut(c, now_ms, from, msg);
 
-    stage_reasons_set(&report->blocked, msg->blocked_stages, msg->blocked_stages_count);
+    stage_reasons_set(&report->blocked, msg->stages, msg->stages_count);
     report->until_ms = now_ms + REPORT_MS;
     commit_blocked_update(c, now_ms);
     return is_failed;

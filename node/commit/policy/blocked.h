@@ -51,7 +51,7 @@ uint64_t commit_blocked_sink_timeout_ms(const struct commit *c);
 /* Notes the stages that a member reports as blocked. Returns whether the running cut includes one
  * of them, and must therefore be cancelled. */
 bool commit_blocked_on_report(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *msg);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *msg);
 
 /* Recomputes the stages that the next cut skips. */
 void commit_blocked_update(struct commit *c, uint64_t now_ms);

@@ -82,7 +82,7 @@ static bool is_listed(const struct shuffle_partitions *list, const struct shuffl
 }
 
 void commit_partition_plan_add_requests(
-        struct commit *c, uint64_t from, const struct control_commit *want)
+        struct commit *c, uint64_t from, const struct epoch_want_partitions *want)
 {
     struct shuffle_partitions *requests = &c->requested_partitions;
 

@@ -40,7 +40,7 @@ struct commit_obstacle commit_partition_plan_find_obstacle(const struct commit *
 
 /* Notes, at the leader, the partitions that a WANT claims or asks to forget. */
 void commit_partition_plan_add_requests(
-        struct commit *c, uint64_t from, const struct control_commit *want);
+        struct commit *c, uint64_t from, const struct epoch_want_partitions *want);
 
 /* Returns the entries that the next epoch should change. The caller frees the list. */
 struct shuffle_partitions commit_partition_plan_make(const struct commit *c);

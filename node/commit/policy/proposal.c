@@ -103,7 +103,7 @@ static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 
 /* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
  * it is too long. */
-static bool set_value(struct commit *c, const struct commit_plan *plan, struct control_commit value)
+static bool set_value(struct commit *c, const struct commit_plan *plan, struct epoch_value value)
 {
     struct commit_roster *next = &c->roster;
 
@@ -117,7 +117,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
         next->former_history = c->roster.history;
         next->history = commit_cut_id(value.proposer, value.generation, value.attempt);
     }
-    commit_roster_write(next, &value);
+    commit_roster_write(next, &value.roster);
     value.keeper = commit_keeper_choose(c, plan, next);
     return commit_value_set(c, &c->lead.value, &value);
 }
@@ -132,9 +132,7 @@ static enum commit_proposal propose(
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
                      changes_tables || is_outcome_wanted(c);
     struct stage_reasons skipped = {.items = NULL};
-    struct control_commit value = {.step = CONTROL_ACCEPT,
-            .round = c->lead.term.round,
-            .term_leader = c->lead.term.leader,
+    struct epoch_value value = {.term = c->lead.term,
             .epoch = commit_log_head(&c->log) + 1,
             .proposer = c->options.id,
             .generation = c->options.generation,

@@ -32,37 +32,35 @@ static const struct shuffle_name *copy_names(
     return copy;
 }
 
-static const struct control_commit *copy_message(struct commit *c, const struct control_commit *msg)
+static struct epoch_value copy_value(struct commit *c, struct epoch_value value)
 {
-    struct control_commit copy = *msg;
-    struct shuffle_cut_placement *placements =
-            actions_copy(&c->actions, msg->placements, msg->placements_count * sizeof(*placements));
+    struct shuffle_cut_placement *placements = actions_copy(
+            &c->actions, value.placements, value.placements_count * sizeof(*placements));
 
-    for (size_t i = 0; i < msg->placements_count; i++) {
+    for (size_t i = 0; i < value.placements_count; i++) {
         placements[i].stage = copy_bytes(c, placements[i].stage);
         placements[i].sinks.packed = copy_bytes(c, placements[i].sinks.packed);
         placements[i].sinks.owners = copy_bytes(c, placements[i].sinks.owners);
     }
-    copy.placements = placements;
-    copy.names = copy_names(c, msg->names, msg->names_count);
-    copy.skipped_stages = copy_waits(c, msg->skipped_stages, msg->skipped_stages_count);
-    copy.members =
-            actions_copy(&c->actions, msg->members, msg->members_count * sizeof(*msg->members));
-    copy.lagging_count = 0;
-    copy.partitions_count = 0;
-    copy.passed_epochs_count = 0;
-    copy.voters_count = 0;
-    copy.leaving_count = 0;
-    copy.log = bytes_of(NULL, 0);
-    copy.accepted = bytes_of(NULL, 0);
-    copy.reason = bytes_of(NULL, 0);
-    return actions_copy(&c->actions, &copy, sizeof(copy));
+    value.placements = placements;
+    value.skipped_stages = copy_waits(c, value.skipped_stages, value.skipped_stages_count);
+    value.names_count = 0;
+    value.partitions_count = 0;
+    value.roster.voters_count = 0;
+    value.roster.leaving_count = 0;
+    return value;
 }
 
 void commit_action_queue_push(struct commit *c, struct commit_action action)
 {
-    if (action.message != NULL) {
-        action.message = copy_message(c, action.message);
+    if (action.value != NULL) {
+        struct epoch_value value = copy_value(c, *action.value);
+
+        action.value = actions_copy(&c->actions, &value, sizeof(value));
+    }
+    if (action.members != NULL) {
+        action.members = actions_copy(
+                &c->actions, action.members, action.members_count * sizeof(*action.members));
     }
     if (action.spared != NULL) {
         action.spared = copy_waits(c, action.spared, action.spared_count);
@@ -83,7 +81,9 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
     *(struct commit_action *)actions_push(&c->actions) = action;
 }
 
-void commit_action_queue_push_members(struct commit *c, const struct control_commit *msg)
+void commit_action_queue_push_members(struct commit *c, const struct epoch_blocked *report)
 {
-    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_MEMBERS, .message = msg});
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_MEMBERS,
+                                        .members = report->members,
+                                        .members_count = report->members_count});
 }

@@ -18,20 +18,20 @@ enum commit_action_type {
     COMMIT_SEND,
     /* Replace the stored state with `text`, and then call commit_on_stored. */
     COMMIT_STORE,
-    /* Begin the cut of `message`, a PREPARE_CUT. Report the result with commit_on_cut_written or
-     * commit_on_cut_failed. */
+    /* Begin the cut of `value` among `members`, and give the sinks `sink_timeout_ms`. Report the
+     * result with commit_on_cut_written or commit_on_cut_failed. */
     COMMIT_CUT,
-    /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. If `message` is not
+    /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. If `value` is not
      * NULL, its placements are now in force. */
     COMMIT_OUTCOME,
-    /* No cut of this node has ended. If `message` is not NULL, its placements are now in force. */
+    /* No cut of this node has ended. If `value` is not NULL, its placements are now in force. */
     COMMIT_INSTALL_PLACEMENTS,
     /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for
      * the stages in `spared`. */
     COMMIT_MISSED,
     /* This node has discarded its history, so no placement is in force any more. */
     COMMIT_DISCARDED,
-    /* `message` lists the members of the next cut. */
+    /* `members` lists the members of the next cut. */
     COMMIT_MEMBERS,
     /* A name has a new holder. `name` is its new entry in the table, and `previous_name` is the
      * entry that it replaces. */
@@ -67,13 +67,16 @@ struct commit_action {
     const struct shuffle_name *name;
     const struct shuffle_name *previous_name;
     struct shuffle_partitions partitions;
-    /* The message that caused the action. This copy omits the log, the roster's lists, the
-     * partitions, the accepted value and the reason. */
-    const struct control_commit *message;
+    /* The proposed or decided value, without its names, partitions, voters and leaving nodes. If
+     * the placements come from a whole state, no other field is set. */
+    const struct epoch_value *value;
+    const uint64_t *members;
+    size_t members_count;
+    uint64_t sink_timeout_ms;
 };
 
 /* Queues an action, and copies everything that it points to. */
 void commit_action_queue_push(struct commit *c, struct commit_action action);
 
 /* Tells this node's streams which members take part in the next cut. */
-void commit_action_queue_push_members(struct commit *c, const struct control_commit *msg);
+void commit_action_queue_push_members(struct commit *c, const struct epoch_blocked *report);

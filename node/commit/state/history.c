@@ -30,9 +30,9 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
            other != commit_self(c)->epochs.history;
 }
 
-bool commit_history_is_foreign_state(const struct commit *c, const struct control_commit *state)
+bool commit_history_is_foreign_state(const struct commit *c, const struct epoch_state *state)
 {
-    return state->history != 0 && state->history != c->roster.history;
+    return state->roster.history != 0 && state->roster.history != c->roster.history;
 }
 
 void commit_history_note_recovery(struct commit *c, uint64_t now_ms)
@@ -52,12 +52,12 @@ uint64_t commit_history_find_holder(const struct commit *c)
     return 0;
 }
 
-uint64_t commit_history_of_proposer(const struct control_commit *value)
+uint64_t commit_history_of_proposer(const struct epoch_value *value)
 {
-    bool is_founding =
-            value->history == commit_cut_id(value->proposer, value->generation, value->attempt);
+    bool is_founding = value->roster.history ==
+                       commit_cut_id(value->proposer, value->generation, value->attempt);
 
-    return is_founding ? value->former_history : value->history;
+    return is_founding ? value->roster.former_history : value->roster.history;
 }
 
 bool commit_history_is_other(const struct commit *c, const struct shuffle_member_entry *entry)

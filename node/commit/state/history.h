@@ -23,7 +23,7 @@ void commit_history_renew_disk_id(struct commit *c);
 bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
 
 /* Returns whether a received state belongs to another history. */
-bool commit_history_is_foreign_state(const struct commit *c, const struct control_commit *state);
+bool commit_history_is_foreign_state(const struct commit *c, const struct epoch_state *state);
 
 /* Notes that a forced recovery is replacing this node's history. */
 void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
@@ -33,8 +33,8 @@ void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
 uint64_t commit_history_find_holder(const struct commit *c);
 
 /* Returns the history to which the proposer belonged when it proposed the value. This differs from
- * `value->history` only if the value starts a new history. */
-uint64_t commit_history_of_proposer(const struct control_commit *value);
+ * `value->roster.history` only if the value starts a new history. */
+uint64_t commit_history_of_proposer(const struct epoch_value *value);
 
 /* Returns whether the member is live, and has a history that is not the one in this node's
  * roster. */

@@ -138,7 +138,7 @@ static void set_name(struct commit *c, const struct shuffle_name *name)
     shuffle_names_set(&c->named_sources, &next);
 }
 
-void commit_name_table_apply(struct commit *c, const struct control_commit *value)
+void commit_name_table_apply(struct commit *c, const struct epoch_value *value)
 {
     for (size_t i = 0; i < value->names_count; i++) {
         const struct shuffle_name *name = &value->names[i];
@@ -153,7 +153,7 @@ void commit_name_table_apply(struct commit *c, const struct control_commit *valu
     }
 }
 
-void commit_name_table_replace(struct commit *c, const struct control_commit *state, uint64_t head)
+void commit_name_table_replace(struct commit *c, const struct epoch_state *state, uint64_t head)
 {
     struct shuffle_names names = {.items = NULL};
 

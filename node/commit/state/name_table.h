@@ -22,11 +22,11 @@ uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, 
 void commit_name_table_list_changes(struct commit *c, const struct shuffle_names *present);
 
 /* Applies the changes of a decided epoch. */
-void commit_name_table_apply(struct commit *c, const struct control_commit *value);
+void commit_name_table_apply(struct commit *c, const struct epoch_value *value);
 
 /* Replaces the table with the names in a stored or received state. `head` is the latest epoch that
  * this node knew before. */
-void commit_name_table_replace(struct commit *c, const struct control_commit *state, uint64_t head);
+void commit_name_table_replace(struct commit *c, const struct epoch_state *state, uint64_t head);
 
 /* Empties the table, because this node leaves its history. */
 void commit_name_table_discard(struct commit *c);

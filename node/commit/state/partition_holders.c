@@ -59,7 +59,7 @@ static void end_sinks_that_may_be_released(struct commit *c)
 }
 
 /* A change without a last holder forgets a partition or a stage. */
-static void note_forgotten(struct commit *c, const struct control_commit *value)
+static void note_forgotten(struct commit *c, const struct epoch_value *value)
 {
     for (size_t i = 0; i < value->partitions_count; i++) {
         if (value->partitions[i].holder.node == 0) {
@@ -69,7 +69,7 @@ static void note_forgotten(struct commit *c, const struct control_commit *value)
     }
 }
 
-void commit_partition_holders_apply(struct commit *c, const struct control_commit *value)
+void commit_partition_holders_apply(struct commit *c, const struct epoch_value *value)
 {
     struct shuffle_partitions before = {.items = NULL};
     bool changes_holders = value->partitions_count > 0 && !value->has_cut;
@@ -91,7 +91,7 @@ void commit_partition_holders_apply(struct commit *c, const struct control_commi
     shuffle_partitions_clear(&before);
 }
 
-void commit_partition_holders_replace(struct commit *c, const struct control_commit *state)
+void commit_partition_holders_replace(struct commit *c, const struct epoch_state *state)
 {
     uint64_t release_epoch = c->partitions.release_epoch;
 

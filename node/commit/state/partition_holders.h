@@ -21,10 +21,10 @@ bool commit_partition_holders_is_gone(
 void commit_partition_holders_install(struct commit *c);
 
 /* Applies a decided epoch, and installs the table if its holders may have changed. */
-void commit_partition_holders_apply(struct commit *c, const struct control_commit *value);
+void commit_partition_holders_apply(struct commit *c, const struct epoch_value *value);
 
 /* Replaces the table with the table of a newer state, without installing it. */
-void commit_partition_holders_replace(struct commit *c, const struct control_commit *state);
+void commit_partition_holders_replace(struct commit *c, const struct epoch_state *state);
 
 /* Empties the table, because this node leaves its history. */
 void commit_partition_holders_discard(struct commit *c);

@@ -85,7 +85,7 @@ void commit_placement_table_clear(struct commit *c)
     }
 }
 
-void commit_placement_table_replace(struct commit *c, const struct control_commit *state)
+void commit_placement_table_replace(struct commit *c, const struct epoch_state *state)
 {
     c->cut_epoch = state->cut_epoch;
     commit_placement_table_clear(c);

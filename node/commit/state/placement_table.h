@@ -17,7 +17,7 @@ void commit_placement_table_set(
 void commit_placement_table_clear(struct commit *c);
 
 /* Replaces all placements with the placements in a stored or received state. */
-void commit_placement_table_replace(struct commit *c, const struct control_commit *state);
+void commit_placement_table_replace(struct commit *c, const struct epoch_state *state);
 
 /* Returns whether a packed list of sinks contains the sink. */
 bool commit_placement_table_lists_sink(struct bytes packed, const struct shuffle_sink_id *sink);

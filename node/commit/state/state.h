@@ -11,7 +11,7 @@
 #include "node/commit/tables/log.h"
 #include "node/commit/tables/partition_table.h"
 #include "node/commit/tables/roster.h"
-#include "node/control/control_json.h"
+#include "node/control/epoch_message.h"
 #include "shuffle/state/member_table.h"
 
 enum {
@@ -69,12 +69,6 @@ struct commit_options {
     const char *stored;
 };
 
-/* A Paxos ballot. Terms are ordered by round, and then by the leader's id. */
-struct commit_term {
-    uint64_t round;
-    uint64_t leader;
-};
-
 /* What the leader knows about a stage's need for cuts (proposal.c). It is not stored. */
 struct commit_stage_demand {
     /* The next cut must include the stage. */
@@ -130,7 +124,7 @@ struct commit_value {
     char *text;
     uint64_t epoch;
     uint64_t keeper;
-    struct commit_term term;
+    struct epoch_term term;
 };
 
 /* The phases of a leader:
@@ -200,7 +194,7 @@ enum commit_forgetting {
  * steps down. */
 struct commit_lead {
     enum commit_leader_phase phase;
-    struct commit_term term;
+    struct epoch_term term;
     /* The nodes of the current phase, including this one, in ascending order of id. */
     struct commit_participant *participants;
     size_t participants_count;
@@ -295,7 +289,7 @@ struct commit_blocked {
 /* The state of a Paxos acceptor. Both fields are stored on disk. */
 struct commit_acceptor {
     /* The highest term that this node has answered. It rejects all lower terms. */
-    struct commit_term promised;
+    struct epoch_term promised;
     struct commit_value accepted;
 };
 
@@ -303,7 +297,7 @@ struct commit_acceptor {
 struct commit_answer {
     /* The leader to send it to, or 0 if there is no answer. */
     uint64_t to;
-    enum control_step step;
+    enum epoch_kind kind;
 };
 
 /* The progress of storing the state. disk.c explains what other nodes may assume. */
@@ -513,14 +507,9 @@ static inline bool commit_term_is_new(const struct commit *c)
     return c->lead.term_progress == COMMIT_ELECTED || c->lead.term_progress == COMMIT_OPENING;
 }
 
-static inline struct commit_term commit_term_of(const struct control_commit *msg)
-{
-    return (struct commit_term){.round = msg->round, .leader = msg->term_leader};
-}
-
 /* Returns a negative number if `a` is lower than `b`, 0 if they are equal, and otherwise a positive
  * number. */
-static inline int commit_compare_terms(struct commit_term a, struct commit_term b)
+static inline int commit_compare_terms(struct epoch_term a, struct epoch_term b)
 {
     if (a.round != b.round) {
         return a.round < b.round ? -1 : 1;
@@ -528,11 +517,11 @@ static inline int commit_compare_terms(struct commit_term a, struct commit_term 
     return a.leader < b.leader ? -1 : a.leader > b.leader;
 }
 
-/* Returns whether the message's cut skips that stage. */
-static inline bool commit_skips_stage(const struct control_commit *msg, struct bytes stage)
+/* Returns whether the value's cut skips that stage. */
+static inline bool commit_skips_stage(const struct epoch_value *value, struct bytes stage)
 {
-    for (size_t i = 0; i < msg->skipped_stages_count; i++) {
-        if (bytes_equal(msg->skipped_stages[i].stage, stage)) {
+    for (size_t i = 0; i < value->skipped_stages_count; i++) {
+        if (bytes_equal(value->skipped_stages[i].stage, stage)) {
             return true;
         }
     }

@@ -6,10 +6,10 @@
 
 void commit_value_clear(struct commit_value *value);
 
-/* Replaces `value` with a copy of `msg`. Returns false, and keeps the old value, if `msg` is too
+/* Replaces `value` with a copy of `proposal`. Returns false, and keeps the old value, if `proposal` is too
  * long or is not a message that other nodes would accept. */
 bool commit_value_set(
-        struct commit *c, struct commit_value *value, const struct control_commit *msg);
+        struct commit *c, struct commit_value *value, const struct epoch_value *proposal);
 
 /* Decodes a value. The result is valid until the next message is read with `c->memory`. */
-struct control_commit commit_value_read(struct commit *c, const struct commit_value *value);
+struct epoch_value commit_value_read(struct commit *c, const struct commit_value *value);

@@ -158,7 +158,7 @@ static void merge_passed(struct commit_partition_table *table,
 }
 
 void commit_partition_table_apply(
-        struct commit_partition_table *table, const struct control_commit *value)
+        struct commit_partition_table *table, const struct epoch_value *value)
 {
     for (size_t i = 0; i < value->partitions_count; i++) {
         if (commit_partition_table_set(table, &value->partitions[i])) {
@@ -177,7 +177,7 @@ void commit_partition_table_apply(
 }
 
 void commit_partition_table_read(
-        struct commit_partition_table *table, const struct control_commit *state)
+        struct commit_partition_table *table, const struct epoch_state *state)
 {
     struct commit_partition_table next = {
             .changed_epoch = state->partitions_epoch, .release_epoch = state->release_epoch};
@@ -200,7 +200,7 @@ void commit_partition_table_read(
 }
 
 void commit_partition_table_write(
-        const struct commit_partition_table *table, struct control_commit *state)
+        const struct commit_partition_table *table, struct epoch_state *state)
 {
     size_t count = table->entries.count;
 

@@ -15,7 +15,7 @@
  * exceeds the entry's epoch, so forgetting a partition resets it too. */
 #pragma once
 
-#include "node/control/control_json.h"
+#include "node/control/epoch_message.h"
 
 /* A zeroed struct is an empty table. */
 struct commit_partition_table {
@@ -62,16 +62,16 @@ uint64_t commit_partition_table_passed_epoch(
 
 /* Applies a decided epoch. */
 void commit_partition_table_apply(
-        struct commit_partition_table *table, const struct control_commit *value);
+        struct commit_partition_table *table, const struct epoch_value *value);
 
 /* Replaces the table with the table in a stored or received state. A state with an older table, or
  * without one, leaves it unchanged. Passed epochs that the state lacks are kept. */
 void commit_partition_table_read(
-        struct commit_partition_table *table, const struct control_commit *state);
+        struct commit_partition_table *table, const struct epoch_state *state);
 
 /* Puts the table into a state, which borrows its entries. */
 void commit_partition_table_write(
-        const struct commit_partition_table *table, struct control_commit *state);
+        const struct commit_partition_table *table, struct epoch_state *state);
 
 /* Empties the table and frees its memory. */
 void commit_partition_table_clear(struct commit_partition_table *table);

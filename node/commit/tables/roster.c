@@ -20,24 +20,24 @@ static const struct control_node *find_node(
     return NULL;
 }
 
-void commit_roster_read(struct commit_roster *roster, const struct control_commit *msg)
+void commit_roster_read(struct commit_roster *roster, const struct epoch_roster *msg)
 {
     assert(msg->voters_count <= CONTROL_VOTERS_MAX);
     assert(msg->leaving_count <= CONTROL_LEAVING_MAX);
     roster->history = msg->history;
     roster->former_history = msg->former_history;
-    roster->epoch = msg->roster_epoch;
+    roster->epoch = msg->epoch;
     roster->voters_count = msg->voters_count;
     roster->leaving_count = msg->leaving_count;
     copy_nodes(roster->voters, msg->voters, msg->voters_count);
     copy_nodes(roster->leaving, msg->leaving, msg->leaving_count);
 }
 
-void commit_roster_write(const struct commit_roster *roster, struct control_commit *msg)
+void commit_roster_write(const struct commit_roster *roster, struct epoch_roster *msg)
 {
     msg->history = roster->history;
     msg->former_history = roster->former_history;
-    msg->roster_epoch = roster->epoch;
+    msg->epoch = roster->epoch;
     msg->voters = roster->voters;
     msg->voters_count = roster->voters_count;
     msg->leaving = roster->leaving;

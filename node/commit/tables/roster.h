@@ -8,7 +8,7 @@
  * `history` is 0, and node/commit/policy/keeper.h has the rule for it. */
 #pragma once
 
-#include "node/control/control_json.h"
+#include "node/control/epoch_message.h"
 
 struct commit_roster {
     /* The id of the history, or 0 if there is none yet. */
@@ -27,11 +27,11 @@ struct commit_roster {
     size_t leaving_count;
 };
 
-/* Copies the roster out of a value or a state. */
-void commit_roster_read(struct commit_roster *roster, const struct control_commit *msg);
+/* Copies the roster out of a message. */
+void commit_roster_read(struct commit_roster *roster, const struct epoch_roster *msg);
 
 /* Puts the roster into a message, which borrows its lists. */
-void commit_roster_write(const struct commit_roster *roster, struct control_commit *msg);
+void commit_roster_write(const struct commit_roster *roster, struct epoch_roster *msg);
 
 /* Returns the voter with this node id, whatever its disk id is, or NULL. */
 const struct control_node *commit_roster_find_voter(

@@ -17,7 +17,7 @@ void agreement_close(struct agreement *a)
 
 /* --- terms and votes --- */
 
-static bool is_same_term(struct commit_term a, struct commit_term b)
+static bool is_same_term(struct epoch_term a, struct epoch_term b)
 {
     return a.round == b.round && a.leader == b.leader;
 }
@@ -28,7 +28,7 @@ static bool is_same_roster(const struct commit_roster *a, const struct commit_ro
 }
 
 /* Adds the term if it is new. The result is valid until the next call. */
-static struct agreement_term *term_of(struct agreement *a, struct commit_term id)
+static struct agreement_term *term_of(struct agreement *a, struct epoch_term id)
 {
     for (size_t i = a->terms_count; i > 0; i--) {
         if (is_same_term(a->terms[i - 1].id, id)) {
@@ -97,15 +97,16 @@ static struct agreement_proposal *note_proposal(struct agreement *a, const struc
         struct bytes text, const struct commit_roster *before)
 {
     struct agreement_proposal p = {.before = *before};
-    struct control_commit r;
+    struct epoch_message msg;
+    const struct epoch_value *value = &msg.accept;
 
-    if (!control_read_commit(&a->value_memory, text, &r)) {
+    if (!epoch_message_read(&a->value_memory, text, &msg) || msg.kind != EPOCH_ACCEPT) {
         world_fail(w, 0, "a proposed value cannot be read");
     }
-    p.term = (struct commit_term){r.round, r.term_leader};
-    p.epoch = r.epoch;
-    p.cut = commit_cut_id(r.proposer, r.generation, r.attempt);
-    commit_roster_read(&p.after, &r);
+    p.term = value->term;
+    p.epoch = value->epoch;
+    p.cut = commit_cut_id(value->proposer, value->generation, value->attempt);
+    commit_roster_read(&p.after, &value->roster);
     for (size_t i = a->proposals_count; i > 0; i--) {
         struct agreement_proposal *known = &a->proposals[i - 1];
 
@@ -113,7 +114,7 @@ static struct agreement_proposal *note_proposal(struct agreement *a, const struc
             return known;
         }
     }
-    check_proposal(a, w, &p, r.has_cut);
+    check_proposal(a, w, &p, value->has_cut);
     a->proposals = grow(a->proposals, a->proposals_count, sizeof(p));
     a->proposals[a->proposals_count] = p;
     return &a->proposals[a->proposals_count++];
@@ -122,16 +123,17 @@ static struct agreement_proposal *note_proposal(struct agreement *a, const struc
 static void read_disk(struct agreement *a, const struct world *w, const struct world_node *n)
 {
     struct commit_roster *roster = &a->nodes[n->number].stored_roster;
-    struct control_commit state;
+    struct epoch_message msg;
+    const struct epoch_state *state = &msg.state;
 
-    if (!control_read_commit(&a->state_memory, bytes_text(n->store.commits), &state)) {
+    if (!epoch_message_read(&a->state_memory, bytes_text(n->store.commits), &msg) ||
+            msg.kind != EPOCH_STATE) {
         world_fail(w, n->number, "has stored a state that cannot be read");
     }
-    term_of(a, (struct commit_term){state.round, state.term_leader})->promises.disks[n->number] =
-            state.disk;
-    commit_roster_read(roster, &state);
-    if (state.accepted.size > 0) {
-        note_proposal(a, w, state.accepted, roster)->acceptances.disks[n->number] = state.disk;
+    term_of(a, state->promised)->promises.disks[n->number] = state->disk;
+    commit_roster_read(roster, &state->roster);
+    if (state->accepted.size > 0) {
+        note_proposal(a, w, state->accepted, roster)->acceptances.disks[n->number] = state->disk;
     }
 }
 

@@ -22,14 +22,14 @@ struct agreement_votes {
 };
 
 struct agreement_term {
-    struct commit_term id;
+    struct epoch_term id;
     struct agreement_votes promises;
     bool is_forced;
 };
 
 /* A value that a leader has asked the voters to accept. */
 struct agreement_proposal {
-    struct commit_term term;
+    struct epoch_term term;
     uint64_t epoch;
     uint64_t cut;
     /* The rosters before and after this epoch. */
@@ -45,7 +45,7 @@ struct agreement_node {
     const char *stored;
     struct commit_roster stored_roster;
     /* Its latest proposal. */
-    struct commit_term term;
+    struct epoch_term term;
     uint64_t proposed_epoch;
     /* The latest epoch in the log of that process, under that disk id. */
     uint64_t life;

@@ -4,6 +4,7 @@
 #include "base/macros.h"
 #include "base/prng.h"
 #include "node/control/control_json.h"
+#include "node/control/epoch_message.h"
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 
@@ -129,25 +130,41 @@ static size_t length_of(const struct parts *p, unsigned list, size_t max)
         assert_true(strcmp((p)->text, (p)->again) == 0);                                           \
     } while (0)
 
-static struct control_commit make_commit(const struct parts *p, enum control_step step)
+static struct epoch_roster make_roster(const struct parts *p)
 {
-    const uint64_t n = p->number;
     const size_t voters_count = length_of(p, 0, CONTROL_VOTERS_MAX);
 
-    return (struct control_commit){.step = step,
-            .round = n,
-            .term_leader = n,
+    return (struct epoch_roster){.history = voters_count > 0 ? p->number : 0,
+            .voters = p->nodes,
+            .voters_count = voters_count,
+            .leaving = p->nodes,
+            .leaving_count = length_of(p, 1, CONTROL_LEAVING_MAX)};
+}
+
+static struct epoch_value make_value(const struct parts *p)
+{
+    const uint64_t n = p->number;
+
+    return (struct epoch_value){.term = {n, n},
             .epoch = n,
             .proposer = n,
             .generation = n,
             .attempt = n,
-            .history = voters_count > 0 ? n : 0,
-            .voters = p->nodes,
-            .voters_count = voters_count,
-            .leaving = p->nodes,
-            .leaving_count = length_of(p, 1, CONTROL_LEAVING_MAX),
             .skipped_stages = p->waits,
             .skipped_stages_count = length_of(p, 2, CONTROL_STAGES_MAX),
+            .placements = p->placements,
+            .placements_count = length_of(p, 3, CONTROL_STAGES_MAX),
+            .names = p->names,
+            .names_count = length_of(p, 4, CONTROL_NAMES_MAX),
+            .partitions = p->partitions,
+            .partitions_count = length_of(p, 5, CONTROL_PARTITIONS_MAX),
+            .roster = make_roster(p)};
+}
+
+static struct epoch_state make_state(const struct parts *p)
+{
+    return (struct epoch_state){.promised = {p->number, p->number},
+            .epoch = p->number,
             .placements = p->placements,
             .placements_count = length_of(p, 3, CONTROL_STAGES_MAX),
             .names = p->names,
@@ -158,23 +175,56 @@ static struct control_commit make_commit(const struct parts *p, enum control_ste
             .passed_epochs_count = length_of(p, 5, CONTROL_PARTITIONS_MAX),
             .lagging = p->lagging,
             .lagging_count = length_of(p, 6, CONTROL_STAGES_MAX),
-            .members = p->ids,
-            .members_count = length_of(p, 7, MEMBERS_MAX),
-            .stage = p->stages[0],
-            .reason = p->reason};
+            .roster = make_roster(p)};
+}
+
+static void assert_epoch_round_trip(struct parts *p, const struct epoch_message *message)
+{
+    struct epoch_message decoded;
+
+    control_memory_close(&p->memory);
+    assert_int_equal(epoch_message_write(message, p->text, sizeof(p->text)), 0);
+    assert_true(epoch_message_read(&p->memory, bytes_text(p->text), &decoded));
+    assert_int_equal(epoch_message_write(&decoded, p->again, sizeof(p->again)), 0);
+    assert_true(strcmp(p->text, p->again) == 0);
 }
 
 /* A commit message in which everything is at its longest exceeds a frame, which is an error. */
 static void check_commits(struct parts *p)
 {
-    for (enum control_step step = CONTROL_ELECT; step <= CONTROL_BLOCKED; step++) {
-        const struct control_commit message = make_commit(p, step);
-        int code = control_write_commit(&message, p->text, sizeof(p->text));
+    const uint64_t n = p->number;
+    const size_t members = length_of(p, 7, MEMBERS_MAX);
+    const struct epoch_value v = make_value(p);
+    const struct epoch_state state = make_state(p);
+    const struct epoch_message messages[] = {
+            {EPOCH_ELECT, .elect = {v.term, n, n}},
+            {EPOCH_PREPARE_CUT, .prepare_cut = {v, p->ids, members, n}},
+            {EPOCH_ACCEPT, .accept = v},
+            {EPOCH_DECIDED, .decided = v},
+            {EPOCH_CANCEL, .cancel = {v, p->reason}},
+            {EPOCH_PROMISE, .promise = state},
+            {EPOCH_WRITTEN, .written = {v.term, n, n, n, v.names, v.names_count, v.partitions,
+                                    v.partitions_count}},
+            {EPOCH_ACCEPTED, .accepted = {v.term, n, n}},
+            {EPOCH_REFUSE, .refuse = {state, n, p->reason}},
+            {EPOCH_STATE, .state = state},
+            {EPOCH_STATE_REQUEST, .state_request = state},
+            {EPOCH_BLOCKED, .blocked = {v.term, n, n, v.skipped_stages, v.skipped_stages_count,
+                                    p->ids, members}},
+            {EPOCH_WANT_CUT, .want_cut = {p->stages[0], n, true}},
+            {EPOCH_WANT_OUTCOME, .want_outcome = {n}},
+            {EPOCH_WANT_NAMES, .want_names = {v.names, v.names_count}},
+            {EPOCH_WANT_PARTITIONS, .want_partitions = {.partitions = v.partitions,
+                                            .partitions_count = v.partitions_count}},
+            {EPOCH_WANT_NEW_SINKS, .want_new_sinks = {v.placements, v.placements_count}},
+            {EPOCH_WANT_VOTER_REMOVAL, .want_voter_removal = {n, n, true}},
+    };
 
-        if (code == ERR_FULL) {
-            assert_true(p->number > 1 && message.names_count > 0 && message.placements_count > 0);
+    for (size_t i = 0; i < COUNT_OF(messages); i++) {
+        if (epoch_message_write(&messages[i], p->text, sizeof(p->text)) == ERR_FULL) {
+            assert_true(p->number > 1 && v.names_count > 0 && v.placements_count > 0);
         } else {
-            ASSERT_ROUND_TRIP(p, commit, &message);
+            assert_epoch_round_trip(p, &messages[i]);
         }
     }
 }
@@ -237,11 +287,11 @@ TEST(each_full_list_round_trips_alone_and_in_random_combinations)
 TEST(every_number_of_resting_stages_with_short_names_round_trips)
 {
     struct parts *p = open_parts(1, false);
-    struct control_commit value = make_commit(p, CONTROL_ACCEPT);
+    struct epoch_value value = make_value(p);
 
     for (size_t count = 0; count <= CONTROL_STAGES_MAX; count++) {
         value.skipped_stages_count = count;
-        ASSERT_ROUND_TRIP(p, commit, &value);
+        assert_epoch_round_trip(p, &(struct epoch_message){EPOCH_ACCEPT, .accept = value});
     }
     close_parts(p);
 }
@@ -254,8 +304,7 @@ TEST(largest_placement_and_list_of_sinks_round_trip)
                 p->stages[0], {.packed = bytes_of(p->packed, sizeof(p->packed))}};
         const struct control_placing placing = {
                 .stage = p->stages[0], .placements = &all, .placements_count = 1};
-        const struct control_commit value = {
-                .step = CONTROL_ACCEPT, .placements = &all, .placements_count = 1};
+        const struct epoch_value value = {.placements = &all, .placements_count = 1};
         const struct shuffle_member_sink *sinks;
         struct shuffle_wire_sinks place;
         size_t count;
@@ -265,7 +314,7 @@ TEST(largest_placement_and_list_of_sinks_round_trip)
         assert_true(control_read_placement(&p->memory, bytes_text(p->text), &place));
         assert_true(bytes_equal(place.packed, all.sinks.packed));
         all.sinks.owners = bytes_of(p->zeros, sizeof(p->zeros));
-        ASSERT_ROUND_TRIP(p, commit, &value);
+        assert_epoch_round_trip(p, &(struct epoch_message){EPOCH_ACCEPT, .accept = value});
 
         assert_int_equal(
                 control_write_sinks(p->sinks, CONTROL_STAGES_MAX, p->text, sizeof(p->text)), 0);
@@ -279,17 +328,19 @@ TEST(largest_placement_and_list_of_sinks_round_trip)
 TEST(list_beyond_its_limit_is_not_encoded)
 {
     struct parts *p = open_parts(1, false);
-    const struct control_commit none = make_commit(p, CONTROL_ACCEPT);
-    struct control_commit values[] = {none, none, none, none, none, none};
+    const struct epoch_value none = make_value(p);
+    struct epoch_value values[] = {none, none, none, none, none, none};
 
     values[0].skipped_stages_count = CONTROL_STAGES_MAX + 1;
     values[1].placements_count = CONTROL_STAGES_MAX + 1;
     values[2].names_count = CONTROL_NAMES_MAX + 1;
     values[3].partitions_count = CONTROL_PARTITIONS_MAX + 1;
-    values[4].voters_count = CONTROL_VOTERS_MAX + 1;
-    values[5].leaving_count = CONTROL_LEAVING_MAX + 1;
+    values[4].roster.voters_count = CONTROL_VOTERS_MAX + 1;
+    values[5].roster.leaving_count = CONTROL_LEAVING_MAX + 1;
     for (size_t i = 0; i < COUNT_OF(values); i++) {
-        assert_int_equal(control_write_commit(&values[i], p->text, sizeof(p->text)), ERR_FULL);
+        const struct epoch_message accept = {EPOCH_ACCEPT, .accept = values[i]};
+
+        assert_int_equal(epoch_message_write(&accept, p->text, sizeof(p->text)), ERR_FULL);
     }
     close_parts(p);
 }

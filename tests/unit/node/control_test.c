@@ -4,6 +4,7 @@
 #include "base/prng.h"
 #include "base/text/json_walk.h"
 #include "node/control/control_json.h"
+#include "node/control/epoch_message.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -1038,38 +1039,38 @@ FIXTURE_TEST(random_records_are_read_back_unchanged)
     "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
 /* Also checks that the record is written as `golden`, and that no truncation of it is read. */
-static struct control_commit read_golden_commit(struct control_memory *m, const char *golden)
+static struct epoch_message read_golden_commit(struct control_memory *m, const char *golden)
 {
-    struct control_commit r;
+    struct epoch_message r;
     char text[1024];
 
     for (size_t size = 0; size < strlen(golden); size++) {
-        assert_false(control_read_commit(m, bytes_of(golden, size), &r));
+        assert_false(epoch_message_read(m, bytes_of(golden, size), &r));
     }
-    assert_true(control_read_commit(m, bytes_text(golden), &r));
-    assert_int_equal(control_write_commit(&r, text, sizeof(text)), 0);
+    assert_true(epoch_message_read(m, bytes_text(golden), &r));
+    assert_int_equal(epoch_message_write(&r, text, sizeof(text)), 0);
     assert_string_equal(text, golden);
     return r;
 }
 
 FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
 {
-    struct control_commit r =
+    struct epoch_message r =
             read_golden_commit(*state, WANT_WITH(",\"position\":\"AP8=\",\"position_at\":\"7\","
                                                  "\"removed\":true"));
 
-    assert_int_equal(r.names_count, 1);
-    assert_true(bytes_equal(r.names[0].position, bytes_of("\0\xFF", 2)));
-    assert_int_equal(r.names[0].position_at, 7);
-    assert_true(r.names[0].is_removed);
+    assert_int_equal(r.want_names.names_count, 1);
+    assert_true(bytes_equal(r.want_names.names[0].position, bytes_of("\0\xFF", 2)));
+    assert_int_equal(r.want_names.names[0].position_at, 7);
+    assert_true(r.want_names.names[0].is_removed);
 
     r = read_golden_commit(*state, WANT_WITH(""));
-    assert_int_equal(r.names[0].position.size, 0);
-    assert_int_equal(r.names[0].position_at, 0);
-    assert_false(r.names[0].is_removed);
+    assert_int_equal(r.want_names.names[0].position.size, 0);
+    assert_int_equal(r.want_names.names[0].position_at, 0);
+    assert_false(r.want_names.names[0].is_removed);
 
     r = read_golden_commit(*state, WANT_WITH(",\"position\":\"" ZEROS_63 "AA==\""));
-    assert_int_equal(r.names[0].position.size, SHUFFLE_POSITION_MAX);
+    assert_int_equal(r.want_names.names[0].position.size, SHUFFLE_POSITION_MAX);
 }
 
 #define STATE_AND(fields)                                                                          \
@@ -1079,21 +1080,21 @@ FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
 
 FIXTURE_TEST(state_carries_its_roster_and_disk_id)
 {
-    struct control_commit r =
+    struct epoch_message r =
             read_golden_commit(*state, STATE_AND("\"history\":\"9021\",\"former\":\"17\","
                                                  "\"roster_epoch\":\"6\","
                                                  "\"voters\":{\"1\":\"5843\",\"3\":\"77\"},"
                                                  "\"leaving\":{\"4\":\"12\"},\"disk\":\"5843\""));
 
-    assert_int_equal(r.history, 9021);
-    assert_int_equal(r.former_history, 17);
-    assert_int_equal(r.roster_epoch, 6);
-    assert_int_equal(r.voters_count, 2);
-    assert_int_equal(r.voters[1].id, 3);
-    assert_int_equal(r.voters[1].disk, 77);
-    assert_int_equal(r.leaving_count, 1);
-    assert_int_equal(r.leaving[0].generation, 12);
-    assert_int_equal(r.disk, 5843);
+    assert_int_equal(r.state.roster.history, 9021);
+    assert_int_equal(r.state.roster.former_history, 17);
+    assert_int_equal(r.state.roster.epoch, 6);
+    assert_int_equal(r.state.roster.voters_count, 2);
+    assert_int_equal(r.state.roster.voters[1].id, 3);
+    assert_int_equal(r.state.roster.voters[1].disk, 77);
+    assert_int_equal(r.state.roster.leaving_count, 1);
+    assert_int_equal(r.state.roster.leaving[0].generation, 12);
+    assert_int_equal(r.state.disk, 5843);
 }
 
 FIXTURE_TEST(invalid_roster_is_rejected)
@@ -1106,18 +1107,19 @@ FIXTURE_TEST(invalid_roster_is_rejected)
             STATE_AND("\"history\":\"9\",\"voters\":{\"1\":\"5\",\"2\":\"5\","
                       "\"3\":\"5\",\"4\":\"5\",\"5\":\"5\",\"6\":\"5\"}"),
     };
-    struct control_commit r;
+    struct epoch_message r;
 
     for (size_t i = 0; i < COUNT_OF(invalid); i++) {
-        assert_false(control_read_commit(*state, bytes_text(invalid[i]), &r));
+        assert_false(epoch_message_read(*state, bytes_text(invalid[i]), &r));
     }
 }
 
 FIXTURE_TEST(removal_epoch_of_a_state_is_optional)
 {
     assert_int_equal(
-            read_golden_commit(*state, STATE_WITH(",\"removal_epoch\":\"5\"")).removal_epoch, 5);
-    assert_int_equal(read_golden_commit(*state, STATE_WITH("")).removal_epoch, 0);
+            read_golden_commit(*state, STATE_WITH(",\"removal_epoch\":\"5\"")).state.removal_epoch,
+            5);
+    assert_int_equal(read_golden_commit(*state, STATE_WITH("")).state.removal_epoch, 0);
 }
 
 FIXTURE_TEST(invalid_positions_and_removals_are_rejected)
@@ -1136,11 +1138,11 @@ FIXTURE_TEST(invalid_positions_and_removals_are_rejected)
             STATE_WITH(",\"removal_epoch\":5"),
             STATE_WITH(",\"removal_epoch\":\"18446744073709551616\""),
     };
-    struct control_commit r;
+    struct epoch_message r;
 
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         print_message("  %s\n", texts[i]);
-        assert_false(control_read_commit(*state, bytes_text(texts[i]), &r));
+        assert_false(epoch_message_read(*state, bytes_text(texts[i]), &r));
     }
 }
 
@@ -1158,4 +1160,43 @@ FIXTURE_TEST(node_can_forget_only_if_it_says_so)
     }
     assert_false(
             control_read_epochs(*state, bytes_text(EPOCHS_WITH(",\"can_forget\":1")), &epochs));
+}
+
+#define STEP(step, epoch, fields)                                                                  \
+    "{\"step\":\"" step "\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"" epoch "\"," fields "}"
+#define REFUSE(attempt)                                                                            \
+    STEP("refuse", "8",                                                                            \
+            "\"attempt\":\"" attempt "\",\"keeper\":\"0\",\"place\":{},"                           \
+            "\"cut_epoch\":\"0\",\"log\":\"\",\"accepted\":\"\",\"reason\":\"\"")
+
+FIXTURE_TEST(kinds_that_share_a_step_are_told_apart)
+{
+    static const struct {
+        enum epoch_kind kind;
+        const char *golden;
+    } cases[] = {
+            {EPOCH_REFUSE, REFUSE("3")},
+            {EPOCH_STATE_REQUEST, REFUSE("0")},
+            {EPOCH_WANT_CUT, STEP("want", "0", "\"place\":{}")},
+            {EPOCH_WANT_CUT,
+                    STEP("want", "0",
+                            "\"place\":{},\"stage\":\"a\",\"interval_ms\":5000,\"later\":true")},
+            {EPOCH_WANT_OUTCOME, STEP("want", "7", "\"place\":{}")},
+            {EPOCH_WANT_NAMES, WANT_WITH("")},
+            {EPOCH_WANT_PARTITIONS, STEP("want", "0",
+                                            "\"place\":{},\"partitions\":[[\"a\",\"0\",\"2\",\"1\","
+                                            "\"9\",\"4\",\"0\"]],"
+                                            "\"release_epoch\":\"3\",\"history\":\"5\"")},
+            {EPOCH_WANT_NEW_SINKS,
+                    STEP("want", "0",
+                            "\"place\":{\"a\":{\"epoch\":\"0\",\"sinks\":[[\"1\",\"9\",\"4\"]]}}")},
+            {EPOCH_WANT_VOTER_REMOVAL,
+                    STEP("want", "0",
+                            "\"place\":{},\"history\":\"5\",\"roster_epoch\":\"2\","
+                            "\"forget\":true,\"force\":true")},
+    };
+
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        assert_int_equal(read_golden_commit(*state, cases[i].golden).kind, cases[i].kind);
+    }
 }

@@ -20,13 +20,13 @@ struct leader {
 static void take_actions(struct leader *l)
 {
     struct commit_action action;
-    struct control_commit r;
+    struct epoch_message r;
 
     while (commit_next(&l->commit, &action)) {
         if (action.type == COMMIT_SEND &&
-                control_read_commit(&l->memory, bytes_text(action.text), &r)) {
-            l->round = r.step == CONTROL_ELECT ? r.round : l->round;
-            l->attempt = r.step == CONTROL_ACCEPT ? r.attempt : l->attempt;
+                epoch_message_read(&l->memory, bytes_text(action.text), &r)) {
+            l->round = r.kind == EPOCH_ELECT ? r.elect.term.round : l->round;
+            l->attempt = r.kind == EPOCH_ACCEPT ? r.accept.attempt : l->attempt;
         }
     }
 }
@@ -66,20 +66,18 @@ static void promise(struct leader *l, uint64_t from, uint64_t by)
 {
     char accepted[TEXT_BYTES];
     char text[TEXT_BYTES];
-    const struct control_commit value = {.step = CONTROL_ACCEPT,
-            .round = l->round,
-            .term_leader = by,
-            .epoch = 1,
-            .proposer = by,
-            .generation = 1,
-            .attempt = by};
-    struct control_commit r = {.step = CONTROL_PROMISE, .round = l->round, .term_leader = 1};
+    const struct epoch_message value = {EPOCH_ACCEPT, .accept = {.term = {l->round, by},
+                                                              .epoch = 1,
+                                                              .proposer = by,
+                                                              .generation = 1,
+                                                              .attempt = by}};
+    struct epoch_message r = {EPOCH_PROMISE, .promise = {.promised = {l->round, 1}}};
 
     if (by != 0) {
-        assert_int_equal(control_write_commit(&value, accepted, sizeof(accepted)), 0);
-        r.accepted = bytes_text(accepted);
+        assert_int_equal(epoch_message_write(&value, accepted, sizeof(accepted)), 0);
+        r.promise.accepted = bytes_text(accepted);
     }
-    assert_int_equal(control_write_commit(&r, text, sizeof(text)), 0);
+    assert_int_equal(epoch_message_write(&r, text, sizeof(text)), 0);
     assert_true(commit_receive(&l->commit, 0, from, &l->memory, bytes_text(text)));
     take_actions(l);
 }
@@ -109,12 +107,10 @@ TEST(promise_with_an_unreadable_value_is_not_counted)
 
     begin_election(&l);
     for (uint64_t id = 1; id <= NODES; id++) {
-        const struct control_commit unreadable = {.step = CONTROL_PROMISE,
-                .round = l.round,
-                .term_leader = 1,
-                .accepted = bytes_text("{}")};
+        const struct epoch_message unreadable = {
+                EPOCH_PROMISE, .promise = {.promised = {l.round, 1}, .accepted = bytes_text("{}")}};
 
-        assert_int_equal(control_write_commit(&unreadable, text, sizeof(text)), 0);
+        assert_int_equal(epoch_message_write(&unreadable, text, sizeof(text)), 0);
         assert_true(commit_receive(&l.commit, 0, id, &l.memory, bytes_text(text)));
         take_actions(&l);
     }

@@ -41,19 +41,19 @@ static struct shuffle_partition entry_of(
 /* The other members answer ELECT and ACCEPT at once, and are otherwise silent. */
 static void answer_as_member(struct node *n, uint64_t id, const char *text)
 {
-    struct control_commit msg;
+    struct epoch_message msg;
     char answer[512];
 
-    assert_true(control_read_commit(&n->memory, bytes_text(text), &msg));
-    if (msg.step == CONTROL_ELECT || msg.step == CONTROL_ACCEPT) {
-        const struct control_commit reply = {
-                .step = msg.step == CONTROL_ELECT ? CONTROL_PROMISE : CONTROL_ACCEPTED,
-                .epoch = msg.step == CONTROL_ELECT ? 0 : msg.epoch,
-                .round = msg.round,
-                .term_leader = msg.term_leader,
-                .disk = id};
+    assert_true(epoch_message_read(&n->memory, bytes_text(text), &msg));
+    if (msg.kind == EPOCH_ELECT || msg.kind == EPOCH_ACCEPT) {
+        const struct epoch_message reply =
+                msg.kind == EPOCH_ELECT
+                        ? (struct epoch_message){EPOCH_PROMISE,
+                                  .promise = {.promised = msg.elect.term, .disk = id}}
+                        : (struct epoch_message){EPOCH_ACCEPTED,
+                                  .accepted = {msg.accept.term, msg.accept.epoch, id}};
 
-        assert_int_equal(control_write_commit(&reply, answer, sizeof(answer)), 0);
+        assert_int_equal(epoch_message_write(&reply, answer, sizeof(answer)), 0);
         assert_true(commit_receive(&n->commit, n->now_ms, id, &n->memory, bytes_text(answer)));
     }
 }
@@ -173,11 +173,11 @@ static void set_member(struct node *n, struct shuffle_member member)
     run(n, 50);
 }
 
-static void receive(struct node *n, uint64_t from, const struct control_commit *msg)
+static void receive(struct node *n, uint64_t from, const struct epoch_message *msg)
 {
     char text[1024];
 
-    assert_int_equal(control_write_commit(msg, text, sizeof(text)), 0);
+    assert_int_equal(epoch_message_write(msg, text, sizeof(text)), 0);
     assert_true(commit_receive(&n->commit, n->now_ms, from, &n->memory, bytes_text(text)));
     run(n, 50);
 }
@@ -185,11 +185,11 @@ static void receive(struct node *n, uint64_t from, const struct control_commit *
 static void claim_remotely(struct node *n, struct shuffle_partition claim, uint64_t release_epoch)
 {
     receive(n, claim.holder.node,
-            &(struct control_commit){.step = CONTROL_WANT,
-                    .history = n->commit.roster.history,
-                    .release_epoch = release_epoch,
-                    .partitions = &claim,
-                    .partitions_count = 1});
+            &(struct epoch_message){
+                    EPOCH_WANT_PARTITIONS, .want_partitions = {.history = n->commit.roster.history,
+                                                   .release_epoch = release_epoch,
+                                                   .partitions = &claim,
+                                                   .partitions_count = 1}});
 }
 
 static const struct shuffle_partition *orders(const struct node *n)
@@ -435,7 +435,7 @@ TEST_WITH(forgetting_is_not_repeated_after_missed_epochs_but_can_be_run_again, s
 {
     struct commit_partition_forget request = {.stage = "orders", .is_whole_stage = true};
     struct node *n = *state;
-    struct control_commit newer = {.step = CONTROL_STATE};
+    struct epoch_state newer = {.epoch = 0};
     struct shuffle_partition entry;
     bool is_done = false;
     struct error err;
@@ -533,12 +533,11 @@ TEST(state_without_a_table_does_not_erase_it)
     const struct shuffle_partition entry = entry_of("orders", 1, 2, 1, 4);
     struct commit_partition_table table = {.changed_epoch = 0};
 
-    commit_partition_table_apply(&table,
-            &(struct control_commit){.epoch = 5, .partitions = &entry, .partitions_count = 1});
-    commit_partition_table_read(&table, &(struct control_commit){.epoch = 9});
+    commit_partition_table_apply(
+            &table, &(struct epoch_value){.epoch = 5, .partitions = &entry, .partitions_count = 1});
+    commit_partition_table_read(&table, &(struct epoch_state){.epoch = 9});
     assert_int_equal(table.entries.count, 2);
-    commit_partition_table_read(
-            &table, &(struct control_commit){.epoch = 9, .partitions_epoch = 8});
+    commit_partition_table_read(&table, &(struct epoch_state){.epoch = 9, .partitions_epoch = 8});
     assert_int_equal(table.entries.count, 0);
     commit_partition_table_clear(&table);
 }
@@ -617,17 +616,17 @@ TEST(passed_epoch_survives_in_a_state_without_the_name)
 {
     struct commit_partition_table table = table_with_records();
     struct commit_partition_table other = {.changed_epoch = 0};
-    struct control_commit sent = {.step = CONTROL_STATE};
+    struct epoch_message sent = {EPOCH_STATE, .state = {.epoch = 0}};
     struct control_memory memory;
     char text[1024];
 
     pass_on(&table, 1, 7);
-    commit_partition_table_write(&table, &sent);
-    assert_int_equal(control_write_commit(&sent, text, sizeof(text)), 0);
+    commit_partition_table_write(&table, &sent.state);
+    assert_int_equal(epoch_message_write(&sent, text, sizeof(text)), 0);
     assert_non_null(strstr(text, "\"passed\":[\"0\",\"0\",\"0\",\"0\",\"7\"]"));
     control_memory_init(&memory);
-    assert_true(control_read_commit(&memory, bytes_text(text), &sent));
-    commit_partition_table_read(&other, &sent);
+    assert_true(epoch_message_read(&memory, bytes_text(text), &sent));
+    commit_partition_table_read(&other, &sent.state);
     assert_int_equal(passed_epoch(&other), 7);
     control_memory_close(&memory);
     commit_partition_table_clear(&other);
@@ -638,17 +637,17 @@ TEST(state_of_an_earlier_release_keeps_or_advances_the_passed_epoch)
 {
     struct commit_partition_table table = table_with_records();
     struct commit_partition_table earlier = table_with_records();
-    struct control_commit sent = {.step = CONTROL_STATE};
+    struct epoch_message sent = {EPOCH_STATE, .state = {.epoch = 0}};
     uint8_t memory[SHUFFLE_PASSED_BYTES];
     struct shuffle_name name = name_of_pipe(1, 9, memory);
 
     pass_on(&table, 1, 7);
-    commit_partition_table_write(&earlier, &sent);
-    commit_partition_table_read(&table, &sent);
+    commit_partition_table_write(&earlier, &sent.state);
+    commit_partition_table_read(&table, &sent.state);
     assert_int_equal(passed_epoch(&table), 7);
-    sent.names = &name;
-    sent.names_count = 1;
-    commit_partition_table_read(&table, &sent);
+    sent.state.names = &name;
+    sent.state.names_count = 1;
+    commit_partition_table_read(&table, &sent.state);
     assert_int_equal(passed_epoch(&table), 9);
     commit_partition_table_clear(&earlier);
     commit_partition_table_clear(&table);
@@ -670,13 +669,13 @@ TEST(long_list_of_missing_partitions_is_abbreviated)
 static bool reads_want(const char *fields)
 {
     struct control_memory memory = {.lists_count = 0};
-    struct control_commit msg;
+    struct epoch_message msg;
     char text[256];
     bool ok;
 
     (void)snprintf(text, sizeof(text),
             "{\"step\":\"want\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"0\",%s}", fields);
-    ok = control_read_commit(&memory, bytes_text(text), &msg);
+    ok = epoch_message_read(&memory, bytes_text(text), &msg);
     control_memory_close(&memory);
     return ok;
 }

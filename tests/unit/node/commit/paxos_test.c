@@ -141,13 +141,14 @@ static struct cut *cut_of(struct cluster *c, uint64_t number)
     return &c->cuts[c->cuts_count++];
 }
 
-static void begin_cut(struct cluster *c, struct node *n, const struct control_commit *r)
+static void begin_cut(struct cluster *c, struct node *n, const struct commit_action *action)
 {
+    const struct epoch_value *r = action->value;
     struct cut *cut = cut_of(c, commit_cut_id(r->proposer, r->generation, r->attempt));
 
     cut->members = 0;
-    for (size_t i = 0; i < r->members_count; i++) {
-        cut->members |= 1U << r->members[i];
+    for (size_t i = 0; i < action->members_count; i++) {
+        cut->members |= 1U << action->members[i];
     }
     n->cut = cut->number;
 }
@@ -213,16 +214,17 @@ static void check_one_value(struct cluster *c, struct decision decision)
     }
 }
 
-static void check_decided(struct cluster *c, const struct control_commit *r)
+static void check_decided(struct cluster *c, const struct epoch_value *r)
 {
     const struct cut *cut;
     uint64_t number = commit_cut_id(r->proposer, r->generation, r->attempt);
 
-    if (r->step == CONTROL_DECIDED) {
-        check_one_value(c, (struct decision){r->history, r->epoch, number});
-        assert_false(r->has_cut && r->roster_epoch == r->epoch);
+    /* The placements of a whole state come without an epoch. */
+    if (r->epoch != 0) {
+        check_one_value(c, (struct decision){r->roster.history, r->epoch, number});
+        assert_false(r->has_cut && r->roster.epoch == r->epoch);
     }
-    if (r->step == CONTROL_DECIDED && r->has_cut) {
+    if (r->has_cut) {
         c->decisions++;
         cut = cut_of(c, number);
         assert_int_not_equal(cut->members, 0);
@@ -252,15 +254,15 @@ static void settle(struct cluster *c, size_t at)
                     &n->commit, c->now_ms, &(struct shuffle_partitions){.items = NULL});
             break;
         case COMMIT_CUT:
-            begin_cut(c, n, action.message);
+            begin_cut(c, n, &action);
             break;
         case COMMIT_OUTCOME:
         case COMMIT_INSTALL_PLACEMENTS:
             if (action.cut_id != 0) {
                 check_outcome(c, action.cut_id, action.outcome);
             }
-            if (action.message != NULL) {
-                check_decided(c, action.message);
+            if (action.value != NULL) {
+                check_decided(c, action.value);
             }
             break;
         case COMMIT_DISCARDED:
