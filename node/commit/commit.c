@@ -47,16 +47,12 @@ static bool restore(struct commit *c, const char *stored)
     struct control_memory memory;
     struct epoch_message msg;
     const struct epoch_state *state = &msg.state;
-    struct epoch_message accepted;
     bool ok;
 
     control_memory_init(&memory);
     ok = epoch_message_read(&memory, bytes_text(stored), &msg) && msg.kind == EPOCH_STATE &&
          commit_log_merge(&c->log, state->log) &&
-         (state->accepted.size == 0 ||
-                 (epoch_message_read(&c->memory, state->accepted, &accepted) &&
-                         accepted.kind == EPOCH_ACCEPT &&
-                         commit_value_set(c, &c->acceptor.accepted, &accepted.accept)));
+         (state->accepted.size == 0 || commit_value_parse(&c->acceptor.accepted, state->accepted));
     if (ok) {
         c->acceptor.promised = state->promised;
         commit_roster_read(&c->roster, &state->roster);
@@ -96,7 +92,6 @@ int commit_init(struct commit *c, const struct commit_options *options,
     c->histories.request_ms = DEADLINE_NEVER;
     c->claims.review_ms = DEADLINE_NEVER;
     actions_init(&c->actions, sizeof(struct commit_action));
-    control_memory_init(&c->memory);
     c->text = malloc(COMMIT_TEXT_BYTES);
     c->log_text = malloc((size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     if (c->text == NULL || c->log_text == NULL) {
@@ -131,7 +126,6 @@ void commit_close(struct commit *c)
     free(c->claims.items);
     stage_reasons_clear(&c->diagnosis.source_stages);
     commit_value_clear(&c->acceptor.accepted);
-    control_memory_close(&c->memory);
     free(c->text);
     free(c->log_text);
     actions_close(&c->actions);
@@ -423,8 +417,8 @@ void commit_check(const struct commit *c)
 {
     uint64_t head = commit_log_head(&c->log);
 
-    assert(c->acceptor.accepted.text == NULL || c->acceptor.accepted.epoch == head + 1);
-    assert(commit_compare_terms(c->acceptor.accepted.term, c->acceptor.promised) <= 0);
+    assert(c->acceptor.accepted.text == NULL || c->acceptor.accepted.decoded.epoch == head + 1);
+    assert(commit_compare_terms(c->acceptor.accepted.decoded.term, c->acceptor.promised) <= 0);
     assert(c->local_cut.cut_id == 0 || c->local_cut.epoch == head + 1);
     assert(c->cut_epoch <= head);
     assert((c->roster.history != 0) == (c->roster.voters_count > 0));

@@ -76,8 +76,8 @@ void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *canc
 
 void commit_acceptor_send_answer(struct commit *c, uint64_t to, enum epoch_kind kind)
 {
-    const struct epoch_accepted accepted = {.term = c->acceptor.accepted.term,
-            .epoch = c->acceptor.accepted.epoch,
+    const struct epoch_accepted accepted = {.term = c->acceptor.accepted.decoded.term,
+            .epoch = c->acceptor.accepted.decoded.epoch,
             .disk = commit_self(c)->epochs.disk};
 
     if (to != c->acceptor.promised.leader) {

@@ -96,57 +96,41 @@ static void end_election(struct commit *c, uint64_t now_ms)
     c->lead.change = commit_voters_choose(c, &c->lead.roster);
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.term_progress = COMMIT_ELECTED;
-    if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
-        struct epoch_value msg = commit_value_read(c, value);
+    if (value->text != NULL && value->decoded.epoch == commit_log_head(&c->log) + 1) {
+        struct epoch_value next = value->decoded;
 
         /* A forced recovery only rescues records. Completing a change of the voters could restore
          * a majority, and continue a history that the absent voters may have continued too. */
-        if (c->lead.is_forced && !msg.has_cut) {
+        if (c->lead.is_forced && !next.has_cut) {
             return;
         }
-        msg.term = c->lead.term;
-        (void)commit_value_set(c, value, &msg);
+        next.term = c->lead.term;
+        (void)commit_value_set(c, value, &next);
         commit_phases_begin_accepting(c, now_ms);
     }
-}
-
-static bool read_accepted(struct commit *c, struct bytes text, struct epoch_value *value)
-{
-    struct epoch_message msg;
-
-    if (text.size == 0 || !epoch_message_read(&c->memory, text, &msg) || msg.kind != EPOCH_ACCEPT) {
-        return false;
-    }
-    *value = msg.accept;
-    return true;
 }
 
 /* Considers the accepted value that a promise reports. The leader keeps the value with the latest
  * epoch; if several values have that epoch, it keeps the value with the highest term. Values that
  * were proposed in another history are ignored. */
-static void note_accepted(struct commit *c, struct bytes text)
+static void note_accepted(struct commit *c, const struct epoch_value *reported)
 {
-    struct commit_value *best = &c->lead.value;
-    struct epoch_value msg;
+    const struct epoch_value *best = &c->lead.value.decoded;
 
-    if (!read_accepted(c, text, &msg) || commit_history_of_proposer(&msg) != c->roster.history) {
+    if (commit_history_of_proposer(reported) != c->roster.history) {
         return;
     }
-    if (best->text == NULL || msg.epoch > best->epoch ||
-            (msg.epoch == best->epoch && commit_compare_terms(msg.term, best->term) > 0)) {
-        (void)commit_value_set(c, best, &msg);
+    if (c->lead.value.text == NULL || reported->epoch > best->epoch ||
+            (reported->epoch == best->epoch &&
+                    commit_compare_terms(reported->term, best->term) > 0)) {
+        (void)commit_value_set(c, &c->lead.value, reported);
     }
 }
 
-void commit_phases_on_promise(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *promise)
+/* `accepted` is the value that the promise reports, if there is one. */
+static void count_promise(struct commit *c, uint64_t now_ms, uint64_t from,
+        const struct epoch_state *promise, const struct commit_value *accepted)
 {
-    struct epoch_value accepted;
-
-    if (promise->accepted.size > 0 && !read_accepted(c, promise->accepted, &accepted)) {
-        /* The value may be decided, so a promise does not count without it. */
-        return;
-    }
     /* The sender may have changed to another history while it was storing its promise. */
     if (c->lead.phase != COMMIT_PHASE_ELECTING || commit_history_is_foreign_state(c, promise) ||
             !commit_participants_count_answer(&c->lead, from, promise->disk)) {
@@ -157,10 +141,24 @@ void commit_phases_on_promise(
         /* The promise contained a new roster or keeper, which has ended this term. */
         return;
     }
-    note_accepted(c, promise->accepted);
+    if (accepted->text != NULL) {
+        note_accepted(c, &accepted->decoded);
+    }
     if (commit_quorum_is_reached(c)) {
         end_election(c, now_ms);
     }
+}
+
+void commit_phases_on_promise(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *promise)
+{
+    struct commit_value accepted = {.text = NULL};
+
+    /* An accepted value may be decided, so a promise does not count if its value is unreadable. */
+    if (promise->accepted.size == 0 || commit_value_parse(&accepted, promise->accepted)) {
+        count_promise(c, now_ms, from, promise, &accepted);
+    }
+    commit_value_clear(&accepted);
 }
 
 /* --- cut --- */
@@ -168,8 +166,7 @@ void commit_phases_on_promise(
 /* The next attempt begins after `pause_ms`. */
 void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 {
-    const struct epoch_message msg = {
-            EPOCH_CANCEL, .cancel = {.value = commit_value_read(c, &c->lead.value)}};
+    const struct epoch_message msg = {EPOCH_CANCEL, .cancel = {.value = c->lead.value.decoded}};
 
     assert(c->lead.phase == COMMIT_PHASE_CUTTING);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
@@ -185,7 +182,7 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
 {
-    struct epoch_prepare_cut prepare = {.value = commit_value_read(c, &c->lead.value)};
+    struct epoch_prepare_cut prepare = {.value = c->lead.value.decoded};
     size_t count = c->lead.participants_count;
     uint64_t *ids = xcalloc(count, sizeof(*ids));
 
@@ -231,16 +228,16 @@ static void collect_names(struct commit *c, const struct epoch_written *written)
  * participant's release does not support names. */
 static bool add_names_to_value(struct commit *c)
 {
-    struct epoch_value msg;
+    struct epoch_value next;
 
     if (c->lead.named_sources.count == 0) {
         return true;
     }
-    msg = commit_value_read(c, &c->lead.value);
-    msg.names = c->lead.named_sources.items;
-    msg.names_count = c->lead.named_sources.count;
-    return msg.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
-           commit_value_set(c, &c->lead.value, &msg);
+    next = c->lead.value.decoded;
+    next.names = c->lead.named_sources.items;
+    next.names_count = c->lead.named_sources.count;
+    return next.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
+           commit_value_set(c, &c->lead.value, &next);
 }
 
 /* Collects, at the leader, the partitions that a WRITTEN reports. */
@@ -267,7 +264,7 @@ static bool is_from_holder(const struct commit *c, const struct shuffle_partitio
 static bool add_partitions_to_value(struct commit *c)
 {
     const struct shuffle_partitions *written = &c->lead.written_partitions;
-    struct epoch_value msg;
+    struct epoch_value next;
 
     if (written->count == 0) {
         return true;
@@ -277,10 +274,10 @@ static bool add_partitions_to_value(struct commit *c)
             return false;
         }
     }
-    msg = commit_value_read(c, &c->lead.value);
-    msg.partitions = written->items;
-    msg.partitions_count = written->count;
-    return written->count <= CONTROL_PARTITIONS_MAX && commit_value_set(c, &c->lead.value, &msg);
+    next = c->lead.value.decoded;
+    next.partitions = written->items;
+    next.partitions_count = written->count;
+    return written->count <= CONTROL_PARTITIONS_MAX && commit_value_set(c, &c->lead.value, &next);
 }
 
 /* Returns whether the answer is for this term and for the epoch that is being decided. */
@@ -319,15 +316,17 @@ void commit_phases_on_written(
 
 void commit_phases_decide(struct commit *c, uint64_t now_ms)
 {
-    struct epoch_value value = commit_value_read(c, &c->lead.value);
+    struct commit_value value = c->lead.value;
 
     assert(c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_quorum_is_reached(c));
+    /* Applying the value may end this term, which frees `lead`, so the value is taken out of it. */
+    c->lead.value = (struct commit_value){.text = NULL};
     if (c->lead.term_progress == COMMIT_OPENING) {
         c->lead.term_progress = COMMIT_ESTABLISHED;
     }
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms;
-    if (value.has_cut) {
+    if (value.decoded.has_cut) {
         commit_blocked_on_decided(c, now_ms);
         commit_lost_sinks_expire(c, now_ms);
     }
@@ -335,16 +334,17 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (c->lead.participants[i].id != c->options.id) {
             commit_outbox_send(c, c->lead.participants[i].id,
-                    &(struct epoch_message){EPOCH_DECIDED, .decided = value});
+                    &(struct epoch_message){EPOCH_DECIDED, .decided = value.decoded});
         }
     }
-    commit_learner_apply(c, now_ms, &value);
+    commit_learner_apply(c, now_ms, &value.decoded);
+    commit_value_clear(&value);
 }
 
 void commit_phases_send_accept(struct commit *c, uint64_t to)
 {
-    commit_outbox_send(c, to,
-            &(struct epoch_message){EPOCH_ACCEPT, .accept = commit_value_read(c, &c->lead.value)});
+    commit_outbox_send(
+            c, to, &(struct epoch_message){EPOCH_ACCEPT, .accept = c->lead.value.decoded});
 }
 
 static void send_accept(struct commit *c, uint64_t now_ms)

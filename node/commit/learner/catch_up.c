@@ -23,12 +23,13 @@ enum {
 
 /* --- changing to another history --- */
 
-static bool value_has_cut(struct commit *c, struct bytes value)
+static bool has_accepted_cut(const struct epoch_state *state)
 {
-    struct epoch_message msg;
+    struct commit_value value = {.text = NULL};
+    bool has_cut = commit_value_parse(&value, state->accepted) && value.decoded.has_cut;
 
-    return value.size > 0 && epoch_message_read(&c->memory, value, &msg) &&
-           msg.kind == EPOCH_ACCEPT && msg.accept.has_cut;
+    commit_value_clear(&value);
+    return has_cut;
 }
 
 /* Returns whether there is a cut at `cut_epoch` that only one of the two logs contains. A cut from
@@ -41,19 +42,18 @@ static bool is_cut_unshared(
 
 /* Returns whether this node knows of a cut that the other log lacks. That includes a cut that is
  * still running here or is only accepted, because other nodes may have decided it. */
-static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
+static bool has_cut_to_lose(const struct commit *c, const struct commit_log *other)
 {
     return is_cut_unshared(c, other, c->cut_epoch) || c->local_cut.cut_id != 0 ||
-           (c->acceptor.accepted.text != NULL &&
-                   value_has_cut(c, bytes_text(c->acceptor.accepted.text)));
+           c->acceptor.accepted.decoded.has_cut;
 }
 
 static bool may_discard_state(
-        struct commit *c, const struct epoch_state *state, const struct commit_log *log)
+        const struct commit *c, const struct epoch_state *state, const struct commit_log *log)
 {
     return !has_cut_to_lose(c, log) &&
            (c->roster.history == 0 || state->roster.history < c->roster.history ||
-                   is_cut_unshared(c, log, state->cut_epoch) || value_has_cut(c, state->accepted));
+                   is_cut_unshared(c, log, state->cut_epoch) || has_accepted_cut(state));
 }
 
 /* The node forgets what it has accepted, so it needs a new disk id. */

@@ -41,7 +41,7 @@ void commit_learner_finish(
         commit_history_note_recovery(c, now_ms);
     }
     adopt_roster_and_keeper(c, roster, keeper);
-    if (c->acceptor.accepted.epoch <= commit_log_head(&c->log)) {
+    if (c->acceptor.accepted.decoded.epoch <= commit_log_head(&c->log)) {
         commit_value_clear(&c->acceptor.accepted);
     }
     if (roster->history != 0 && c->partitions.changed_epoch == 0 && c->claims.count > 0) {

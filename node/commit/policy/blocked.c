@@ -9,7 +9,6 @@
 #include "node/commit/state/participants.h"
 #include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
-#include "node/commit/state/value.h"
 #include "node/commit/state/wait_reason.h"
 #include "node/control/compat.h"
 
@@ -270,7 +269,6 @@ static bool apply_report_to_cut(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *msg)
 {
     struct commit_participant *participant = commit_participants_find(&c->lead, from);
-    struct epoch_value value;
     bool is_failed = false;
 
     if (c->lead.phase != COMMIT_PHASE_CUTTING || msg->attempt != c->lead.attempts ||
@@ -278,9 +276,8 @@ static bool apply_report_to_cut(
         return false;
     }
     participant->heard_ms = now_ms;
-    value = commit_value_read(c, &c->lead.value);
     for (size_t i = 0; i < msg->stages_count; i++) {
-        if (commit_skips_stage(&value, msg->stages[i].stage)) {
+        if (commit_skips_stage(&c->lead.value.decoded, msg->stages[i].stage)) {
             continue;
         }
         is_failed = true;

@@ -31,7 +31,7 @@ static bool have_old_nodes_answered(const struct commit *c)
 /* Returns whether all live nodes know the keeper of the proposed value. */
 static bool all_know_keeper(const struct commit *c)
 {
-    const struct commit_value *value = &c->lead.value;
+    const struct epoch_value *value = &c->lead.value.decoded;
 
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         const struct commit_participant *participant = &c->lead.participants[i];
@@ -68,7 +68,8 @@ bool commit_keeper_agrees(const struct commit *c)
         return have_old_nodes_answered(c) &&
                (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
     }
-    return c->keeper != 0 || c->lead.value.keeper == COMMIT_KEEPER_FENCE || all_know_keeper(c);
+    return c->keeper != 0 || c->lead.value.decoded.keeper == COMMIT_KEEPER_FENCE ||
+           all_know_keeper(c);
 }
 
 bool commit_keeper_is_absent(const struct commit *c)
@@ -164,13 +165,12 @@ bool commit_keeper_learn(struct commit *c, const struct shuffle_member *member)
 void commit_keeper_publish(struct commit *c)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
-    bool has_next = c->acceptor.accepted.text != NULL && c->keeper == 0 &&
-                    c->acceptor.accepted.keeper != 0 &&
-                    c->acceptor.accepted.keeper != COMMIT_KEEPER_FENCE &&
-                    c->acceptor.accepted.epoch > c->keeper_epoch;
+    const struct epoch_value *accepted = &c->acceptor.accepted.decoded;
+    bool has_next = c->acceptor.accepted.text != NULL && c->keeper == 0 && accepted->keeper != 0 &&
+                    accepted->keeper != COMMIT_KEEPER_FENCE && accepted->epoch > c->keeper_epoch;
 
     if (commit_is_durable(c) || (c->disk.is_failing && (c->keeper != 0 || has_next))) {
-        own->keeper = has_next ? c->acceptor.accepted.keeper : c->keeper;
-        own->epoch = has_next ? c->acceptor.accepted.epoch : c->keeper_epoch;
+        own->keeper = has_next ? accepted->keeper : c->keeper;
+        own->epoch = has_next ? accepted->epoch : c->keeper_epoch;
     }
 }

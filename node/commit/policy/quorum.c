@@ -48,7 +48,7 @@ bool commit_quorum_holds_without_force(const struct commit *c)
     /* A history exists elsewhere, so this node must not start a second one. It may only
      * complete a value, which can be the first epoch of that very history. */
     if (c->lead.phase == COMMIT_PHASE_ELECTING && commit_history_find_holder(c) != 0 &&
-            c->lead.value.epoch != commit_log_head(&c->log) + 1) {
+            c->lead.value.decoded.epoch != commit_log_head(&c->log) + 1) {
         return false;
     }
     return c->lead.answers > c->options.expect / 2 && commit_keeper_agrees(c);
@@ -57,7 +57,7 @@ bool commit_quorum_holds_without_force(const struct commit *c)
 bool commit_quorum_needs_all(const struct commit *c)
 {
     return c->lead.phase == COMMIT_PHASE_ELECTING || c->lead.is_forced ||
-           (c->lead.value.keeper == COMMIT_KEEPER_FENCE && commit_keeper_is_vacant(c));
+           (c->lead.value.decoded.keeper == COMMIT_KEEPER_FENCE && commit_keeper_is_vacant(c));
 }
 
 bool commit_quorum_must_ask(const struct commit *c, uint64_t id)

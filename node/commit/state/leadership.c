@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/commit/state/participants.h"
+#include "node/commit/state/value.h"
 #include "node/control/compat.h"
 #include "node/control/leader_choice.h"
 
@@ -40,7 +41,7 @@ uint64_t commit_leadership_find_leader(const struct commit *c)
 void commit_leadership_close(struct commit_lead *lead)
 {
     free(lead->participants);
-    free(lead->value.text);
+    commit_value_clear(&lead->value);
     shuffle_names_clear(&lead->named_sources);
     shuffle_partitions_clear(&lead->written_partitions);
     *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};

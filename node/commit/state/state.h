@@ -117,14 +117,14 @@ struct commit_silent {
     uint64_t since_ms;
 };
 
-/* A Paxos value: a proposal for one epoch. */
+/* A Paxos value that this node keeps (value.h). A zeroed struct holds no value. */
 struct commit_value {
-    /* The encoded ACCEPT message, or NULL if there is no value. The other fields are copied from
-     * it. */
+    struct epoch_value decoded;
+    /* The value as an ACCEPT message, in which form a state contains it, or NULL if there is no
+     * value. */
     char *text;
-    uint64_t epoch;
-    uint64_t keeper;
-    struct epoch_term term;
+    /* Holds the lists of `decoded`. */
+    struct control_memory memory;
 };
 
 /* The phases of a leader:
@@ -481,8 +481,6 @@ struct commit {
 
     /* --- Buffers --- */
 
-    /* Holds the lists of the stored message that was parsed last. */
-    struct control_memory memory;
     /* The message that is being encoded, and the log that it contains. */
     char *text;
     char *log_text;

@@ -1,51 +1,41 @@
 #include "node/commit/state/value.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/xmalloc.h"
 
-void commit_value_clear(struct commit_value *value)
-{
-    free(value->text);
-    *value = (struct commit_value){.text = NULL};
-}
-
-static bool can_decode(const char *text)
+bool commit_value_parse(struct commit_value *value, struct bytes text)
 {
     struct control_memory memory;
     struct epoch_message msg;
-    bool ok;
+    char *copy;
 
     control_memory_init(&memory);
-    ok = epoch_message_read(&memory, bytes_text(text), &msg);
-    control_memory_close(&memory);
-    return ok;
+    if (text.size == 0 || !epoch_message_read(&memory, text, &msg) || msg.kind != EPOCH_ACCEPT) {
+        control_memory_close(&memory);
+        return false;
+    }
+    copy = memcpy(xmalloc(text.size + 1), text.data, text.size);
+    copy[text.size] = '\0';
+    commit_value_clear(value);
+    *value = (struct commit_value){.decoded = msg.accept, .text = copy, .memory = memory};
+    return true;
 }
 
+/* Encoding and decoding the proposal both copies its lists and applies the receivers' checks. */
 bool commit_value_set(
         struct commit *c, struct commit_value *value, const struct epoch_value *proposal)
 {
     const struct epoch_message accept = {EPOCH_ACCEPT, .accept = *proposal};
 
-    if (epoch_message_write(&accept, c->text, COMMIT_TEXT_BYTES) != 0 || !can_decode(c->text)) {
-        return false;
-    }
-    commit_value_clear(value);
-    value->text = strcpy(xmalloc(strlen(c->text) + 1), c->text);
-    value->epoch = proposal->epoch;
-    value->keeper = proposal->keeper;
-    value->term = proposal->term;
-    return true;
+    return epoch_message_write(&accept, c->text, COMMIT_TEXT_BYTES) == 0 &&
+           commit_value_parse(value, bytes_text(c->text));
 }
 
-struct epoch_value commit_value_read(struct commit *c, const struct commit_value *value)
+void commit_value_clear(struct commit_value *value)
 {
-    struct epoch_message msg;
-    bool ok = epoch_message_read(&c->memory, bytes_text(value->text), &msg);
-
-    assert(ok); /* commit_value_set has decoded the same text. */
-    (void)ok;
-    return msg.accept;
+    free(value->text);
+    control_memory_close(&value->memory);
+    *value = (struct commit_value){.text = NULL};
 }

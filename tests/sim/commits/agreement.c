@@ -162,9 +162,10 @@ static void check_leader(struct agreement *a, const struct world *w, const struc
         term_of(a, lead->term)->is_forced = true;
     }
     if (lead->phase == COMMIT_PHASE_ACCEPTING &&
-            (!is_same_term(seen->term, lead->term) || seen->proposed_epoch != lead->value.epoch)) {
+            (!is_same_term(seen->term, lead->term) ||
+                    seen->proposed_epoch != lead->value.decoded.epoch)) {
         seen->term = lead->term;
-        seen->proposed_epoch = lead->value.epoch;
+        seen->proposed_epoch = lead->value.decoded.epoch;
         (void)note_proposal(a, w, bytes_text(lead->value.text), &n->core.commit.roster);
     }
 }

@@ -922,7 +922,7 @@ TEST(forced_recovery_founds_a_history_despite_an_accepted_list)
     stop(c, 1);
     set_view(c, 0, 1, false);
     run_without_gossip(c, 100);
-    assert_int_equal(leader->acceptor.accepted.epoch, head + 1);
+    assert_int_equal(leader->acceptor.accepted.decoded.epoch, head + 1);
 
     recover(c, 0);
     run_until_epoch(c, 0, head + 1);
