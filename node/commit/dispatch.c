@@ -34,7 +34,7 @@ static void on_decided(
  * this node gives up any term of its own. */
 static void on_member_state(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
 {
-    if (state->roster.history == c->roster.history && state->epoch > commit_log_head(&c->log)) {
+    if (commit_history_is_overtaken(c, state)) {
         commit_leadership_yield(c, state->promised.round);
     }
     commit_catch_up_adopt(c, now_ms, state);

@@ -34,9 +34,9 @@ static void learn_from_dissent(
     if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
         return;
     }
-    if (commit_history_is_foreign_state(c, state)) {
+    if (commit_history_classify(c, state) == COMMIT_STANDING_FOREIGN) {
         commit_catch_up_adopt(c, now_ms, state);
-    } else if ((state->roster.history == c->roster.history && state->epoch > head) ||
+    } else if (commit_history_is_overtaken(c, state) ||
                commit_compare_terms(state->promised, c->lead.term) > 0) {
         commit_leadership_yield(c, state->promised.round);
         commit_catch_up_adopt(c, now_ms, state);

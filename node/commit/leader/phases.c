@@ -132,7 +132,8 @@ static void count_promise(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct epoch_state *promise, const struct commit_value *accepted)
 {
     /* The sender may have changed to another history while it was storing its promise. */
-    if (c->lead.phase != COMMIT_PHASE_ELECTING || commit_history_is_foreign_state(c, promise) ||
+    if (c->lead.phase != COMMIT_PHASE_ELECTING ||
+            commit_history_classify(c, promise) == COMMIT_STANDING_FOREIGN ||
             !commit_participants_count_answer(&c->lead, from, promise->disk)) {
         return;
     }

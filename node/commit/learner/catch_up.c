@@ -76,10 +76,9 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
     bool is_successor = c->roster.history == 0 || c->roster.history == state->roster.former_history;
     struct commit_log log = {.count = 0};
 
-    assert(state->roster.history != c->roster.history);
-    if (state->roster.history == 0 || state->roster.history == c->roster.former_history ||
-            state->epoch == 0 || !commit_log_merge(&log, state->log) ||
-            commit_log_head(&log) != state->epoch) {
+    assert(state->roster.history != 0 && state->roster.history != c->roster.history);
+    if (state->roster.history == c->roster.former_history || state->epoch == 0 ||
+            !commit_log_merge(&log, state->log) || commit_log_head(&log) != state->epoch) {
         return false;
     }
     if (!is_successor || !commit_log_extends(&log, &c->log)) {
@@ -92,21 +91,6 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
         discard_state(c);
     }
     commit_value_clear(&c->acceptor.accepted);
-    return true;
-}
-
-/* Returns whether a state of this node's own history contradicts its log. If so, the node is
- * separated from the others from now on, as if it belonged to another history. */
-static bool separate_if_diverged(struct commit *c, const struct epoch_state *state)
-{
-    struct commit_log log = {.count = 0};
-
-    assert(state->roster.history == c->roster.history);
-    if (state->roster.history == 0 || !commit_log_merge(&log, state->log) ||
-            commit_log_head(&log) < commit_log_head(&c->log) || commit_log_extends(&log, &c->log)) {
-        return false;
-    }
-    commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
     return true;
 }
 
@@ -132,33 +116,26 @@ static void end_streams_that_missed_a_cut(
             (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
 }
 
-/* Joins the state's history if it is not this node's own. Returns false if this node cannot join
- * it, or if the state contradicts this node's log, which separates the node from the others. */
-static bool reconcile_history(struct commit *c, const struct epoch_state *state)
+/* A state with the same latest epoch as this node proves that the placements are current. */
+static void confirm_state(struct commit *c)
 {
-    if (state->roster.history != c->roster.history) {
-        return join_history(c, state);
+    if (c->startup.has_joined) {
+        commit_learner_confirm_placements(c);
     }
-    return !separate_if_diverged(c, state);
 }
 
-/* A state with the same latest epoch as this node proves that the placements are current. */
-static void learn_from_same_epoch(
-        struct commit *c, uint64_t now_ms, const struct epoch_state *state, bool is_other_history)
+/* This node has joined a history whose epochs it already has. That happens when an earlier release
+ * has rewritten its state without the roster, the partitions and their owners. */
+static void restore_dropped_fields(
+        struct commit *c, uint64_t now_ms, const struct epoch_state *state)
 {
-    if (is_other_history && state->partitions_epoch > c->partitions.changed_epoch) {
-        /* An earlier release has rewritten this node's state without partitions and owners. */
+    if (state->partitions_epoch > c->partitions.changed_epoch) {
         commit_placement_table_replace(c, state);
         commit_partition_holders_replace(c, state);
         c->startup.may_be_stale = true;
     }
-    if (c->startup.has_joined) {
-        commit_learner_confirm_placements(c);
-    }
-    if (is_other_history) {
-        /* The roster is missing, as when an earlier release has rewritten the state. */
-        commit_learner_finish(c, now_ms, &state->roster, state->keeper);
-    }
+    confirm_state(c);
+    commit_learner_finish(c, now_ms, &state->roster, state->keeper);
 }
 
 /* Returns whether this node is still starting and has no cut or streams to end. The leader may
@@ -213,27 +190,52 @@ static void adopt_while_running(
     commit_learner_finish(c, now_ms, &state->roster, state->keeper);
 }
 
-void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
+static void adopt_later_epochs(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
 {
-    bool is_other_history = state->roster.history != c->roster.history;
-    uint64_t previous_head;
+    uint64_t previous_head = commit_log_head(&c->log);
 
-    if (!reconcile_history(c, state)) {
-        return;
-    }
-    /* Joining a history may discard the log, so its head is read only now. */
-    previous_head = commit_log_head(&c->log);
-    if (state->epoch == previous_head) {
-        learn_from_same_epoch(c, now_ms, state, is_other_history);
-        return;
-    }
-    if (state->epoch < previous_head || !commit_log_merge(&c->log, state->log)) {
+    assert(state->epoch > previous_head);
+    if (!commit_log_merge(&c->log, state->log)) {
         return;
     }
     if (is_starting_and_idle(c)) {
         adopt_while_starting(c, now_ms, state, previous_head);
     } else {
         adopt_while_running(c, now_ms, state, previous_head);
+    }
+}
+
+/* Joining a history may discard the log, so the epochs are compared only afterwards. */
+static void adopt_other_history(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
+{
+    if (!join_history(c, state)) {
+        return;
+    }
+    if (state->epoch == commit_log_head(&c->log)) {
+        restore_dropped_fields(c, now_ms, state);
+    } else if (state->epoch > commit_log_head(&c->log)) {
+        adopt_later_epochs(c, now_ms, state);
+    }
+}
+
+void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
+{
+    switch (commit_history_classify(c, state)) {
+    case COMMIT_STANDING_SAME:
+        confirm_state(c);
+        break;
+    case COMMIT_STANDING_AHEAD:
+        adopt_later_epochs(c, now_ms, state);
+        break;
+    case COMMIT_STANDING_BEHIND:
+        break;
+    case COMMIT_STANDING_DIVERGED:
+        /* The others now treat this node as if it belonged to another history. */
+        commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
+        break;
+    case COMMIT_STANDING_FOREIGN:
+        adopt_other_history(c, now_ms, state);
+        break;
     }
 }
 

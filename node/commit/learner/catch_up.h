@@ -4,7 +4,8 @@
 
 #include "node/commit/state/state.h"
 
-/* Adopts another node's state if it contains epochs that this node lacks. */
+/* Does what the table in state/history.h prescribes for another node's state. In particular, it
+ * adopts the epochs that this node lacks. */
 void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch_state *state);
 
 void commit_catch_up_tick(struct commit *c, uint64_t now_ms);

@@ -30,9 +30,35 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
            other != commit_self(c)->epochs.history;
 }
 
-bool commit_history_is_foreign_state(const struct commit *c, const struct epoch_state *state)
+static bool contradicts_log(const struct commit *c, const struct epoch_state *state)
 {
-    return state->roster.history != 0 && state->roster.history != c->roster.history;
+    struct commit_log log = {.count = 0};
+
+    return commit_log_merge(&log, state->log) &&
+           commit_log_head(&log) >= commit_log_head(&c->log) && !commit_log_extends(&log, &c->log);
+}
+
+enum commit_standing commit_history_classify(
+        const struct commit *c, const struct epoch_state *state)
+{
+    uint64_t history = state->roster.history;
+    uint64_t head = commit_log_head(&c->log);
+
+    if (history != c->roster.history) {
+        return history == 0 ? COMMIT_STANDING_BEHIND : COMMIT_STANDING_FOREIGN;
+    }
+    if (history != 0 && contradicts_log(c, state)) {
+        return COMMIT_STANDING_DIVERGED;
+    }
+    if (state->epoch == head) {
+        return COMMIT_STANDING_SAME;
+    }
+    return state->epoch > head ? COMMIT_STANDING_AHEAD : COMMIT_STANDING_BEHIND;
+}
+
+bool commit_history_is_overtaken(const struct commit *c, const struct epoch_state *state)
+{
+    return state->roster.history == c->roster.history && state->epoch > commit_log_head(&c->log);
 }
 
 void commit_history_note_recovery(struct commit *c, uint64_t now_ms)

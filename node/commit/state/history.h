@@ -22,8 +22,33 @@ void commit_history_renew_disk_id(struct commit *c);
 /* Returns whether gossip shows that the member belongs to another history. */
 bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
 
-/* Returns whether a received state belongs to another history. */
-bool commit_history_is_foreign_state(const struct commit *c, const struct epoch_state *state);
+/* How another node's state relates to this node's:
+ *
+ *   its history   its log                                   standing   what this node does
+ *   the same      has the same latest epoch                 SAME       confirms its placements
+ *   the same      has more epochs                           AHEAD      adopts the state
+ *   the same      has fewer epochs                          BEHIND     sends its state, if asked
+ *   the same      is no shorter, but contradicts this log   DIVERGED   separates from the others
+ *   none          any, while this node has a history        BEHIND     sends its state, if asked
+ *   another       any                                       FOREIGN    joins it, if it may
+ *
+ * Two nodes without a history count as having the same one, and are compared by epoch alone. Logs
+ * of one history contradict each other only after a backup was restored, or a forced recovery was
+ * interrupted. Merging them would report two cuts of one epoch as committed. */
+enum commit_standing {
+    COMMIT_STANDING_SAME,
+    COMMIT_STANDING_AHEAD,
+    COMMIT_STANDING_BEHIND,
+    COMMIT_STANDING_DIVERGED,
+    COMMIT_STANDING_FOREIGN,
+};
+
+enum commit_standing commit_history_classify(
+        const struct commit *c, const struct epoch_state *state);
+
+/* Returns whether the state shows that another leader has decided later epochs in this node's
+ * history, whether or not this node can adopt them. */
+bool commit_history_is_overtaken(const struct commit *c, const struct epoch_state *state);
 
 /* Notes that a forced recovery is replacing this node's history. */
 void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
