@@ -145,8 +145,8 @@ void commit_request_stage(
  * out. The leader does not answer. */
 void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_ms);
 
-/* Tells the leader that a local source has lost a sink of `stage`. Repeat the report until the stage
- * has a new placement. */
+/* Tells the leader that a local source has lost a sink of `stage`. Repeat the report until the
+ * stage has a new placement. */
 void commit_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 

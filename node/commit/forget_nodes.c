@@ -2,7 +2,7 @@
  *
  * The node that received the command checks it against gossip, and repeats a request to the leader
  * until the roster no longer lists the nodes. While a majority of the voters is present, an
- * ordinary epoch removes the absent ones (node/commit/policy/voters.h).
+ * ordinary epoch removes the absent ones (policy/voters.h).
  *
  * Without a majority only a forced recovery helps. The leader holds an election in which all
  * responding participants take the place of the majority. It thereby obtains the longest log among

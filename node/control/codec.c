@@ -76,8 +76,8 @@ static uint8_t *reserve(struct control_buffer *buffer, size_t size)
     return buffer->bytes;
 }
 
-/* Room is made for the texts of any message of this size. Unlike lists, the texts cannot grow later,
- * because list elements point to them. */
+/* Room is made for the texts of any message of this size. Unlike lists, the texts cannot grow
+ * later, because list elements point to them. */
 bool codec_begin(struct control_memory *m, struct bytes json, struct bytes *object)
 {
     if (json.size > SHUFFLE_FRAME_MAX) {

@@ -7,8 +7,8 @@
  *   0.2       agreed placements of at-most-once stages, and all of `weft:epochs`
  *   0.3       the removal of source names, voters, and partitions
  *
- * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of 0.2 and
- * 0.3. */
+ * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
+ * 0.2 and 0.3. */
 #pragma once
 
 #include "shuffle/state/member_table.h"

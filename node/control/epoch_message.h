@@ -105,8 +105,8 @@ struct epoch_state {
     size_t partitions_count;
     uint64_t partitions_epoch;
     uint64_t release_epoch;
-    /* For each of `partitions`, the epoch up to which a pipe has passed its input on. Trailing zeros
-     * are left out. Weft 0.4 and earlier send none. */
+    /* For each of `partitions`, the epoch up to which a pipe has passed its input on. Trailing
+     * zeros are left out. Weft 0.4 and earlier send none. */
     const uint64_t *passed_epochs;
     size_t passed_epochs_count;
 };
@@ -250,7 +250,8 @@ enum epoch_kind {
     EPOCH_REFUSE,
     /* A node sends its state to a node that lags. The state is stored on disk in this form too. */
     EPOCH_STATE,
-    /* A node sends its own state, and asks for the receiver's. This is also how it rejects ELECT. */
+    /* A node sends its own state, and asks for the receiver's. This is also how it rejects
+     * ELECT. */
     EPOCH_STATE_REQUEST,
     EPOCH_BLOCKED,
     EPOCH_WANT_CUT,

@@ -40,7 +40,6 @@ void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms)
     commit_disk_begin_write(c, now_ms);
 }
 
-/* A waiting answer is replaced, because it belongs to a lower term or an earlier phase. */
 void commit_disk_answer_when_stored(
         struct commit *c, uint64_t now_ms, uint64_t to, enum epoch_kind answer)
 {

@@ -31,6 +31,7 @@ void commit_disk_answer_when_stored(
  * none. */
 struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, const char *error);
 
+/* Retries a failed write, and notices a write that is overdue. */
 void commit_disk_tick(struct commit *c, uint64_t now_ms);
 
 uint64_t commit_disk_deadline_ms(const struct commit *c);

@@ -9,8 +9,8 @@ void commit_outbox_send(struct commit *c, uint64_t peer, const struct epoch_mess
 /* Encodes this node's state as a STATE into `c->text`. Returns false if it is too long. */
 bool commit_outbox_encode_state(struct commit *c);
 
-/* Sends this node's state in a STATE, PROMISE or STATE_REQUEST. The peer answers a request unless it
- * has fewer epochs than this node. */
+/* Sends this node's state in a STATE, PROMISE or STATE_REQUEST. The peer answers a request unless
+ * it has fewer epochs than this node. */
 void commit_outbox_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind);
 
 /* Rejects the leader's attempt. The refusal carries this node's state, from which the leader can

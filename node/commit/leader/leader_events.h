@@ -19,8 +19,11 @@ void commit_leader_events_on_promise(
 void commit_leader_events_on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *report);
 
+/* Cancels the running cut if one of its participants is gone. */
 void commit_leader_events_on_members_changed(struct commit *c, uint64_t now_ms);
 
+/* Steps down if another node leads. Otherwise repeats, cancels or begins a phase, if that is
+ * due. */
 void commit_leader_events_tick(struct commit *c, uint64_t now_ms);
 
 uint64_t commit_leader_events_deadline_ms(const struct commit *c);

@@ -164,7 +164,6 @@ void commit_phases_on_promise(
 
 /* --- cut --- */
 
-/* The next attempt begins after `pause_ms`. */
 void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 {
     const struct epoch_message msg = {EPOCH_CANCEL, .cancel = {.value = c->lead.value.decoded}};

@@ -9,7 +9,7 @@ struct epoch_message commit_phases_make_elect_message(const struct commit *c);
 /* Begins a term above all that this node has seen, and asks for promises (phase 1 of Paxos). */
 void commit_phases_begin_election(struct commit *c, uint64_t now_ms);
 
-/* These count an answer, and end the phase when it is complete. Late answers are ignored. */
+/* Counts a promise, and ends the election if a quorum has promised. Late answers are ignored. */
 void commit_phases_on_promise(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *promise);
 
@@ -19,6 +19,7 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
 /* Asks the participants to write the cut of `lead.value`. The leader must be COMMIT_ESTABLISHED. */
 void commit_phases_begin_cut(struct commit *c, uint64_t now_ms);
 
+/* Counts a written part, and ends the cut if it was the last one. Late answers are ignored. */
 void commit_phases_on_written(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_written *written);
 
@@ -32,6 +33,7 @@ void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms);
 /* Sends `lead.value` to one voter. */
 void commit_phases_send_accept(struct commit *c, uint64_t to);
 
+/* Counts an acceptance, and decides the value if a quorum has it. Late answers are ignored. */
 void commit_phases_on_accepted(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_accepted *accepted);
 

@@ -1,5 +1,5 @@
-/* The leader skips blocked stages and leaves silent members out of cuts, so that the other stages can
- * proceed.
+/* The leader skips blocked stages and leaves silent members out of cuts, so that the other stages
+ * can proceed.
  *
  *   blocked stage   A member reports it, with the reason, and repeats the report every second.
  *   silent member   It has not answered for a second. The stages of its sinks are skipped.

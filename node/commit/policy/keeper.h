@@ -46,4 +46,5 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why);
  * in which case the state must be stored. */
 bool commit_keeper_learn(struct commit *c, const struct shuffle_member *member);
 
+/* Updates the keeper that this node publishes in gossip. */
 void commit_keeper_publish(struct commit *c);

@@ -8,8 +8,8 @@
  *   - A cut takes place only among nodes that have applied all earlier epochs, and a node ends a
  *     sink as soon as it learns of its release. So once a release is decided, that sink commits
  *     nothing more, and the epoch that the next holder is told is final.
- *   - A stage is placed only while all its partitions are held (placement_plan.c). The old placement
- *     stays meanwhile, but its sources have lost a sink, so they commit nothing.
+ *   - A stage is placed only while all its partitions are held (placement_plan.c). The old
+ *     placement stays meanwhile, but its sources have lost a sink, so they commit nothing.
  *   - A sink is released with all its partitions, and is never granted one again. A sink that stays
  *     in the placement therefore keeps its keys, and no uncommitted record is left at the wrong
  *     sink. For this purpose every request carries the latest release that its sender has acted on,
@@ -38,7 +38,7 @@ struct commit_obstacle {
 struct commit_obstacle commit_partition_plan_find_obstacle(const struct commit *c,
         const struct commit_partition_table *table, const struct shuffle_partition *claim);
 
-/* Notes, at the leader, the partitions that a WANT claims or asks to forget. */
+/* Notes, at the leader, the partitions that a member claims or asks to forget. */
 void commit_partition_plan_add_requests(
         struct commit *c, uint64_t from, const struct epoch_want_partitions *want);
 

@@ -7,6 +7,7 @@
 /* Returns the leader according to this node's view of the members, or 0 if there is none. */
 uint64_t commit_leadership_find_leader(const struct commit *c);
 
+/* Frees the state of a term, and leaves it in the phase FOLLOWING. */
 void commit_leadership_close(struct commit_lead *lead);
 
 /* Ends this node's term, if it has one. Its next epoch needs a new election. */
@@ -15,5 +16,5 @@ void commit_leadership_step_down(struct commit *c);
 /* Steps down because another leader is ahead, and remembers its round for the next election. */
 void commit_leadership_yield(struct commit *c, uint64_t round);
 
-/* Drops the request, because it has expired or the roster has changed. */
+/* Drops a pending `weft forget node`, because it has expired or the roster has changed. */
 void commit_leadership_drop_forget_order(struct commit *c);

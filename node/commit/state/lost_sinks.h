@@ -4,6 +4,7 @@
 
 #include "node/commit/state/state.h"
 
+/* Returns whether the sink has been declared lost. */
 bool commit_lost_sinks_contain(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink);
 

@@ -18,7 +18,8 @@ bool commit_name_table_is_held(const struct commit *c, const struct shuffle_name
 /* Returns how many named sources of the stage have ended after the epoch `since`. */
 uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since);
 
-/* Lists in `c->local_cut.named_sources` the entries that this node's sources change in the running cut. */
+/* Lists in `c->local_cut.named_sources` the entries that this node's sources change in the running
+ * cut. */
 void commit_name_table_list_changes(struct commit *c, const struct shuffle_names *present);
 
 /* Applies the changes of a decided epoch. */

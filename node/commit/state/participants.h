@@ -24,6 +24,7 @@ size_t commit_participants_count(const struct commit *c, bool only_active);
  * `members->count` inclusive. */
 const struct shuffle_member_entry *commit_participants_node_at(const struct commit *c, size_t i);
 
+/* Returns the entry of a node, which may be this one, or NULL. */
 const struct shuffle_member_entry *commit_participants_find_node(
         const struct commit *c, uint64_t id);
 
@@ -43,6 +44,7 @@ bool commit_participants_can_skip_stages(const struct commit *c);
 /* Lists the participants of the next phase in `c->lead`, and clears their answers. */
 void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience);
 
+/* Returns the participant of the current phase with that id, or NULL. */
 struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id);
 
 /* Counts the first answer of a participant that was asked, and returns false for any other. */

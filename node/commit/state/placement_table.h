@@ -14,6 +14,7 @@ struct commit_placement *commit_placement_table_find_mutable(struct commit *c, s
 void commit_placement_table_set(
         struct commit *c, const struct shuffle_cut_placement *placements, size_t count);
 
+/* Removes all placements, and frees their memory. */
 void commit_placement_table_clear(struct commit *c);
 
 /* Replaces all placements with the placements in a stored or received state. */

@@ -36,8 +36,8 @@ enum {
     /* The pause after a cut that has failed. */
     COMMIT_CUT_RETRY_MS = 100,
     /* To evict a source name, the leader sends its entry with `removed` set and with this epoch in
-     * `ended`. Weft 0.3 ignores `removed` and evicts the name that ended earliest. Epoch 1 never has
-     * a cut, so no source really ends that early, and Weft 0.3 evicts the intended name. */
+     * `ended`. Weft 0.3 ignores `removed` and evicts the name that ended earliest. Epoch 1 never
+     * has a cut, so no source really ends that early, and Weft 0.3 evicts the intended name. */
     COMMIT_EVICTED_EPOCH = 1,
     /* The number of epochs for which a request to forget a source name waits for the name to be
      * released. If the name is still held after that, its source is considered to be running. */
@@ -335,7 +335,8 @@ struct commit_local_cut {
     bool is_written;
     /* This node's share of the checksum in struct commit_lead. Valid if is_written is set. */
     uint64_t stream_checksum;
-    /* The local source names whose entries the cut changes. commit_name_table_list_changes fills it. */
+    /* The local source names whose entries the cut changes. commit_name_table_list_changes fills
+     * it. */
     struct shuffle_names named_sources;
     /* The local partitions that have records in the cut. Valid if is_written is set. */
     struct shuffle_partitions written_partitions;
@@ -434,9 +435,9 @@ struct commit {
     struct shuffle_names named_sources;
     uint64_t removal_epoch;
     struct commit_partition_table partitions;
-    /* The keeper matters only before a roster exists. It is then the node whose disk alone holds the
-     * decisions, so that every leader needs its promise, or 0 if there is none. It is also learned
-     * from gossip (keeper.c). Once there is a roster, the voters decide. This field then
+    /* The keeper matters only before a roster exists. It is then the node whose disk alone holds
+     * the decisions, so that every leader needs its promise, or 0 if there is none. It is also
+     * learned from gossip (keeper.c). Once there is a roster, the voters decide. This field then
      * serves only earlier releases, and holds COMMIT_KEEPER_FENCE or the id of a sole voter. */
     uint64_t keeper;
     /* An epoch at which that node was the keeper, usually the first. */

@@ -8,8 +8,9 @@
  * if the text is anything else. */
 bool commit_value_parse(struct commit_value *value, struct bytes text);
 
-/* Replaces `value` with a copy of `proposal`, which may point into the old value. Returns false, and
- * keeps the old value, if `proposal` is too long or is not a value that other nodes would accept. */
+/* Replaces `value` with a copy of `proposal`, which may point into the old value. Returns false,
+ * and keeps the old value, if `proposal` is too long or is not a value that other nodes would
+ * accept. */
 bool commit_value_set(
         struct commit *c, struct commit_value *value, const struct epoch_value *proposal);
 
