@@ -7,9 +7,9 @@
 
 #include "clients/c/files/commit_files.h"
 #include "clients/records/pipe/pipe_files.h"
+#include "clients/records/spool/spool_format.h"
 
 #define UNCHECKED_PREFIX ".unchecked-"
-#define TAKEN_PREFIX ".sent-"
 
 enum {
     EPOCH_DIGITS = 20,
@@ -34,9 +34,9 @@ static uint64_t epoch_after(const char *prefix, const char *name)
 /* The name is .sent-RECORDS-SERIAL-EPOCH, and all three numbers have the same length. */
 uint64_t unsent_taken_epoch(const char *name)
 {
-    size_t at = strlen(TAKEN_PREFIX) + (size_t)2 * EPOCH_DIGITS + 1;
+    size_t at = strlen(SPOOL_TAKEN_PREFIX) + (size_t)2 * EPOCH_DIGITS + 1;
 
-    return bytes_starts_with(bytes_text(name), bytes_text(TAKEN_PREFIX)) && strlen(name) > at
+    return bytes_starts_with(bytes_text(name), bytes_text(SPOOL_TAKEN_PREFIX)) && strlen(name) > at
                    ? epoch_after("-", name + at)
                    : UNSENT_NONE;
 }
