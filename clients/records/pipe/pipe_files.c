@@ -240,11 +240,30 @@ int pipe_files_set_aside(struct pipe_files *p, uint64_t epoch, uint64_t records,
     return commit_run(p, name, err);
 }
 
+/* The previous pipe may have been killed between a step and its sync. If a power failure undid that
+ * step after the next one, the batches of a run would be lost or processed twice. */
+static int sync_earlier_steps(struct pipe_files *p, struct error *err)
+{
+    static const char *const PLACES[] = {".", PIPE_IN, PIPE_OUT, PIPE_FAILED};
+    struct directory *d = &p->directory;
+
+    for (size_t i = 0; i < sizeof(PLACES) / sizeof(PLACES[0]); i++) {
+        int rc = d->ops->sync(d, PLACES[i]);
+
+        /* DIR/failed is optional, and only setting input aside requires access to it. */
+        if (rc != 0 && strcmp(PLACES[i], PIPE_FAILED) != 0) {
+            return fail(p, "sync", PLACES[i], err);
+        }
+    }
+    return 0;
+}
+
 int pipe_files_recover(struct pipe_files *p, struct error *err)
 {
     struct search run = {.matches = is_committed_run};
     int rc = find(p, ".", &run, err);
 
+    rc = rc == 0 ? sync_earlier_steps(p, err) : rc;
     return rc == 0 && run.found[0] != '\0' ? complete_run(p, run.found, err) : rc;
 }
 

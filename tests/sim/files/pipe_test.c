@@ -476,6 +476,34 @@ TEST(power_failure_at_any_step_of_a_recovery_loses_and_repeats_nothing)
     }
 }
 
+/* The second pipe sees changes of the first that are not durable yet. */
+TEST(power_failure_after_a_kill_loses_and_repeats_nothing)
+{
+    const enum disk_loss losses[] = {DISK_LOSES_NOTHING, DISK_LOSES_ALL};
+    struct error story = cut_everywhere(NULL, losses, 2);
+
+    assert_string_equal(story.text, "");
+}
+
+TEST(random_series_of_faults_loses_and_repeats_nothing)
+{
+    for (uint64_t seed = 1; seed <= 1000; seed++) {
+        struct world w;
+        struct prng prng;
+
+        prng_init(&prng, seed);
+        world_init(&w, NULL);
+        while (w.pipes < PIPES_MAX / 2 && !run_new_pipe(&w, prng_below(&prng, 32))) {
+            assert_true(w.disk.is_off);
+            restart(&w, (enum disk_loss)prng_below(&prng, DISK_LOSSES), &prng);
+        }
+        if (!finishes_correctly(&w)) {
+            fail_msg("seed %" PRIu64 " has committed \"%s\"", seed, w.committed);
+        }
+        disk_close(&w.disk);
+    }
+}
+
 TEST(simulation_notices_a_missing_sync)
 {
     const char *const paths[] = {".", PIPE_IN, PIPE_OUT, PIPE_FAILED, "output-*"};
