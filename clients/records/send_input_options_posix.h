@@ -14,7 +14,8 @@ struct send_input_hooks {
     /* The source has its name, under which `committed` records are committed. The spool has not
      * been changed yet. */
     int (*on_named)(void *context, uint64_t committed, struct error *err);
-    /* The spool is about to take its next file. */
+    /* The spool has tried to take its next file. An error overrides the result, so that a pipe does
+     * not mistake the loss of its files for the end of its output. */
     int (*on_take)(void *context, struct error *err);
     /* The source is running, and is about to send records of the file at `path`. */
     void (*on_send)(void *context, struct weft_source *source, const char *path);

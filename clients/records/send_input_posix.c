@@ -187,9 +187,11 @@ static int open_spooled(struct send_input *f, struct error *err)
     struct spool *spool = f->options->spool;
     const struct send_input_hooks *hooks = f->options->hooks;
     const struct spool_file *file;
-    int rc = hooks != NULL ? hooks->on_take(hooks->context, err) : 0;
+    int rc = spool_next(spool, &f->fd, err);
 
-    rc = rc == 0 ? spool_next(spool, &f->fd, err) : rc;
+    if (hooks != NULL && hooks->on_take(hooks->context, err) != 0) {
+        rc = ERR_DENIED;
+    }
     f->is_announcement_due = rc == 1 && hooks != NULL;
     f->next = 1;
     f->is_idle = rc != 1;

@@ -7,8 +7,9 @@ import signal
 import unittest
 
 from pipe_test import OneNode
-from support.cluster import wait_until
+from support.cluster import WEFT, wait_until
 from support.programs import NO, Program
+from support.released import FOURTH, has_commit, released_weft
 
 # Copies its input, reports that, and then waits for permission to exit.
 GATED = 'cat; : > "$0.ran"; until test -e "$0.go"; do sleep 0.02; done'
@@ -77,6 +78,36 @@ class Locks(Standby):
         self.take_over()
         self.assertEqual(old.wait(), NO)
         self.assertIn("another pipe has taken over", old.said())
+
+    def leave_renamed_output(self):
+        """Lets a second pipe take over one taken file and one waiting file, and stops it."""
+        def names():
+            return sorted(path.name for path in pathlib.Path(self.path("pipe/out")).glob("*000*"))
+
+        first = self.start("cat")
+        for count, line in enumerate((b"first\n", b"second\n"), 1):
+            self.feed(line)
+            wait_until("the output waits", lambda n=count: len(names()) == n)
+        first.end()
+        before = set(names())
+        second = self.start("cat")
+        wait_until("the files are renamed", lambda: len(set(names()) - before) == 2)
+        second.end()
+
+    def test_successor_renames_the_output_and_sends_it_once(self):
+        self.leave_renamed_output()
+        self.output()
+        self.start("cat")
+        self.arrives(b"first", b"second")
+
+    @unittest.skipUnless(has_commit(FOURTH), "needs the repository's history")
+    def test_release_0_4_sends_output_that_a_successor_has_renamed(self):
+        self.leave_renamed_output()
+        self.output()
+        self.nodes[0].weft = released_weft(FOURTH)
+        self.start("cat")
+        self.nodes[0].weft = WEFT
+        self.arrives(b"first", b"second")
 
 
 class NodeGone(Standby):

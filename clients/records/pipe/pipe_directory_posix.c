@@ -209,7 +209,14 @@ static int take_over(struct pipe_directory *d, struct error *err)
             .context = d};
     keyring_random(&token, sizeof(token));
     rc = fence_raise(&d->fence, token, err);
-    rc = rc == 0 ? spool_open(&d->spool, d->out, NULL, err) : rc;
+    /* The source's name is loaded only behind the fence, because that may have to store it. */
+    rc = rc == 0 ? spool_open(&d->spool, d->out, "", err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    fence_guard(&d->fence, &d->files.directory);
+    fence_guard(&d->fence, &d->spool.directory);
+    rc = spool_load_source(&d->spool, err);
     return rc == 0 ? pipe_files_check_stage(&d->files, err) : rc;
 }
 

@@ -7,13 +7,14 @@
 #include <string.h>
 
 #include "clients/c/files/commit_files.h"
+#include "clients/records/spool/spool_format.h"
 
 #define DONE_PREFIX "done-"
 #define FAILED_PREFIX "failed-"
 
 static int fail(const struct pipe_files *p, const char *action, const char *name, struct error *err)
 {
-    return directory_fail(&p->directory, action, name, err);
+    return fence_fail(p->fence, &p->directory, action, name, err);
 }
 
 /* --- names ---
@@ -67,6 +68,13 @@ static bool is_foreign_batch(struct bytes stage, const char *name)
 static bool is_set_aside(struct bytes stage, const char *name)
 {
     return name[0] != '.' || bytes_equal(without_last_part(bytes_text(name)), stage);
+}
+
+/* Matches the files of DIR/out that the sender may rename. */
+static bool is_output(struct bytes name)
+{
+    return bytes_starts_with(name, bytes_text(SPOOL_TAKEN_PREFIX)) ||
+           (name.size == PIPE_EPOCH_DIGITS && isdigit(name.data[0]));
 }
 
 struct search {
@@ -213,11 +221,7 @@ static int complete_run(struct pipe_files *p, const char *name, struct error *er
 static int commit_run(struct pipe_files *p, const char *name, struct error *err)
 {
     struct directory *d = &p->directory;
-    int rc = fence_check(p->fence, err);
 
-    if (rc != 0) {
-        return rc;
-    }
     if (d->ops->rename(d, p->fence->output, name) != 0 || d->ops->sync(d, ".") != 0) {
         return fail(p, "complete", name, err);
     }
@@ -264,7 +268,12 @@ int pipe_files_recover(struct pipe_files *p, struct error *err)
     int rc = find(p, ".", &run, err);
 
     rc = rc == 0 ? sync_earlier_steps(p, err) : rc;
-    return rc == 0 && run.found[0] != '\0' ? complete_run(p, run.found, err) : rc;
+    if (rc == 0 && run.found[0] != '\0') {
+        /* The batches are removed without the fence, and the run might be a successor's. */
+        rc = fence_check(p->fence, err);
+        rc = rc == 0 ? complete_run(p, run.found, err) : rc;
+    }
+    return rc == 0 ? fence_claim(p->fence, PIPE_OUT, is_output, err) : rc;
 }
 
 int pipe_files_check_stage(struct pipe_files *p, struct error *err)
@@ -319,7 +328,9 @@ int pipe_files_end_input(struct pipe_files *p, struct error *err)
     if (rc != 0 || marker[0] == '\0') {
         return rc;
     }
-    return d->ops->rename(d, marker, PIPE_ENDED) == 0 && d->ops->sync(d, ".") == 0
+    /* An earlier pipe may have woken up and made the same rename. */
+    rc = d->ops->rename(d, marker, PIPE_ENDED);
+    return (rc == 0 || rc == ERR_NOT_FOUND) && d->ops->sync(d, ".") == 0
                    ? 0
                    : fail(p, "create", PIPE_ENDED, err);
 }

@@ -27,11 +27,12 @@
 
 enum {
     PIPE_NAME_BYTES = 16 + DIRECTORY_NAME_BYTES, /* The size of a path relative to DIR. */
+    PIPE_EPOCH_DIGITS = 20, /* The length of an epoch in a name, except in DIR/failed. */
 };
 
 /* The caller sets all fields. The pointers are borrowed. */
 struct pipe_files {
-    struct directory directory;
+    struct directory directory; /* It must be guarded by the fence. */
     const struct fence *fence;
     const char *stage; /* The stage of the input. */
     /* Durably removes the batches up to `epoch`, in which the batch reader keeps state of its own. */
@@ -46,7 +47,8 @@ struct pipe_files {
 /* Returns ERR_INVALID if DIR/in has batches of another stage, which would never be processed. */
 int pipe_files_check_stage(struct pipe_files *p, struct error *err);
 
-/* Completes the steps of a pipe that crashed after the commit point of a run. */
+/* Completes the steps of a pipe that crashed after the commit point of a run, and takes over the
+ * files of DIR/out. */
 int pipe_files_recover(struct pipe_files *p, struct error *err);
 
 /* These two complete the run on the batches up to `epoch`. The run's file contains the program's

@@ -11,22 +11,19 @@
 
 #define UNCHECKED_PREFIX ".unchecked-"
 
-enum {
-    EPOCH_DIGITS = 20,
-};
-
 static uint64_t lower(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-/* Parses `prefix`, followed by an epoch of EPOCH_DIGITS digits. */
+/* Parses `prefix`, followed by an epoch and perhaps by a pipe's token. */
 static uint64_t epoch_after(const char *prefix, const char *name)
 {
     size_t size = strlen(prefix);
 
-    return strncmp(name, prefix, size) == 0 && strlen(name + size) == EPOCH_DIGITS &&
-                           strspn(name + size, "0123456789") == EPOCH_DIGITS
+    return strncmp(name, prefix, size) == 0 &&
+                           fence_strip_token(name).size == size + PIPE_EPOCH_DIGITS &&
+                           strspn(name + size, "0123456789") == PIPE_EPOCH_DIGITS
                    ? strtoull(name + size, NULL, 10)
                    : UNSENT_NONE;
 }
@@ -34,7 +31,7 @@ static uint64_t epoch_after(const char *prefix, const char *name)
 /* The name is .sent-RECORDS-SERIAL-EPOCH, and all three numbers have the same length. */
 uint64_t unsent_taken_epoch(const char *name)
 {
-    size_t at = strlen(SPOOL_TAKEN_PREFIX) + (size_t)2 * EPOCH_DIGITS + 1;
+    size_t at = strlen(SPOOL_TAKEN_PREFIX) + (size_t)2 * PIPE_EPOCH_DIGITS + 1;
 
     return bytes_starts_with(bytes_text(name), bytes_text(SPOOL_TAKEN_PREFIX)) && strlen(name) > at
                    ? epoch_after("-", name + at)

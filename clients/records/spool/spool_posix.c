@@ -109,12 +109,12 @@ static void init(struct spool *s, const char *path)
                     .context = s});
 }
 
-/* Reads the source's name. If the directory has none, stores a new random name. */
-static int load_source(struct spool *s, struct error *err)
+int spool_load_source(struct spool *s, struct error *err)
 {
     uint8_t id[SHUFFLE_GENERATED_NAME_BYTES / 2];
     int rc = spool_format_load_source(&s->directory, s->source, err);
 
+    s->has_own_name = true;
     if (rc != ERR_NOT_FOUND) {
         return rc;
     }
@@ -140,8 +140,7 @@ int spool_open(struct spool *s, const char *path, const char *name, struct error
     if (rc == 0 && name != NULL) {
         (void)snprintf(s->source, sizeof(s->source), "%s", name);
     } else if (rc == 0) {
-        s->has_own_name = true;
-        rc = load_source(s, err);
+        rc = spool_load_source(s, err);
     }
     if (rc != 0) {
         spool_close(s);

@@ -64,6 +64,9 @@ struct spool {
 int spool_open(struct spool *s, const char *path, const char *name, struct error *err);
 void spool_close(struct spool *s);
 
+/* Switches to the name that the directory stores, and stores a random one if there is none. */
+int spool_load_source(struct spool *s, struct error *err);
+
 /* Resumes after `committed` records. The caller must skip the first `*skip` records it reads. */
 int spool_begin(struct spool *s, uint64_t committed, uint64_t *skip, struct error *err);
 

@@ -6,7 +6,10 @@
 #include "tests/cmocka.h"
 
 #include <inttypes.h>
+#include <pthread.h>
+#include <semaphore.h>
 
+#include "base/hash.h"
 #include "clients/c/files/commit_files.h"
 #include "clients/records/pipe/pipe_files.h"
 #include "clients/records/pipe/unsent.h"
@@ -46,6 +49,7 @@ struct pipe {
     struct directory out;
     struct spool_queue queue;
     char source[SHUFFLE_STAGE_MAX + 1];
+    bool has_recovered;
     uint64_t to_skip;
     /* The records that were sent with their epochs, and how many of them are committed. */
     char sent[TEXT_BYTES];
@@ -316,9 +320,13 @@ static int start(struct pipe *p, struct pipe_job *job)
 {
     int rc = fence_raise(&p->fence, p->number, NULL);
 
+    fence_guard(&p->fence, &p->files.directory);
+    fence_guard(&p->fence, &p->unsent.directory);
+    fence_guard(&p->fence, &p->out);
     rc = rc == 0 ? load_source(p) : rc;
     rc = rc == 0 ? pipe_files_find_job(&p->files, job, NULL) : rc;
     rc = rc == 0 ? pipe_files_recover(&p->files, NULL) : rc;
+    p->has_recovered = rc == 0;
     rc = rc == 0 ? unsent_survey(&p->unsent, NULL) : rc;
     return rc == 0 ? unsent_mark_unchecked(&p->unsent, NULL) : rc;
 }
@@ -514,4 +522,175 @@ TEST(simulation_notices_a_missing_sync)
             fail_msg("the result is correct without syncs of %s", paths[i]);
         }
     }
+}
+
+/* --- takeovers ---
+ *
+ * The old pipe runs in a thread, so that it can be frozen in the middle of a function. Only one of
+ * the two pipes runs at any time. */
+
+struct takeover {
+    struct world world;
+    struct pipe old;
+    struct pipe successor;
+    pthread_t thread;
+    sem_t is_frozen; /* This is also posted if the old pipe has finished instead. */
+    sem_t may_wake;
+    uint64_t old_steps; /* The steps of the old pipe before it freezes. */
+    uint64_t successor_steps; /* The steps of the successor before the old pipe wakes up. */
+    bool has_frozen;
+    bool has_woken;
+    bool was_owner; /* The old pipe had the directory when it froze. */
+    bool must_change_nothing;
+    bool has_changed;
+};
+
+static void *run_old_pipe(void *context)
+{
+    struct takeover *t = context;
+
+    (void)pipe_run(&t->old);
+    (void)sem_post(&t->is_frozen);
+    return NULL;
+}
+
+static void freeze_when_due(void *context)
+{
+    struct takeover *t = context;
+
+    if (t->old_steps-- == 0) {
+        t->has_frozen = true;
+        t->was_owner = fence_check(&t->old.fence, NULL) == 0;
+        (void)sem_post(&t->is_frozen);
+        (void)sem_wait(&t->may_wake);
+    }
+}
+
+/* A frozen pipe may still create files with its own token, which nobody reads, and the empty
+ * DIR/failed. It may also complete a step on a marker that has no token (fence.h). */
+static bool is_protected(const struct takeover *t, const char *path)
+{
+    return strstr(path, t->old.fence.token) == NULL && strcmp(path, PIPE_FAILED) != 0 &&
+           strcmp(path, PIPE_ENDED) != 0 && strstr(path, COMMIT_MARKER_SUFFIX) == NULL &&
+           strstr(path, SPOOL_SOURCE_FILE) == NULL;
+}
+
+/* Returns a checksum of the protected names and the files that they lead to. */
+static uint64_t checksum_of(const struct takeover *t)
+{
+    const struct disk_entries *entries = &t->world.disk.current;
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < entries->count; i++) {
+        const struct disk_entry *entry = &entries->items[i];
+
+        if (is_protected(t, entry->path)) {
+            sum += hash_xxh3(bytes_text(entry->path)) * (2 * entry->file + 1);
+        }
+    }
+    return sum;
+}
+
+static void wake(struct takeover *t)
+{
+    uint64_t before = checksum_of(t);
+
+    t->world.disk.before_step = NULL;
+    t->has_woken = true;
+    t->must_change_nothing = t->was_owner && t->successor.has_recovered;
+    (void)sem_post(&t->may_wake);
+    (void)pthread_join(t->thread, NULL);
+    t->has_changed = checksum_of(t) != before;
+}
+
+static void wake_when_due(void *context)
+{
+    struct takeover *t = context;
+
+    if (t->successor_steps-- == 0) {
+        wake(t);
+    }
+}
+
+enum takeover_result {
+    TAKEOVER_WOKE_BETWEEN_STEPS,
+    TAKEOVER_WOKE_AT_THE_END,
+    TAKEOVER_NEVER_FROZE,
+};
+
+static enum takeover_result take_over(const struct world *initial, uint64_t freeze, uint64_t thaw)
+{
+    struct takeover t = {.old_steps = freeze, .successor_steps = thaw};
+    enum takeover_result result = TAKEOVER_NEVER_FROZE;
+    bool has_succeeded = true;
+
+    world_copy(&t.world, initial);
+    t.world.disk.before_step = freeze_when_due;
+    t.world.disk.context = &t;
+    (void)sem_init(&t.is_frozen, 0, 0);
+    (void)sem_init(&t.may_wake, 0, 0);
+    pipe_init(&t.old, &t.world);
+    assert_int_equal(pthread_create(&t.thread, NULL, run_old_pipe, &t), 0);
+    (void)sem_wait(&t.is_frozen);
+    if (t.has_frozen) {
+        t.world.disk.before_step = wake_when_due;
+        pipe_init(&t.successor, &t.world);
+        has_succeeded = pipe_run(&t.successor);
+        result = t.has_woken ? TAKEOVER_WOKE_BETWEEN_STEPS : TAKEOVER_WOKE_AT_THE_END;
+    }
+    if (!t.has_woken) {
+        wake(&t);
+    }
+    /* If the old pipe wakes up in the middle of the takeover, both pipes may stop. */
+    if ((t.must_change_nothing && (t.has_changed || !has_succeeded)) ||
+            !finishes_correctly(&t.world)) {
+        disk_print(&t.world.disk);
+        fail_msg("a pipe froze after %" PRIu64 " steps and woke up after %" PRIu64
+                 " steps of its successor; it has changed %s, and \"%s\" is committed",
+                freeze, thaw, t.has_changed ? "files" : "nothing", t.world.committed);
+    }
+    disk_close(&t.world.disk);
+    return result;
+}
+
+/* Freezes a pipe before each of its steps, and wakes it at each step of a successor. */
+static void take_over_everywhere(const struct world *initial)
+{
+    enum takeover_result result = TAKEOVER_WOKE_AT_THE_END;
+
+    for (uint64_t freeze = 0; result != TAKEOVER_NEVER_FROZE; freeze++) {
+        uint64_t thaw = 0;
+
+        while ((result = take_over(initial, freeze, thaw)) == TAKEOVER_WOKE_BETWEEN_STEPS) {
+            thaw++;
+        }
+    }
+}
+
+TEST(pipe_that_wakes_up_after_a_takeover_changes_nothing)
+{
+    struct world w;
+
+    world_init(&w, NULL);
+    take_over_everywhere(&w);
+    disk_close(&w.disk);
+}
+
+/* The first pipe is killed with several taken files and a committed run that is not published. */
+TEST(pipe_that_froze_during_its_recovery_changes_nothing)
+{
+    struct world w;
+    struct prng unused;
+    struct file_status status;
+    struct directory d = disk_directory(&w.disk, ".");
+
+    world_init(&w, NULL);
+    for (uint64_t steps = 0; d.ops->stat(&d, "done-00000000000000000005", &status) != 0; steps++) {
+        disk_close(&w.disk);
+        world_init(&w, NULL);
+        assert_false(run_new_pipe(&w, steps));
+        disk_restart(&w.disk, DISK_LOSES_NOTHING, &unused);
+    }
+    take_over_everywhere(&w);
+    disk_close(&w.disk);
 }
