@@ -114,6 +114,7 @@ ELSEWHERE = (
     "run the command again to send the remaining files",  # spool_test.py
     "run the command again when the cause is resolved, or use --follow",  # spool_test.py
     "stop what is left of the program, and start the pipe again",  # pipe_processes_test.py
+    "was replaced; start the pipe again",  # pipe_standby_test.py
     "start it with >/dev/null",  # pipe_processes_test.py
     "move its files elsewhere, or raise the limit",  # pipe_failures_test.py
     "correct the records, send them to %s again",  # pipe_failures_test.py

@@ -3,6 +3,7 @@
 import fcntl
 import os
 import pathlib
+import shutil
 import signal
 import unittest
 
@@ -78,6 +79,21 @@ class Locks(Standby):
         self.take_over()
         self.assertEqual(old.wait(), NO)
         self.assertIn("another pipe has taken over", old.said())
+
+    def test_pipe_whose_output_directory_is_replaced_stops_and_loses_nothing(self):
+        self.output()
+        old = self.start("cat")
+        self.feed(b"once\n")
+        self.arrives(b"once")
+        wait_until("the output is removed",
+                   lambda: not list(pathlib.Path(self.path("pipe/out")).glob(".sent-*")))
+        os.rename(self.path("pipe/out"), self.path("moved"))
+        shutil.copytree(self.path("moved"), self.path("pipe/out"))
+        self.feed(b"next\n")
+        self.assertEqual(old.wait(), NO)
+        self.assertIn("was replaced; start the pipe again", old.said())
+        self.start("cat")
+        self.arrives(b"once", b"next")
 
     def leave_renamed_output(self):
         """Lets a second pipe take over one taken file and one waiting file, and stops it."""
