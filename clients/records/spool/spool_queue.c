@@ -28,7 +28,7 @@ void spool_queue_close(struct spool_queue *q)
 
 /* --- the list of taken files --- */
 
-/* Index 0 is the oldest file. The pointer is valid until the next push. */
+/* Index 0 is the oldest file. The pointer is valid until the next insertion. */
 static struct spool_file *file_at(const struct spool_queue *q, size_t index)
 {
     assert(index < q->count);
@@ -36,7 +36,7 @@ static struct spool_file *file_at(const struct spool_queue *q, size_t index)
 }
 
 /* When the last slot is used, the files move to the front of an array twice their number. */
-static void push(struct spool_queue *q, const struct spool_file *file)
+static void insert(struct spool_queue *q, size_t index, const struct spool_file *file)
 {
     if (q->first + q->count == q->capacity) {
         if (q->count > 0) {
@@ -46,7 +46,9 @@ static void push(struct spool_queue *q, const struct spool_file *file)
         q->capacity = 2 * q->count + 16;
         q->slots = xreallocarray(q->slots, q->capacity, sizeof(*file));
     }
-    q->slots[q->first + q->count++] = *file;
+    q->count++;
+    memmove(file_at(q, index) + 1, file_at(q, index), (q->count - index - 1) * sizeof(*file));
+    *file_at(q, index) = *file;
     q->serial = file->serial > q->serial ? file->serial : q->serial;
 }
 
@@ -85,14 +87,14 @@ static int sync_renames(struct spool_queue *q, struct error *err)
     return 0;
 }
 
-/* Makes `name` the newest taken file. Returns the code of the rename. */
-static int rename_to_taken(struct spool_queue *q, const char *name)
+/* Renames `name` to the taken file that follows the open files. Returns the code of the rename. */
+static int rename_to_taken(struct spool_queue *q, const char *name, uint64_t serial)
 {
-    struct spool_file file = spool_format_taken(name, records_before(q, q->count), q->serial + 1);
+    struct spool_file file = spool_format_taken(name, records_before(q, q->opened), serial);
     int rc = q->directory->ops->rename(q->directory, name, file.name);
 
     if (rc == 0) {
-        push(q, &file);
+        insert(q, q->opened, &file);
         q->needs_sync = true;
     }
     return rc;
@@ -212,18 +214,21 @@ static void drop_plan_if_empty(struct spool_queue *q)
     }
 }
 
-/* If more records are committed than the taken files contain, a power failure may have undone the
- * next rename. It must be repeated before the preceding file is removed. */
+/* If more records are committed than the files so far contain, a power failure may have undone the
+ * next rename, even if later renames have survived. It must be repeated before the current file is
+ * removed. */
 static int redo_planned_rename(struct spool_queue *q, struct error *err)
 {
+    uint64_t serial = spool_queue_current(q)->serial + 1;
     char name[DIRECTORY_NAME_BYTES];
 
-    if (q->to_skip == 0 || q->opened < q->count ||
-            !spool_format_find_planned(q->directory, q->serial + 1, name)) {
+    if (q->to_skip == 0 || (q->opened < q->count && file_at(q, q->opened)->serial == serial) ||
+            !spool_format_find_planned(q->directory, serial, name)) {
         return 0;
     }
-    return rename_to_taken(q, name) == 0 ? sync_renames(q, err)
-                                         : directory_fail(q->directory, "rename", name, err);
+    return rename_to_taken(q, name, serial) == 0
+                   ? sync_renames(q, err)
+                   : directory_fail(q->directory, "rename", name, err);
 }
 
 /* --- opening files --- */
@@ -273,7 +278,7 @@ enum spool_take_result spool_queue_take(
     if (rc != 0 && rc != ERR_INVALID) {
         return rc == ERR_NOT_FOUND ? SPOOL_TAKE_GONE : SPOOL_TAKE_CANNOT_SYNC;
     }
-    rc = rename_to_taken(q, file.name);
+    rc = rename_to_taken(q, file.name, q->serial + 1);
     if (rc != 0) {
         return rc == ERR_NOT_FOUND ? SPOOL_TAKE_GONE : SPOOL_TAKE_CANNOT_RENAME;
     }
@@ -449,7 +454,7 @@ static void load_entry(void *context, const char *name)
     uint64_t marked;
 
     if (spool_format_parse_taken(&file, name)) {
-        push(q, &file);
+        insert(q, q->count, &file);
     } else if (spool_format_parse_marker(&marked, name)) {
         q->has_marker = true;
         q->marked = marked;

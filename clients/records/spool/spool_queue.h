@@ -15,8 +15,8 @@
  * 3. The directory is synced before a file is removed, so the oldest taken file always has its new
  *    name on disk, and the plan always continues from a taken file.
  *
- * Recovery assumes that the file system stores the changes of one directory in their order, as a
- * journal does.
+ * Removals are not synced. If a file system stores them out of order, which one with a journal does
+ * not, the next command may stop to report a removed file. No record is lost or repeated by that.
  *
  * A taken file may be changed or removed while no command runs. Recovery therefore trusts RECORDS
  * only for files with committed records, and numbers each later file again when it opens that file.

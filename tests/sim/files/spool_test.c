@@ -25,6 +25,8 @@ struct scenario {
     bool changes_between_commands;
     /* The first file grows after the second has been taken. */
     bool modifies_first_file;
+    /* The disk stores changes in any order, after which a command may stop with a false alarm. */
+    bool reorders;
     const char *ignored_syncs;
 };
 
@@ -44,6 +46,7 @@ struct world {
     uint8_t output[RECORDS_MAX];
     size_t output_count;
 
+    bool was_refused; /* The latest command has stopped, and may be run again. */
     const char *violation; /* What has gone wrong, or NULL. */
     struct error failure;
 };
@@ -313,9 +316,10 @@ static bool run_command(struct world *w, uint64_t steps)
         rc = send_current_file(&s, &err);
     }
     rc = rc == 0 ? commit(&s, &err) : rc;
+    w->was_refused = rc == ERR_INVALID && w->scenario->reorders;
     if (rc == 0) {
         spool_queue_forget_source(&s.queue);
-    } else if (!w->disk.is_off && w->violation == NULL) {
+    } else if (!w->disk.is_off && !w->was_refused && w->violation == NULL) {
         w->violation = "a command has failed";
         w->failure = err;
     }
@@ -345,6 +349,7 @@ static const char *check_result(struct world *w)
 {
     const struct scenario *scenario = w->scenario;
     struct names left;
+    size_t harmless;
 
     for (size_t record = 0; record < w->records; record++) {
         size_t times = times_committed(w, record);
@@ -356,14 +361,15 @@ static const char *check_result(struct world *w)
             return "a record was lost";
         }
         if (!scenario->changes_between_commands && !scenario->modifies_first_file &&
-                w->output[record] != record) {
+                !scenario->reorders && w->output[record] != record) {
             return "the records were committed out of order";
         }
     }
+    /* A disk that reorders changes may bring back a marker or another bookkeeping file. */
+    list_sorted(w, SPOOL_SOURCE_FILE ".", &left);
+    harmless = (scenario->reorders ? left.count : 0) + (is_kept(w, w->late_record) ? 1 : 0);
     list_sorted(w, "", &left);
-    return left.count > 1 || (left.count == 1 && !is_kept(w, w->late_record))
-                   ? "a file was left behind"
-                   : NULL;
+    return left.count > harmless ? "a file was left behind" : NULL;
 }
 
 static void restart(struct world *w, enum disk_loss loss)
@@ -379,6 +385,9 @@ static void restart(struct world *w, enum disk_loss loss)
 static const char *finish(struct world *w)
 {
     (void)run_command(w, DISK_NO_LIMIT);
+    for (size_t i = 0; w->was_refused && i < COUNT_OF(SIZES); i++) {
+        (void)run_command(w, DISK_NO_LIMIT);
+    }
     if (w->violation == NULL) {
         w->violation = check_result(w);
     }
@@ -399,10 +408,10 @@ static void init_world(struct world *w, const struct scenario *scenario, uint64_
     w->disk.ignored_syncs = scenario->ignored_syncs;
 }
 
-/* The spool needs a file system that stores the changes of a directory in order (spool_queue.h). */
 static enum disk_loss random_loss(struct world *w)
 {
-    static const enum disk_loss losses[] = {DISK_LOSES_NOTHING, DISK_LOSES_ALL, DISK_LOSES_LATEST};
+    const enum disk_loss losses[] = {DISK_LOSES_NOTHING, DISK_LOSES_ALL,
+            w->scenario->reorders ? DISK_LOSES_ANY : DISK_LOSES_LATEST};
 
     return losses[prng_below(&w->prng, COUNT_OF(losses))];
 }
@@ -484,11 +493,17 @@ TEST(output_of_a_pipe_is_committed_once)
     assert_null(cut_each_step(&(struct scenario){.commit_every = 3, .is_pipe_output = true}));
 }
 
+TEST(records_are_committed_once_when_the_disk_reorders_changes)
+{
+    assert_null(cut_each_step(&(struct scenario){.commit_every = 7, .reorders = true}));
+}
+
 TEST(records_are_committed_once_after_many_cuts)
 {
     for (uint64_t seed = 0; seed < 1000; seed++) {
-        const struct scenario scenario = {
-                .commit_every = 1 + seed % 13, .changes_between_commands = seed % 2 == 0};
+        const struct scenario scenario = {.commit_every = 1 + seed % 13,
+                .changes_between_commands = seed % 2 == 0,
+                .reorders = seed % 3 == 0};
 
         if (cut_at_random(&scenario, seed) != NULL) {
             fail_msg("the seed is %llu", (unsigned long long)seed);
