@@ -1,21 +1,26 @@
 #define _GNU_SOURCE /* F_SETLEASE */
 #include "clients/records/spool/spool_listing_posix.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "base/files/directory_posix.h"
 #include "base/files/entries_posix.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "clients/protocol/client_posix.h"
-#include "clients/records/spool/spool_names_posix.h"
+#include "clients/records/spool/spool_format.h"
 
 enum {
     /* A new file is visible a moment before the kernel counts its writer. */
@@ -44,6 +49,57 @@ void spool_listing_clear(struct spool_listing *l)
     *l = (struct spool_listing){0};
 }
 
+/* --- selecting files by name --- */
+
+static const char OFFICE_PREFIX[] = "~$";
+static const char *const SUFFIXES[] = {"~", ".part", ".filepart", ".partial", ".tmp", ".temp",
+        ".crdownload", ".download", ".opdownload", ".swp", ".swx", ".uploading", ".inprogress",
+        ".incomplete", "._copying_"};
+
+/* True if `name` matches the shell pattern `include`. NULL matches every name. */
+static bool is_included(const char *name, const char *include)
+{
+    return include == NULL || fnmatch(include, name, 0) == 0;
+}
+
+/* A pattern spells out a part of a name if changing any one character of that part, other than
+ * a dot, makes the match fail. No temporary name contains the replacement characters. */
+static bool is_spelled_out(const char *name, size_t begin, size_t end, const char *include)
+{
+    char changed[DIRECTORY_NAME_BYTES];
+
+    (void)snprintf(changed, sizeof(changed), "%s", name);
+    for (size_t i = begin; i < end; i++) {
+        int original = (unsigned char)name[i];
+
+        changed[i] = islower(original) ? 'q' : isupper(original) ? 'Q' : '+';
+        if (original != '.' && is_included(changed, include)) {
+            return false;
+        }
+        changed[i] = name[i];
+    }
+    return true;
+}
+
+/* True if `name` is one that uploaders, browsers and editors give to unfinished files, such as
+ * a.part, a~ or ~$a, in upper or lower case. A suffix or prefix that `include` spells out is not
+ * treated as temporary: '*.tmp' selects orders.tmp, but 'orders*' and '*.t*' do not. */
+static bool is_temporary(const char *name, const char *include)
+{
+    size_t size = strnlen(name, DIRECTORY_NAME_BYTES - 1);
+
+    for (size_t i = 0; i < COUNT_OF(SUFFIXES); i++) {
+        size_t suffix = strlen(SUFFIXES[i]);
+
+        if (size >= suffix && strcasecmp(name + size - suffix, SUFFIXES[i]) == 0 &&
+                !is_spelled_out(name, size - suffix, size, include)) {
+            return true;
+        }
+    }
+    return strncmp(name, OFFICE_PREFIX, strlen(OFFICE_PREFIX)) == 0 &&
+           !is_spelled_out(name, 0, strlen(OFFICE_PREFIX), include);
+}
+
 /* --- reading the directory --- */
 
 static bool is_own_file(const char *name)
@@ -60,11 +116,11 @@ static enum spool_state classify(const struct spool_listing *l, const struct dir
 {
     const char *name = found->d_name;
 
-    return name[0] == '.'                               ? SPOOL_HIDDEN
-           : found->d_type == DT_DIR                    ? SPOOL_SUBDIRECTORY
-           : !spool_names_match(name, l->include)       ? SPOOL_NOT_INCLUDED
-           : spool_names_is_temporary(name, l->include) ? SPOOL_TEMPORARY
-                                                        : SPOOL_READY;
+    return name[0] == '.'                   ? SPOOL_HIDDEN
+           : found->d_type == DT_DIR        ? SPOOL_SUBDIRECTORY
+           : !is_included(name, l->include) ? SPOOL_NOT_INCLUDED
+           : is_temporary(name, l->include) ? SPOOL_TEMPORARY
+                                            : SPOOL_READY;
 }
 
 static const struct dirent *next_entry(DIR *list)
@@ -229,6 +285,44 @@ bool spool_listing_refresh(struct spool_listing *l, int directory)
     return true;
 }
 
+/* --- detecting writers --- */
+
+/* statfs(2) lists most of these magic numbers. Older kernel headers do not define all of them. */
+enum spool_leases spool_listing_leases_of(uint32_t type)
+{
+    switch (type) {
+    case 0x0000EF53: /* ext2, ext3 and ext4 */
+    case 0x58465342: /* XFS */
+    case 0x9123683E: /* Btrfs */
+    case 0x2FC12FC1: /* ZFS */
+    case 0xCA451A4E: /* bcachefs */
+    case 0xF2F52010: /* F2FS */
+    case 0x3153464A: /* JFS */
+    case 0x24051905: /* UBIFS */
+    case 0x00004D44: /* FAT */
+    case 0x2011BAB0: /* exFAT */
+    case 0x01021994: /* tmpfs */
+    case 0x858458F6: /* ramfs */
+    case 0x794C7630: /* overlayfs */
+        return SPOOL_LEASES_COMPLETE;
+    case 0x00006969: /* NFS */
+    case 0x0000517B: /* SMB */
+    case 0xFE534D42: /* SMB2 */
+    case 0xFF534D42: /* CIFS */
+        return SPOOL_LEASES_USELESS;
+    default:
+        return SPOOL_LEASES_PARTIAL;
+    }
+}
+
+enum spool_leases spool_listing_leases(int fd)
+{
+    struct statfs system;
+
+    return fstatfs(fd, &system) == 0 ? spool_listing_leases_of((uint32_t)system.f_type)
+                                     : SPOOL_LEASES_PARTIAL;
+}
+
 /* Returns 0 if a read lease is granted, EAGAIN if the file has a writer, or another errno. A
  * writer that arrives during the lease causes a signal; SIGURG is ignored by default. */
 static int try_lease(int fd)
@@ -243,8 +337,8 @@ static int try_lease(int fd)
 bool spool_listing_has_writer(int directory, const char *name)
 {
     int fd = openat(directory, name, OPEN_FLAGS);
-    bool has_writer = fd >= 0 && try_lease(fd) == EAGAIN &&
-                      spool_directory_leases(fd) != SPOOL_LEASES_USELESS;
+    bool has_writer =
+            fd >= 0 && try_lease(fd) == EAGAIN && spool_listing_leases(fd) != SPOOL_LEASES_USELESS;
 
     if (fd >= 0) {
         (void)close(fd);
@@ -261,7 +355,7 @@ static bool is_stable_for(
 static enum spool_state check_complete(
         const struct spool_listing *l, const struct spool_entry *entry, int fd)
 {
-    enum spool_leases leases = spool_directory_leases(fd);
+    enum spool_leases leases = spool_listing_leases(fd);
     int lease = leases == SPOOL_LEASES_USELESS ? ENOTSUP : try_lease(fd);
 
     if (lease == EAGAIN) {

@@ -12,7 +12,7 @@
  * `job > file` may write nothing for a long time, so the file must be a day old. */
 #pragma once
 
-#include "clients/records/spool/spool_directory_posix.h"
+#include "base/files/directory.h"
 
 enum {
     SPOOL_SETTLE_MS = 5000,
@@ -39,6 +39,13 @@ enum spool_state {
 
 enum {
     SPOOL_STATES = SPOOL_NOT_REGULAR + 1
+};
+
+/* What a file lease reveals about the writers of a file. */
+enum spool_leases {
+    SPOOL_LEASES_COMPLETE, /* The file system is known to be local, so it reveals all writers. */
+    SPOOL_LEASES_PARTIAL, /* Any other may be shared, and a lease misses remote writers. */
+    SPOOL_LEASES_USELESS, /* NFS and SMB refuse a lease even if there is no writer. */
 };
 
 struct spool_entry {
@@ -71,6 +78,10 @@ bool spool_listing_refresh(struct spool_listing *l, int directory);
 /* Checks that a SPOOL_READY entry is readable and complete. Returns the open file, or -1 after
  * changing the entry's state to the obstacle. */
 int spool_listing_open(const struct spool_listing *l, int directory, struct spool_entry *entry);
+
+/* These two classify a file system by its magic number, and by a file or directory in it. */
+enum spool_leases spool_listing_leases_of(uint32_t type);
+enum spool_leases spool_listing_leases(int fd);
 
 /* True if a lease shows that a program has the file open for writing. */
 bool spool_listing_has_writer(int directory, const char *name);

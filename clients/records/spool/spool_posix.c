@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
@@ -18,7 +19,17 @@
 
 enum {
     DIRECTORY_MODE = 0777,
+    FILE_MODE = 0666,
+    POLL_MS = 100,
+    IDLE_PAUSE_MS = 2000, /* The longest pause when idle. Each entry adds 1 ms. */
+    /* The longest pause while a file is waiting. Every WAITING_ENTRIES_PER_MS entries add 1 ms. */
+    WAITING_PAUSE_MS = 200,
+    WAITING_ENTRIES_PER_MS = 10,
+    /* Bounds the cost of a large directory that changes all the time. */
+    CHANGED_ENTRIES_PER_MS = 50,
 };
+
+static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
 
 /* Fails with the reason in errno. */
 static int fail(struct spool *s, const char *action, const char *name, struct error *err)
@@ -81,6 +92,31 @@ static void report_kept(void *context, const struct spool_file *file, const char
 
 /* --- life cycle --- */
 
+static int lock(struct spool *s, int fd, struct error *err)
+{
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
+        return 0;
+    }
+    return errno == EWOULDBLOCK
+                   ? error_set(err, ERR_DENIED,
+                             "another command is already sending the files of %.300s", s->path)
+                   : fail(s, "lock", ".", err);
+}
+
+/* Uses a lock file where a lock on the directory is unsupported or invisible to other hosts.
+ * Returns 0, ERR_DENIED if another command holds the lock, or ERR_IO if locking is impossible. */
+static int lock_directory(struct spool *s, struct error *err)
+{
+    int rc = lock(s, s->fd, err);
+
+    if (rc == ERR_DENIED || (rc == 0 && spool_listing_leases(s->fd) == SPOOL_LEASES_COMPLETE)) {
+        return rc;
+    }
+    /* NFS grants an exclusive lock only on a file that is open for writing. */
+    s->lock_fd = openat(s->fd, LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, FILE_MODE);
+    return s->lock_fd < 0 ? fail(s, "create", LOCK_FILE, err) : lock(s, s->lock_fd, err);
+}
+
 /* A file system without locks is no reason to fail: the cluster also refuses a second source
  * with the same name. */
 static int open_directory(struct spool *s, struct error *err)
@@ -90,7 +126,7 @@ static int open_directory(struct spool *s, struct error *err)
         return fail(s, "open the directory", ".", err);
     }
     s->directory.fd = s->fd;
-    if (spool_directory_lock(s->fd, s->path, &s->lock_fd, &s->lock_failure) == ERR_DENIED) {
+    if (lock_directory(s, &s->lock_failure) == ERR_DENIED) {
         return error_set(err, ERR_IO, "%s", s->lock_failure.text);
     }
     return 0;
@@ -229,6 +265,50 @@ static int take_listed(struct spool *s, struct error *err)
     return 0;
 }
 
+/* --- polling with backoff ---
+ *
+ * The spool calls stat on its path every POLL_MS, and lists the directory when its
+ * modification time has changed. That time can be coarse, cached or never updated, and closing a
+ * file does not change it. So the directory is also listed after pauses that double up to a
+ * limit. The limit grows with the number of entries, which keeps an idle command cheap. */
+
+/* True if the directory, which now has this status, should be listed. */
+static bool is_listing_due(struct spool_schedule *s, struct file_status status, uint64_t now_ms)
+{
+    if (now_ms < s->earliest_ms) {
+        return false;
+    }
+    if (!directory_is_unmodified(status, s->status)) {
+        *s = (struct spool_schedule){.status = status};
+    }
+    return now_ms >= s->latest_ms;
+}
+
+static bool has_waiting_file(const struct spool_listing *l)
+{
+    for (size_t i = 0; i < l->count; i++) {
+        const struct spool_entry *entry = &l->entries[i];
+
+        if (spool_listing_is_blocked(entry) || entry->state == SPOOL_SETTLING ||
+                entry->state == SPOOL_JUST_CREATED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Schedules the next listing after `l` has turned out to contain nothing to send. */
+static void back_off(struct spool_schedule *s, const struct spool_listing *l, uint64_t now_ms)
+{
+    uint64_t limit_ms = has_waiting_file(l) ? WAITING_PAUSE_MS + l->count / WAITING_ENTRIES_PER_MS
+                                            : IDLE_PAUSE_MS + l->count;
+    uint64_t doubled_ms = 2 * s->pause_ms + POLL_MS;
+
+    s->pause_ms = doubled_ms < limit_ms ? doubled_ms : limit_ms;
+    s->earliest_ms = now_ms + l->count / CHANGED_ENTRIES_PER_MS;
+    s->latest_ms = now_ms + s->pause_ms;
+}
+
 /* --- following the path --- */
 
 /* Stores the source's name in a directory that has replaced ours. */
@@ -299,7 +379,7 @@ static int check_path(struct spool *s, bool is_followed, struct error *err)
 
     if (exists && is_open_directory(s, &found)) {
         s->is_detached = false;
-        return spool_schedule_is_due(&s->schedule, directory_posix_status(&found), client_now_ms());
+        return is_listing_due(&s->schedule, directory_posix_status(&found), client_now_ms());
     }
     if (!s->is_detached) {
         s->is_detached = true;
@@ -379,7 +459,7 @@ static int refresh_and_take(struct spool *s, struct error *err)
         return restore_source(s, err) == 0 ? 1 : ERR_IO;
     }
     spool_report_listing(&s->report, &s->listing, s->path);
-    spool_schedule_pause(&s->schedule, &s->listing, client_now_ms());
+    back_off(&s->schedule, &s->listing, client_now_ms());
     if (rc == 0 && is_first && s->listing.count == 0) {
         spool_report_line(&s->report, false, "%s contains no files%s", s->path,
                 is_followed ? " yet; waiting for some" : " to send");
@@ -406,8 +486,7 @@ int spool_next(struct spool *s, int *fd, struct error *err)
 
 int spool_wait_ms(const struct spool *s, int timeout_ms)
 {
-    return s->is_pipe_output || (timeout_ms >= 0 && timeout_ms < SPOOL_POLL_MS) ? timeout_ms
-                                                                                : SPOOL_POLL_MS;
+    return s->is_pipe_output || (timeout_ms >= 0 && timeout_ms < POLL_MS) ? timeout_ms : POLL_MS;
 }
 
 int spool_check_all_sent(const struct spool *s, struct error *err)

@@ -19,7 +19,16 @@
 
 #include "clients/records/spool/spool_queue.h"
 #include "clients/records/spool/spool_report_posix.h"
-#include "clients/records/spool/spool_schedule_posix.h"
+
+/* Decides when the directory is listed again. A zeroed schedule is due at once. Times are
+ * monotonic. */
+struct spool_schedule {
+    struct file_status status; /* The directory's status at the latest listing. */
+    uint64_t earliest_ms; /* No listing is due before this time. */
+    /* A listing is due at this time, even without a change. */
+    uint64_t latest_ms;
+    uint64_t pause_ms;
+};
 
 struct spool {
     const char *path; /* borrowed */
