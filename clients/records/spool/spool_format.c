@@ -149,9 +149,9 @@ bool spool_format_find_planned(
     return is_found;
 }
 
-void spool_format_remove_plan(struct directory *d)
+bool spool_format_remove_plan(struct directory *d)
 {
-    (void)d->ops->remove(d, PLAN_FILE);
+    return d->ops->remove(d, PLAN_FILE) == 0;
 }
 
 /* --- the source's name --- */

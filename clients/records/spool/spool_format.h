@@ -77,7 +77,8 @@ bool spool_format_store_plan(
 bool spool_format_find_planned(
         struct directory *d, uint64_t serial, char name[static DIRECTORY_NAME_BYTES]);
 
-void spool_format_remove_plan(struct directory *d);
+/* Returns true if there was a plan. The removal is not synced. */
+bool spool_format_remove_plan(struct directory *d);
 
 /* --- the source's name --- */
 

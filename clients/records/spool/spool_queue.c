@@ -75,7 +75,7 @@ const struct spool_file *spool_queue_current(const struct spool_queue *q)
 /* --- renaming --- */
 
 /* A directory that has been removed has nothing left to sync. */
-static int sync_renames(struct spool_queue *q, struct error *err)
+static int sync_directory(struct spool_queue *q, struct error *err)
 {
     struct directory *d = q->directory;
     int rc = q->needs_sync ? d->ops->sync(d, ".") : 0;
@@ -165,6 +165,14 @@ void spool_queue_cancel_plan(struct spool_queue *q)
     q->plan_count = 0;
 }
 
+/* An outdated plan must be gone before any file is removed, or recovery could mistake that removal
+ * for a lost rename. */
+static void drop_plan(struct spool_queue *q)
+{
+    spool_queue_cancel_plan(q);
+    q->needs_sync = spool_format_remove_plan(q->directory) || q->needs_sync;
+}
+
 /* A plan is no longer than the current streak, so plans that keep being cancelled waste only
  * constant time per file. */
 static void plan_upcoming(struct spool_queue *q)
@@ -176,7 +184,7 @@ static void plan_upcoming(struct spool_queue *q)
     if (count >= PLAN_MIN && spool_format_store_plan(q->directory, q->serial + 1, q->plan, count)) {
         q->plan_count = count;
     } else {
-        spool_format_remove_plan(q->directory);
+        drop_plan(q);
     }
 }
 
@@ -196,7 +204,7 @@ static int make_take_durable(struct spool_queue *q, struct spool_candidate file,
         spool_queue_cancel_plan(q);
         q->streak = 0;
     }
-    rc = sync_renames(q, err);
+    rc = sync_directory(q, err);
     /* A pipe concludes from a file that is not renamed that none of its records was sent, so its
      * files are never planned. */
     if (rc == 0 && !q->is_pipe_output) {
@@ -209,8 +217,7 @@ static int make_take_durable(struct spool_queue *q, struct spool_candidate file,
 static void drop_plan_if_empty(struct spool_queue *q)
 {
     if (q->count == 0) {
-        spool_queue_cancel_plan(q);
-        spool_format_remove_plan(q->directory);
+        drop_plan(q);
     }
 }
 
@@ -227,7 +234,7 @@ static int redo_planned_rename(struct spool_queue *q, struct error *err)
         return 0;
     }
     return rename_to_taken(q, name, serial) == 0
-                   ? sync_renames(q, err)
+                   ? sync_directory(q, err)
                    : directory_fail(q->directory, "rename", name, err);
 }
 
@@ -316,12 +323,15 @@ int spool_queue_resume_next(struct spool_queue *q, struct error *err)
     if (file == NULL) {
         return 0;
     }
+    /* The earlier command's plan is outdated once all committed records have been found. */
+    if (q->to_skip == 0) {
+        drop_plan(q);
+    }
     if (file->begin == SPOOL_UNNUMBERED &&
-            (renumber(q, file, records_before(q, q->opened), err) != 0 ||
-                    sync_renames(q, err) != 0)) {
+            renumber(q, file, records_before(q, q->opened), err) != 0) {
         return ERR_IO;
     }
-    return open_next(q, err) == 0 ? 1 : ERR_IO;
+    return sync_directory(q, err) == 0 && open_next(q, err) == 0 ? 1 : ERR_IO;
 }
 
 /* --- the current file --- */
@@ -420,7 +430,7 @@ int spool_queue_committed(struct spool_queue *q, uint64_t records, struct error 
     }
     for (; count > 0; count--) {
         const struct spool_file *file = file_at(q, 0);
-        int rc = sync_renames(q, err);
+        int rc = sync_directory(q, err);
 
         if (rc == 0) {
             rc = is_modified(q, file) ? keep_file(q, file, err) : remove_file(q, file, err);
@@ -528,7 +538,7 @@ static int unnumber_uncommitted(struct spool_queue *q, size_t first, struct erro
             rc = renumber(q, file, SPOOL_UNNUMBERED, err);
         }
     }
-    return rc == 0 ? sync_renames(q, err) : rc;
+    return rc == 0 ? sync_directory(q, err) : rc;
 }
 
 /* The oldest file follows records that the cluster does not know. Once that file has the cluster's
@@ -563,7 +573,7 @@ static int resume(struct spool_queue *q, const char *source, struct error *err)
     }
     /* The previous command may have been killed between a rename and its sync. */
     q->needs_sync = true;
-    rc = sync_renames(q, err);
+    rc = sync_directory(q, err);
     rc = rc == 0 ? remove_committed(q, err) : rc;
     if (rc != 0) {
         return rc;

@@ -67,7 +67,7 @@ struct spool_queue {
     size_t count;
     size_t opened; /* The number of taken files that have been opened. */
     uint64_t serial; /* The serial number of the newest file. */
-    bool needs_sync; /* A rename may not be on disk yet. */
+    bool needs_sync; /* A rename, or the removal of the plan, may not be on disk yet. */
 
     uint64_t committed; /* The number of records committed under the source's name. */
     uint64_t to_skip; /* Committed records that have not been found in the taken files yet. */

@@ -511,6 +511,28 @@ TEST(records_are_committed_once_after_many_cuts)
     }
 }
 
+/* A command took another file than its plan names, and was killed before it replaced the plan. */
+TEST(outdated_plan_is_not_mistaken_for_a_lost_rename)
+{
+    const struct scenario scenario = {.commit_every = 4, .reorders = true};
+    const struct spool_file first = spool_format_taken("file0", 0, 1);
+    const struct spool_file second = spool_format_taken("file3", SIZES[0], 2);
+    struct spool_candidate planned = {.name = "file1"};
+    struct world w;
+    struct directory d = disk_directory(&w.disk, ".");
+
+    init_world(&w, &scenario, 0);
+    assert_int_equal(d.ops->stat(&d, planned.name, &planned.status), 0);
+    assert_true(spool_format_store_plan(&d, second.serial, &planned, 1));
+    assert_int_equal(d.ops->rename(&d, "file0", first.name), 0);
+    assert_int_equal(d.ops->rename(&d, "file3", second.name), 0);
+    disk_sync_all(&w.disk);
+    for (int round = 0; round < 20; round++) {
+        assert_null(cut_each_step_of_recovery(&w));
+    }
+    disk_close(&w.disk);
+}
+
 TEST(torn_plan_yields_only_its_complete_entries)
 {
     struct world w;
