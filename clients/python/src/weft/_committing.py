@@ -34,8 +34,6 @@ RECOVERY_S = 10.0
 BEHIND_INTERVAL_MS = 1000  # The least commit interval while batches or files are waiting.
 HISTORY_PROBES = 3  # The history is lost if the cluster is still behind after this many epochs.
 HISTORY_PAUSE_S = 1.0  # The pause between two of those probes.
-# The protocol has no code for a permanent refusal, so the advice in its text identifies it.
-PERMANENT_REFUSALS = ("weft forget stage", "without --partition")
 
 
 class NotReady(Exception):
@@ -320,7 +318,7 @@ class CommittingSink:
         except (StreamError, NoNodeError) as error:
             if self._shared.is_closing:
                 raise Closed from error
-            if any(advice in str(error) for advice in PERMANENT_REFUSALS):
+            if stream.is_rejected:
                 raise Rejected(str(error)) from error
             if stream.is_attached or isinstance(error, LeftOutError):
                 self._refused_since = None
