@@ -12,8 +12,13 @@ from functools import partial
 from typing import Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
 
 from ._atomic import Transactions, at_once, commit
-from ._released_texts import (FORMAT, PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK,
-                              refusal_code)
+from ._released_texts import (
+    FORMAT,
+    PARTITION_COUNT,
+    PARTITIONS_FULL,
+    UNPARTITIONED_SINK,
+    refusal_code,
+)
 from ._xxh3 import fastest_xxh3
 
 Record = Union[bytes, str]
@@ -32,9 +37,9 @@ DRAIN = 2  # The flag of the MARK frame that ends the input.
 NODE_LOST, SOURCE_LOST = 3, 5
 
 FRAME_BYTES = 60 * 1024  # The size limit of a DATA frame that holds several records.
-RECORD_BYTES = 16 * 1024 * 1024  # the longest record, without its head
+RECORD_BYTES = 16 * 1024 * 1024  # The size of the longest record, without its head.
 SAFE_RECORD_BYTES = 256 * 1024  # Every sink accepts a record of this size, including its head.
-POSITION_BYTES = 64  # the longest position of a named source
+POSITION_BYTES = 64  # The size of the longest position of a named source.
 WINDOW_BYTES = 4 * 1024 * 1024  # How many unacknowledged bytes the node may send to a sink.
 
 _HEAD = struct.Struct(">IB")
@@ -308,22 +313,22 @@ class SourceStream(Stream):
         if name == "":
             raise ValueError("the name of a source must not be empty")
         self._key = key
-        self._hash = None if key is None else fastest_xxh3()  # None unless the format is HASHED
-        self.must_reconnect = False  # `output` holds the ATTACH for a new connection
+        self._hash = None if key is None else fastest_xxh3()  # Only HASHED needs it.
+        self.must_reconnect = False  # `output` holds the ATTACH for a new connection.
         self.input = bytearray()  # The bytes from the node that have not been handled.
         self._receiving = Transactions()
         self._flushing = Transactions()
         self._packed: list[bytes] = []  # The head and the body of each record of the open frame.
         self._packed_bytes = 0  # An estimate, which only decides when to close the frame.
-        self.is_collecting = False  # the next record does not begin a frame
-        self.is_ending = False  # no record may follow
+        self.is_collecting = False  # The next record does not begin a frame.
+        self.is_ending = False  # No record may follow.
         self._has_end_mark = False  # The end of the input has been moved to `output`.
         # The size of the longest record that the sinks accept.
         self.record_bytes = SAFE_RECORD_BYTES - _KEYED.size
         self.sent = 0
         self.committed = 0  # The records that earlier sources with this name have committed.
         self.has_ended = False  # An earlier source with this name reached the end of its input.
-        self.position: Optional[bytes] = None  # the last committed position
+        self.position: Optional[bytes] = None  # The last committed position.
         self._position_records = 0  # The number of committed records before `position`.
         # The newest position that has not been sent, preceded by the number of records before it.
         self._unsent_position: Optional[tuple[int, bytes]] = None
@@ -343,7 +348,7 @@ class SourceStream(Stream):
         head = self._head(body)
         size = len(head) + len(body)
         if self._packed_bytes + size > FRAME_BYTES:
-            self.flush()  # a long record has a frame of its own
+            self.flush()  # A long record has a frame of its own.
         self._packed_bytes += size
         self._packed += head, body
         self.is_collecting = True
@@ -494,7 +499,8 @@ class SourceStream(Stream):
         """Returns True if the frame refuses the format HASHED and the source may attach again,
         which it may only while its program cannot have seen `committed`."""
         return (self._hash is not None and not self.is_attached and not self.has_ended
-                and tag == STATE and payload[0] == REFUSED and self._refusal_code(payload) == FORMAT)
+                and tag == STATE and payload[0] == REFUSED
+                and self._refusal_code(payload) == FORMAT)
 
     def _fall_back_to_keyed(self) -> None:
         at_once(partial(setattr, self, "_hash", None), partial(self.input.clear),
