@@ -30,6 +30,7 @@ struct fixture {
     bool is_late;
     struct node a;
     struct node b;
+    struct node rejecting; /* holds the port of closed_port */
 };
 
 static void on_datagram(void *owner, const struct addr *from, struct bytes datagram)
@@ -100,6 +101,7 @@ static int setup(void **state)
     assert_int_equal(uv_timer_start(&f->patience, on_late, WAIT_MIN_MS, 0), 0);
     init_node(f, &f->a);
     init_node(f, &f->b);
+    init_node(f, &f->rejecting);
     *state = f;
     return 0;
 }
@@ -111,6 +113,7 @@ static int teardown(void **state)
     gossip_udp_uv_close(&f->a.uv);
     gossip_udp_uv_close(&f->b.uv);
     gossip_udp_uv_close(&f->b.uv); /* the second call has no effect */
+    gossip_udp_uv_close(&f->rejecting.uv);
     uv_close((uv_handle_t *)&f->patience, NULL);
     assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
     assert_true(f->a.is_closed && f->b.is_closed);
@@ -203,20 +206,24 @@ UV_TEST(address_in_use_is_an_error)
     }
 }
 
-/* A port without a listener, because its socket was just closed. */
+static void connect_socket(struct node *n, const struct addr *to)
+{
+    struct sockaddr_storage storage;
+    socklen_t size = addr_posix_to_sockaddr(to, &storage);
+    uv_os_fd_t fd;
+
+    assert_int_equal(uv_fileno((uv_handle_t *)&n->uv.socket, &fd), 0);
+    assert_int_equal(connect(fd, (struct sockaddr *)&storage, size), 0);
+    assert_int_equal(send(fd, "x", 1, 0), 1);
+}
+
+/* Returns an address that rejects datagrams. Its socket is connected to itself, so it accepts no
+ * others. It stays open, because the system may give a free port to the next socket. */
 static struct addr closed_port(struct fixture *f)
 {
-    struct node gone;
-    struct addr addr;
-
-    init_node(f, &gone);
-    open_node(&gone, "127.0.0.1:0");
-    addr = *gossip_udp_uv_bound(&gone.uv);
-    gossip_udp_uv_close(&gone.uv);
-    while (!gone.is_closed) {
-        (void)uv_run(&f->loop, UV_RUN_ONCE);
-    }
-    return addr;
+    open_node(&f->rejecting, "127.0.0.1:0");
+    connect_socket(&f->rejecting, gossip_udp_uv_bound(&f->rejecting.uv));
+    return *gossip_udp_uv_bound(&f->rejecting.uv);
 }
 
 UV_TEST(sending_to_a_closed_port_is_no_error)
@@ -235,17 +242,6 @@ UV_TEST(sending_to_a_closed_port_is_no_error)
     send_text(&f->b, &f->a, "still there");
     run_until(f, &f->a.datagrams, 1);
     assert_last_is(&f->a, "still there");
-}
-
-static void connect_socket(struct node *n, const struct addr *to)
-{
-    struct sockaddr_storage storage;
-    socklen_t size = addr_posix_to_sockaddr(to, &storage);
-    uv_os_fd_t fd;
-
-    assert_int_equal(uv_fileno((uv_handle_t *)&n->uv.socket, &fd), 0);
-    assert_int_equal(connect(fd, (struct sockaddr *)&storage, size), 0);
-    assert_int_equal(send(fd, "x", 1, 0), 1);
 }
 
 /* After a rejected datagram, the system reports an error at the next receive of
