@@ -1,9 +1,11 @@
 """A sink with `sources=N` that is killed: the next run knows which of them have ended."""
 
 import contextlib
+import fcntl
 import glob
 import os
 import re
+import select
 import sqlite3
 import subprocess
 import sys
@@ -17,6 +19,7 @@ from support.released import SECOND as SECOND_RELEASE
 from support.released import has_commit, released_weft
 
 CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
+F_SETPIPE_SZ = 1031  # Python 3.9 lacks this constant.
 FIRST = [b"first %d" % n for n in range(1000)]
 SECOND = [b"second %d" % n for n in range(1000)]
 
@@ -30,12 +33,37 @@ class Pipe:
         test.addCleanup(os.close, self.writing)
 
     def fill(self):
-        os.set_blocking(self.writing, False)
+        """Opens the pipe again, because O_NONBLOCK on `writing` would affect the program too."""
+        fd = os.open(f"/proc/self/fd/{self.writing}", os.O_WRONLY | os.O_NONBLOCK)
         for size in (4096, 1):
             with contextlib.suppress(BlockingIOError):
                 while True:
-                    os.write(self.writing, b"x" * size)
-        os.set_blocking(self.writing, True)
+                    os.write(fd, b"x" * size)
+        os.close(fd)
+
+
+class SteppedErrors(Pipe):
+    """A standard error that is always full, so that the test lets a program advance one message at
+    a time. The pipe holds a single write, and each message replaces the one before it."""
+
+    def __init__(self, test):
+        super().__init__(test)
+        fcntl.fcntl(self.writing, fcntl.F_SETFL, os.O_DIRECT)  # Writes are not merged.
+        fcntl.fcntl(self.writing, F_SETPIPE_SZ, 1)
+        os.write(self.writing, b"x")
+
+    def advance_until(self, program, what, condition):
+        """The program blocks at its first message after `condition` has become true."""
+        def step():
+            with open(f"/proc/{program.process.pid}/syscall", encoding="ascii") as f:
+                is_blocked = f.read().split()[1:2] == ["0x2"]  # The first argument is stderr.
+            if condition():
+                return True
+            if is_blocked:
+                os.read(self.reading, select.PIPE_BUF)
+            return False
+
+        wait_until(what, step, every=0.01)
 
 
 class Named(Files):
@@ -70,14 +98,16 @@ class ContinuedFiles(Named):
         self.check_files(self.dirs[0])
 
     def test_killed_at_the_very_end(self):
-        """All records are committed, and it has not learned yet that the sources have ended."""
-        errors = Pipe(self)
+        """All records are committed, and it has not learned yet that the sources have ended.
+        The sink blocks while it reports the last commit."""
+        errors = SteppedErrors(self)
         sink = self.recv(self.nodes[0], "--commit-to", self.dirs[0], "--sources", "2", "--quiet",
                          "--marks", stderr=errors.writing)
-        self.end_well(self.send_named(2, "first", FIRST))
-        errors.fill()
+        source = self.send_named(2, "first", FIRST)
+        errors.advance_until(sink, "the source exits", lambda: source.process.poll() is not None)
+        self.end_well(source)
         source = self.send_named(3, "second", SECOND)
-        wait_until("all is committed", lambda: len(lines_in(self.dirs[0])) == 2000)
+        errors.advance_until(sink, "all is committed", lambda: len(lines_in(self.dirs[0])) == 2000)
         self.kill(sink)
         self.end_well(self.sink(1, None, "--sources", "2"), source)
         self.check_files(self.dirs[0])
