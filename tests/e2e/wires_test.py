@@ -111,6 +111,12 @@ class Connections(Wires):
             there.check_whole()
             back.check_whole()
 
+
+class SlowConnection(Wires):
+    # The barrier waits behind the backlog, which grows by two seconds in each second that the
+    # test needs to request the checkpoint. The usual timeout would allow for less than one.
+    settings = {**Connections.settings, "checkpoint.align_timeout": "25s"}
+
     def test_a_peer_that_is_read_slowly(self):
         """Only its windows fill, and a checkpoint completes."""
         spared = self.streaming(self.a, [self.a, self.b], "spared")
