@@ -50,6 +50,11 @@ class RollingUpgrade(Files):
         self.ends(flow, sinks.values())
         self.check(flow, dirs)
 
+    def forget_ended_sources(self, number):
+        """Restarts an old node. Releases 0.3 and 0.4 sometimes evict a sink just as its run ends,
+        and then pass its count of ended sources on to the next sink, which exits at once."""
+        self.replace(number, released_weft(self.release))
+
     def next_epochs(self, dirs):
         counts = [len(final_names(path)) if os.path.isdir(path) else 0 for path in dirs]
         for directory, count in zip(dirs, counts):
@@ -60,6 +65,7 @@ class RollingUpgrade(Files):
         self.replace_under_load(3, [(2, WEFT), (1, WEFT), (1, old)])
         self.assertIn("voters   none yet: node 1 runs an older version of Weft; upgrade it",
                       self.nodes[1].run("info", text=True).stdout)
+        self.forget_ended_sources(1)
         self.replace_under_load(2, [(3, WEFT), (1, WEFT)])
         voters_are(self.nodes, 1, 2, 3)
 
@@ -76,6 +82,7 @@ class RollingUpgradeFromFourth(RollingUpgrade):
         old = released_weft(self.release)
         self.replace_under_load(3, [(2, WEFT), (1, WEFT), (1, old)])
         voters_are(self.nodes, 1, 2, 3)
+        self.forget_ended_sources(1)
         self.replace_under_load(2, [(3, WEFT), (1, WEFT)])
         voters_are(self.nodes, 1, 2, 3)
 
