@@ -1,7 +1,6 @@
 #include "base/text/write_json.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 void json_write(struct writer *w, const char *text)
@@ -40,23 +39,31 @@ static size_t character_bytes(struct bytes text)
     return 0;
 }
 
+/* Avoids snprintf, because the node escapes up to a megabyte of kept KV entries in one turn of its
+ * event loop. */
 static void write_character(struct writer *w, struct bytes character)
 {
-    static const char SHORT[] = "\b\t\n\f\r\"\\";
-    static const char LETTERS[] = "btnfr\"\\";
+    static const char LETTERS[] = {['\b'] = 'b',
+            ['\t'] = 't',
+            ['\n'] = 'n',
+            ['\f'] = 'f',
+            ['\r'] = 'r',
+            ['"'] = '"',
+            ['\\'] = '\\'};
+    static const char HEX[] = "0123456789abcdef";
     uint8_t first = character.data[0];
-    const char *found = first == '\0' ? NULL : strchr(SHORT, first);
-    char escape[8];
 
-    if (found != NULL) {
-        (void)snprintf(escape, sizeof(escape), "\\%c", LETTERS[found - SHORT]);
+    if (first < sizeof(LETTERS) && LETTERS[first] != '\0') {
+        const char escape[] = {'\\', LETTERS[first]};
+
+        writer_put(w, bytes_of(escape, sizeof(escape)));
     } else if (first < 0x20) {
-        (void)snprintf(escape, sizeof(escape), "\\u%04x", first);
+        const char escape[] = {'\\', 'u', '0', '0', HEX[first >> 4], HEX[first & 0xf]};
+
+        writer_put(w, bytes_of(escape, sizeof(escape)));
     } else {
         writer_put(w, character);
-        return;
     }
-    json_write(w, escape);
 }
 
 /* Writes the leading ASCII characters that need no escape, as far as they fit, and returns their
