@@ -471,6 +471,22 @@ void local_uv_flush(struct local_uv *self)
     }
 }
 
+void local_uv_read_before_timeout(struct local_uv *self)
+{
+    const struct local *local = &self->node->local;
+
+    if (uv_now(self->loop) < local_deadline_ms(local)) {
+        return;
+    }
+    for (size_t i = 0; i < LOCAL_CLIENTS_MAX; i++) {
+        struct local_uv_client *client = self->clients[i];
+
+        if (client != NULL && client->reading && local->clients[i].role == LOCAL_NEW) {
+            (void)read_client(client);
+        }
+    }
+}
+
 void local_uv_close(struct local_uv *self)
 {
     if (self->closing) {

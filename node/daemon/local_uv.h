@@ -80,6 +80,11 @@ void local_uv_perform(struct local_uv *self, const struct local_action *action);
 /* Writes the output that was queued during this turn. */
 void local_uv_flush(struct local_uv *self);
 
+/* Reads from the clients that have sent no frame yet, if a client's time limit has expired. Call it
+ * before node_tick. After a pause of the process, timers run before sockets are polled, so the
+ * node would otherwise disconnect clients whose first frame has arrived in time. */
+void local_uv_read_before_timeout(struct local_uv *self);
+
 /* Checks the path now. */
 void local_uv_check(struct local_uv *self);
 

@@ -181,7 +181,10 @@ static void on_deadline(uv_timer_t *timer)
     struct process *p = timer->data;
 
     update_clock(p);
-    node_tick(&p->node, uv_now(&p->loop));
+    local_uv_read_before_timeout(&p->local_uv);
+    if (p->phase == RUNNING) {
+        node_tick(&p->node, uv_now(&p->loop));
+    }
     process_drain(p);
 }
 

@@ -160,6 +160,19 @@ class SlowClients(ClusterTest):
         self.assertIn(b"madder", idle[1].communicate(timeout=10)[0])
         self.assertIsNone(idle[0].poll())
 
+    def test_pause_of_the_node_does_not_count_against_a_new_client(self):
+        node = self.cluster.node(1).start()
+        client = self.connect(node.socket)
+        node.info()  # The node accepts connections in order, so it has accepted the client.
+        wait_until("the node is idle", lambda: node.state() == "S")
+        node.freeze()
+        text = json.dumps({"cmd": "info"}).encode()
+        client.settimeout(30)
+        client.sendall(struct.pack(">IBI", 5 + len(text), CALL, 0) + text)
+        time.sleep(FIRST_FRAME_SECONDS + 0.1)
+        node.thaw()
+        self.assertIn(b'"generation"', client.recv(1 << 16))
+
 
 if __name__ == "__main__":
     import unittest
