@@ -286,7 +286,10 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
             (unsigned long long)st->options.id, why);
-    if (sink->mode->retains_records && shuffle_claims_of(sink) == NULL) {
+    /* A client that was sent the end of its run does not attach again. The next sink begins a new
+     * run, which would end at once if it inherited the count of ended sources. */
+    if (sink->mode->retains_records && shuffle_claims_of(sink) == NULL &&
+            sink->state != SHUFFLE_SINK_END_SENT) {
         sink->stage->evicted_ended = shuffle_sink_ended_in_streams(sink);
         sink->stage->evicted_want = sink->want;
         sink->stage->evicted_ms = st->now_ms + 1;

@@ -272,18 +272,25 @@ static void write_cut(struct fixture *f)
     assert_true(f->is_written);
 }
 
-/* Puts the present sink into force. */
-static void place(struct fixture *f)
+/* Puts a placement with only this sink into force. */
+static void place_sink(struct fixture *f, const struct shuffle_sink_id *sink)
 {
-    const struct shuffle_stage *stage = shuffle_stage_find(&f->st, bytes_text("words"));
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_cut_placement placement = {.stage = bytes_text("words")};
 
-    shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
+    shuffle_wire_put_sink(&w, sink);
     placement.sinks = (struct shuffle_wire_sinks){.epoch = ++f->cut, .packed = writer_bytes(&w)};
     shuffle_streams_install_placements(&f->st, f->now_ms, &placement, 1);
     turn(f);
+}
+
+/* Puts the present sink into force. */
+static void place(struct fixture *f)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(&f->st, bytes_text("words"));
+
+    place_sink(f, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
 }
 
 /* ---- fixture ---- */
@@ -568,6 +575,25 @@ FIXTURE_TEST(all_workers_end_with_the_input)
         assert_true(worker->is_closed);
     }
     assert_null(shuffle_stage_find(&f->st, bytes_text("words"))->sink);
+}
+
+/* A sink whose run ends is no longer advertised, so the leader may place the stage without it before
+ * its workers have answered the end. */
+FIXTURE_TEST(sink_that_is_evicted_after_its_end_does_not_end_the_next_run)
+{
+    struct fixture *f = *state;
+    const struct shuffle_wire_mark end = {.records_before = 500, .flags = SHUFFLE_FLAG_DRAIN};
+
+    send_records(f, 500);
+    assert_true(put(f, SOURCE, SHUFFLE_TAG_MARK, &end));
+    write_cut(f);
+    decide(f, SHUFFLE_OUTCOME_COMMITTED);
+    assert_int_equal(f->workers[1].mark.flags, SHUFFLE_FLAG_DRAIN);
+    place_sink(f, &(struct shuffle_sink_id){NODE + 1, 1, 1});
+    assert_true(f->workers[1].is_closed);
+    attach(f, 1);
+    assert_int_equal(f->workers[1].marks, 0);
+    assert_false(f->workers[1].is_closed);
 }
 
 FIXTURE_TEST(impossible_frames_are_refused)
