@@ -104,16 +104,16 @@ static void on_link_down(struct node *n, const struct shuffle_pool_action *actio
     }
 }
 
-/* Gossip considers the member live, so no other message would reveal the problem. `why` has the
- * form "node 2 at ADDRESS: …", or is a plain sentence if no address was tried. */
-static void log_unreachable(struct node *n, uint64_t peer, const char *why)
+/* Gossip considers the member live, so no other message would reveal the problem. */
+static void log_unreachable(struct node *n, const struct shuffle_pool_action *action)
 {
+    uint64_t peer = action->peer;
     const struct gossip_member *m = node_member(n, peer);
 
     if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&
             node_may_log_again(n, &n->unreachable_logged_ms)) {
-        node_log(n, NODE_WARNING, "no connection%s %s", strstr(why, " at ") != NULL ? " to" : ":",
-                why);
+        node_log(n, NODE_WARNING, "no connection%s %s", action->has_tried_address ? " to" : ":",
+                action->text);
     }
 }
 
@@ -122,7 +122,7 @@ static void on_peer_unreachable(struct node *n, const struct shuffle_pool_action
 {
     const struct shuffle_laminar_loss loss = {UINT64_MAX, UINT64_MAX};
 
-    log_unreachable(n, action->peer, action->text);
+    log_unreachable(n, action);
     if (action->is_port_closed) {
         on_port_closed(n, action->peer);
     }

@@ -4,7 +4,23 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
+
+static void store_failure(struct shuffle_peer *peer, const char *format, ...)
+        __attribute__((format(printf, 2, 3)));
+
+/* Stores why an attempt has failed before it could try an address. */
+static void store_failure(struct shuffle_peer *peer, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(peer->why, sizeof(peer->why), format, args);
+    va_end(args);
+    peer->close_message_at = 0;
+    peer->close_reason = SHUFFLE_CLOSE_NONE;
+}
 
 /* --- facts about peers --- */
 
@@ -139,7 +155,7 @@ void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     peer->key = 0;
     peer->discovered = (struct addr){.family = ADDR_NONE};
     if (peer->state == SHUFFLE_PEER_RESOLVING) {
-        (void)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " is unknown", id);
+        store_failure(peer, "node %" PRIu64 " is unknown", id);
         attempt_failed(pool, peer, ERR_NOT_FOUND);
     }
     shuffle_connect_free_peer(pool, peer);
@@ -218,15 +234,14 @@ static void begin_connecting(
     struct shuffle_pool_event *event;
 
     if (!may_connect(pool, peer)) {
-        (void)snprintf(peer->why, sizeof(peer->why),
-                "node %" PRIu64 " has no cluster key in common with this node", peer->id);
+        store_failure(
+                peer, "node %" PRIu64 " has no cluster key in common with this node", peer->id);
         attempt_failed(pool, peer, ERR_IO);
         return;
     }
     link = shuffle_link_open(pool, true, address);
     if (link == NULL) {
-        (void)snprintf(peer->why, sizeof(peer->why), "all %" PRIu32 " connections are in use",
-                pool->options.links_max);
+        store_failure(peer, "all %" PRIu32 " connections are in use", pool->options.links_max);
         attempt_failed(pool, peer, ERR_FULL);
         return;
     }
@@ -280,13 +295,22 @@ void shuffle_connect_drop_pending(
     outbox_close(&peer->pending);
 }
 
+static struct shuffle_pool_action *emit_unreachable(
+        struct shuffle_pool *pool, const struct shuffle_peer *peer, int code)
+{
+    struct shuffle_pool_event *event =
+            shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why);
+
+    event->action.has_tried_address = peer->close_message_at != 0;
+    return &event->action;
+}
+
 /* Ends a failed round of connection attempts. The caller has stored the reason in `peer->why`. */
 static void end_failed_round(struct shuffle_pool *pool, struct shuffle_peer *peer, int code,
         enum shuffle_peer_state next)
 {
     end_round(peer);
-    shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why)
-            ->action.is_port_closed = peer->is_port_closed;
+    emit_unreachable(pool, peer, code)->is_port_closed = peer->is_port_closed;
     peer->is_port_closed = false;
     shuffle_connect_drop_pending(pool, peer, code, peer->why);
     shuffle_peer_set_state(peer, next);
@@ -330,9 +354,12 @@ static void address_failed(struct shuffle_pool *pool, struct shuffle_peer *peer)
 static void store_reason(struct shuffle_peer *peer, const struct shuffle_ending *ending)
 {
     char address[ADDR_TEXT_BYTES];
+    size_t at = (size_t)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " at %s: ", peer->id,
+            addr_format(&peer->tried, address));
 
-    (void)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " at %s: %s", peer->id,
-            addr_format(&peer->tried, address), ending->text);
+    (void)snprintf(peer->why + at, sizeof(peer->why) - at, "%s", ending->text);
+    peer->close_message_at = at + shuffle_close_reason_message_at(ending->reason, ending->text);
+    peer->close_reason = ending->reason;
 }
 
 static void lost_while_connecting(
@@ -420,7 +447,7 @@ void shuffle_connect_up(
 void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     if (peer->state == SHUFFLE_PEER_RESOLVING) {
-        (void)snprintf(peer->why, sizeof(peer->why), "this node is leaving");
+        store_failure(peer, "this node is leaving");
         attempt_failed(pool, peer, ERR_IO);
     }
 }
@@ -430,8 +457,8 @@ static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_peer *
     bool has_failed = peer->failed.family != ADDR_NONE || peer->registered_failed;
 
     if (!has_failed) {
-        (void)snprintf(peer->why, sizeof(peer->why),
-                "node %" PRIu64 " is known, but has not published its shuffle:addr", peer->id);
+        store_failure(peer, "node %" PRIu64 " is known, but has not published its shuffle:addr",
+                peer->id);
     }
     attempt_failed(pool, peer, has_failed ? ERR_IO : ERR_NOT_FOUND);
 }
@@ -472,7 +499,7 @@ void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
         return;
     }
     if (pool->leaving || peer->state == SHUFFLE_PEER_STOPPED) {
-        shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, id, ERR_INVALID, peer->why);
+        (void)emit_unreachable(pool, peer, ERR_INVALID);
         return;
     }
     peer->wanted_until_ms = now_ms + 3 * pool->options.connect_timeout_ms;

@@ -43,6 +43,9 @@ static void describe_peer(
             .bytes = peer->count.bytes_out,
             .reconnects = peer->ups > 0 ? peer->ups - 1 : 0,
             .last_error = peer->why,
+            .vnodes_mismatch = peer->close_reason == SHUFFLE_CLOSE_VNODES
+                                       ? peer->why + peer->close_message_at
+                                       : NULL,
     };
     if (link != NULL) {
         row->is_encrypted = link->secure != NULL;

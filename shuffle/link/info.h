@@ -19,6 +19,9 @@ struct shuffle_info {
     uint64_t bytes;
     uint64_t reconnects;
     const char *last_error; /* a message, or ""; borrowed from the pool */
+    /* If `last_error` reports that the two nodes differ in shuffle.vnodes, the part of it that
+     * states both values. Otherwise NULL. */
+    const char *vnodes_mismatch;
 };
 
 /* Fills in the row at `index`, or returns false if there is no such row. Outgoing rows come

@@ -25,6 +25,7 @@
 #include "base/addr.h"
 #include "base/frames/outbox.h"
 #include "shuffle/wire/count.h"
+#include "shuffle/wire/close_reason.h"
 
 struct shuffle_peer_facts {
     uint64_t id;
@@ -76,6 +77,10 @@ struct shuffle_peer {
     size_t barriers_count;
     uint32_t accepted_count; /* links that the peer has opened */
     char why[128]; /* why the latest attempt failed */
+    /* If that attempt tried an address, the offset in `why` of the message with which its link
+     * ended, and the reason. Otherwise 0 and SHUFFLE_CLOSE_NONE. */
+    size_t close_message_at;
+    enum shuffle_close_reason close_reason;
 
     struct shuffle_count count; /* traffic sent on links that have ended */
 };

@@ -127,6 +127,7 @@ struct shuffle_pool_action {
     bool on;
     bool outgoing;
     bool is_port_closed; /* the peer's host refused the connection */
+    bool has_tried_address; /* `text` has the form "node 2 at ADDRESS: …" */
     enum shuffle_dialect dialect;
     enum shuffle_close_reason reason;
     /* 0, ERR_NOT_FOUND, ERR_IO, ERR_FULL or ERR_INVALID. For REFUSED, it is an enum shuffle_drop

@@ -214,7 +214,7 @@ static const char *find_vnodes_mismatch(const struct node *n)
     const char *found = NULL;
 
     for (size_t i = 0; found == NULL && shuffle_info_at(&n->pool, i, &row); i++) {
-        found = strstr(row.last_error, "shuffle.vnodes is");
+        found = row.vnodes_mismatch;
     }
     return found;
 }
