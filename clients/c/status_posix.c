@@ -13,6 +13,7 @@
 #include "clients/c/stream_posix.h"
 #include "clients/c/thread_posix.h"
 #include "clients/protocol/fields.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     TICK_MS = 1000, /* The minimum time between two reports. */
@@ -180,7 +181,8 @@ static void add_error(struct request_report *report, const struct status_facts *
                                                                        : STATUS_PROGRAM];
 
     if (series->ends_ms > now_ms) {
-        (void)error_set(disk_full, 0, "the disk that holds %.300s is full", directory);
+        (void)error_set(
+                disk_full, 0, "the disk that holds %.300s " SHUFFLE_RELEASED_DISK_FULL, directory);
         request_report_set_error(report,
                 bytes_text(series->is_disk_full ? disk_full->text : series->latest.text),
                 series->is_disk_full);

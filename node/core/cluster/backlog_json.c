@@ -17,6 +17,7 @@
 #include "node/core/cluster/sink_reports.h"
 #include "node/core/state/output.h"
 #include "shuffle/stream/stalled.h"
+#include "shuffle/wire/released_texts.h"
 
 /* An order to forget reports is an entry named "load:forget:STAGE" or "load:forget:STAGE/INDEX". */
 #define FORGET_PREFIX "load:forget:"
@@ -269,10 +270,12 @@ static void pass_on_disk_errors(struct node *n)
             if (bytes_equal_text(json_text(row, "error_kind"), "disk")) {
                 struct bytes text = bytes_trim_partial_utf8(bytes_text(
                         format_printable(json_text(row, "error"), error, sizeof(error))));
+                struct shuffle_reason why;
 
-                stage_reasons_add(&faults, json_text(row, "stage"),
-                        "the sink on node %" PRIu64 " cannot store records: %.*s", found.node_id,
-                        (int)text.size, (const char *)text.data);
+                (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SINK_CANNOT_STORE, found.node_id,
+                        "the sink on node %" PRIu64 " " SHUFFLE_RELEASED_CANNOT_STORE ": %.*s",
+                        found.node_id, (int)text.size, (const char *)text.data);
+                stage_reasons_put(&faults, json_text(row, "stage"), &why);
             }
         }
         json_close(rows);

@@ -8,6 +8,9 @@ from __future__ import annotations
 # The reason codes by which this library decides (docs/local.md, "Reason codes").
 UNKNOWN, FORMAT, PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK = 0, 2, 7, 8, 9
 
+# Nodes report a full disk if the disk error of a sink contains these words.
+DISK_FULL = "is full"
+
 # The first match applies. The word "partition" alone would also match the name of a stage.
 _REFUSALS = (
     (b"there is no record format", FORMAT),

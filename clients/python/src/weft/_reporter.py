@@ -13,6 +13,7 @@ from ._blocking import run
 from ._link import Link, connect
 from ._partition import Partition
 from ._protocol import Answers, NoNodeError, WeftError, request
+from ._released_texts import DISK_FULL
 from ._steps import Changes, await_answer
 from ._storage import Backlog, Storage
 from ._threads import Wakeup
@@ -181,7 +182,7 @@ class Reporter:
                           oldest_ms=_milliseconds(time.time() - backlog.oldest))
         began, ends = self._full_disk
         if time.monotonic() < ends:
-            fields.update(error=f"the disk that holds {self._name} is full", error_kind="disk",
+            fields.update(error=f"the disk that holds {self._name} {DISK_FULL}", error_kind="disk",
                           error_ms=_milliseconds(time.monotonic() - began))
         if is_last and self._is_final:
             fields["is_final"] = True
