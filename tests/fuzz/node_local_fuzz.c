@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/writer.h"
+#include "base/xmalloc.h"
 #include "node/local/local.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -15,12 +16,20 @@ enum {
     MAX_FRAME = 1 << 20,
 };
 
+/* All bytes that have been queued for a client, in order, and how many of them were written. */
+struct expected {
+    uint8_t *data;
+    size_t size;
+    size_t written;
+};
+
 struct fuzz {
     struct budget budget;
     struct block_pool blocks;
     struct local local;
     uint64_t now_ms;
     bool is_there[LOCAL_CLIENTS_MAX];
+    struct expected output[CLIENTS];
 };
 
 static bool may_say(enum local_role role, uint8_t tag)
@@ -86,6 +95,26 @@ static void begin_long(struct fuzz *f, uint32_t client, struct reader *r)
     receive(f, client, bytes_of(head, sizeof(head)));
 }
 
+/* Notes a frame that has just been pushed. A client that is closing receives no more frames. */
+static void expect_frame(
+        struct fuzz *f, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
+{
+    struct expected *e = &f->output[client];
+    size_t size = sizeof(uint32_t) + 1 + head.size + body.size;
+    struct writer w;
+
+    if (f->local.clients[client].is_closing) {
+        return;
+    }
+    e->data = xrealloc(e->data, e->size + size);
+    w = writer_of(e->data + e->size, size);
+    writer_u32be(&w, (uint32_t)(1 + head.size + body.size));
+    writer_u8(&w, tag);
+    writer_put(&w, head);
+    writer_put(&w, body);
+    e->size += size;
+}
+
 static void push(struct fuzz *f, uint32_t client, struct reader *r)
 {
     struct bytes body = fuzz_bytes(r, 64);
@@ -93,9 +122,11 @@ static void push(struct fuzz *f, uint32_t client, struct reader *r)
     switch (fuzz_below(r, 3)) {
     case 0:
         local_push(&f->local, client, SHUFFLE_TAG_STATE, body, body);
+        expect_frame(f, client, SHUFFLE_TAG_STATE, body, body);
         break;
     case 1:
         local_push_long(&f->local, client, SHUFFLE_TAG_RESULT, body, body);
+        expect_frame(f, client, SHUFFLE_TAG_RESULT, body, body);
         break;
     case 2: {
         struct block *block = block_new(&f->blocks, 128);
@@ -104,23 +135,32 @@ static void push(struct fuzz *f, uint32_t client, struct reader *r)
             block_append(block, body);
             block_frame(block, SHUFFLE_TAG_DATA);
             local_push_block(&f->local, client, block);
+            expect_frame(f, client, SHUFFLE_TAG_DATA, bytes_of(NULL, 0), body);
         }
         break;
     }
     }
 }
 
-static void write_out(struct fuzz *f, uint32_t client, size_t most)
+/* Checks that the output continues with exactly the bytes that were pushed next, and writes up to
+ * `most` of them. Returns how many it wrote. */
+static size_t write_out(struct fuzz *f, uint32_t client, size_t most)
 {
+    struct expected *e = &f->output[client];
     struct bytes pieces[4];
     size_t count = local_output(&f->local, client, pieces, 4);
     size_t bytes = 0;
 
     for (size_t i = 0; i < count; i++) {
-        fuzz_touch(pieces[i]);
+        assert(pieces[i].size <= e->size - e->written - bytes);
+        assert(bytes_equal(pieces[i], bytes_of(e->data + e->written + bytes, pieces[i].size)));
         bytes += pieces[i].size;
     }
-    local_written(&f->local, client, bytes < most ? bytes : most);
+    assert(bytes > 0 || e->written == e->size);
+    bytes = bytes < most ? bytes : most;
+    local_written(&f->local, client, bytes);
+    e->written += bytes;
+    return bytes;
 }
 
 static void drain(struct fuzz *f)
@@ -143,6 +183,9 @@ static void accept_one(struct fuzz *f)
     if (client >= 0) {
         assert(!f->is_there[client]);
         f->is_there[client] = true;
+    }
+    if (client >= 0 && client < CLIENTS) {
+        f->output[client].size = f->output[client].written = 0;
     }
 }
 
@@ -177,7 +220,7 @@ static void step_of(struct fuzz *f, uint32_t client, struct reader *r)
         push(f, client, r);
         break;
     case 4:
-        write_out(f, client, fuzz_below(r, 300));
+        (void)write_out(f, client, fuzz_below(r, 300));
         break;
     case 5:
         local_pause(&f->local, client, fuzz_is(r));
@@ -219,6 +262,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             step_of(f, client, &r);
         }
         drain(f);
+    }
+    for (uint32_t client = 0; client < CLIENTS; client++) {
+        while (f->is_there[client] && write_out(f, client, SIZE_MAX) > 0) {
+        }
+        free(f->output[client].data);
     }
     local_close(&f->local);
     block_pool_close(&f->blocks);
