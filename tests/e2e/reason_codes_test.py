@@ -1,0 +1,105 @@
+"""Reason codes between different releases. Released clients must ignore the frame REASON and still
+find their words in our sentences, and our clients must derive the codes from a released node's."""
+
+import os
+import socket
+import subprocess
+import sys
+import unittest
+
+from partitions_test import PartitionTest
+from support import ROOT
+from support.cluster import WEFT, wait_until
+from support.released import (
+    FIRST,
+    FOURTH,
+    SECOND,
+    THIRD,
+    has_commit,
+    released_python,
+    released_weft,
+)
+
+sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
+import weft  # noqa: E402
+from weft._protocol import SinkStream  # noqa: E402
+
+# Waits for a sink, and then sends one record.
+PYTHON_SOURCE = """
+import sys, weft
+with weft.connect(sys.argv[1]).source(sys.argv[2]) as source:
+    source.send(b"record")
+"""
+
+
+@unittest.skipUnless(has_commit(), "the earlier releases are not in this checkout")
+class ReasonCodes(PartitionTest):
+    def launch(self, *command, **kwargs):
+        """Starts a program, whose attribute `said` returns its messages so far."""
+        with open(self.path(f"messages-{len(os.listdir(self.cluster.dir))}"), "wb") as messages:
+            program = subprocess.Popen(command, stderr=messages, **kwargs)
+        self.addCleanup(program.wait)
+        self.addCleanup(program.kill)
+
+        def said():
+            with open(messages.name, encoding="utf-8") as f:
+                return f.read()
+        program.said = said
+        return program
+
+    def is_rejected(self, node, **options):
+        """Attaches a sink that must be refused, and returns whether that is permanent."""
+        stream = SinkStream("s", 1, None, None, is_committing=True, is_shared=True, **options)
+        with socket.socket(socket.AF_UNIX) as client, self.assertRaises(weft.StreamError):
+            client.settimeout(30)
+            client.connect(node.socket)
+            client.sendall(stream.output)
+            while True:
+                stream.receive(client.recv(4096))
+                stream.take()
+        return stream.is_rejected
+
+    def test_sources_of_every_release_wait_for_a_sink_and_then_send(self):
+        node = self.start_node(1)
+        record = self.path("input", "record\n")
+        sources = {}
+        for release in (FIRST, SECOND, THIRD, FOURTH):
+            sources[f"c-{release}"] = self.launch(
+                released_weft(release), "-S", node.socket, "send", f"c-{release}", record)
+        for release in (SECOND, THIRD, FOURTH):
+            sources[f"python-{release}"] = self.launch(
+                sys.executable, "-c", PYTHON_SOURCE, node.socket, f"python-{release}",
+                env={"PYTHONPATH": released_python(release, self.path(release))})
+        wait_until("all sources are waiting", lambda: len(node.info()["stages"]) == len(sources))
+        wait_until("send suggests a sink",
+                   lambda: "start one with" in sources[f"c-{FOURTH}"].said())
+        for stage, source in sources.items():
+            self.assertEqual(node.run("recv", stage).stdout, b"record\n")
+            self.succeeds(source)
+
+    def test_send_suggests_a_sink_with_and_without_a_code(self):
+        for number, program in enumerate((WEFT, released_weft(FOURTH)), 1):
+            node = self.start_node(number, weft=program)
+            source = self.launch(WEFT, "-S", node.socket, "send", "s", self.path("input", "a\n"))
+            wait_until("send suggests a sink", lambda s=source: "start one with" in s.said())
+
+    def check_refusals(self, node):
+        self.worker(node, "0/1")
+        self.wait_for_holders(node, 1)
+        self.assertTrue(self.is_rejected(node, partition=(0, 2)))
+        self.assertFalse(self.is_rejected(node, partition=(2, 2)))
+
+    def test_python_recognizes_a_permanent_refusal_by_its_code(self):
+        node = self.start_node(1)
+        self.check_refusals(node)
+        old = self.launch(released_weft(FOURTH), "-S", node.socket, "recv", "s", "--commit-to",
+                          self.path("old"), "--partition", "0/2")
+        self.assertEqual(old.wait(30), 1)
+        self.assertIn("weft forget stage s", old.said())
+
+    def test_python_recognizes_a_permanent_refusal_of_a_released_node(self):
+        self.check_refusals(self.start_node(1, weft=released_weft(FOURTH)))
+
+
+if __name__ == "__main__":
+    unittest.main()
