@@ -800,12 +800,18 @@ class Collected(unittest.TestCase):
     def advises(self, text):
         return re.search(r"(: |; |, or |, and )(as root, )?(%s)\b" % "|".join(self.VERBS), text)
 
+    def expand(self, source):
+        """Replaces the names of the words that released peers look for by those words."""
+        return re.sub(r"\bSHUFFLE_RELEASED_\w+", lambda name: self.released[name[0]], source)
+
     def messages(self):
+        with open(f"{ROOT}/shuffle/wire/released_texts.h", encoding="utf-8") as f:
+            self.released = dict(re.findall(r'#define (\w+) (".*")', f.read()))
         for path in sorted(glob.glob(f"{ROOT}/**/*.[ch]", recursive=True)):
             if not path.startswith((f"{ROOT}/tests/", f"{ROOT}/build/", f"{ROOT}/docs/",
                                     f"{ROOT}/conf/manual/")):
                 with open(path, encoding="utf-8") as f:
-                    for literals in self.LITERALS.findall(f.read()):
+                    for literals in self.LITERALS.findall(self.expand(f.read())):
                         text = re.sub(r'(?<!\\)"\s*(PRI\w+)?([A-Z_]*)\s*"', r"\2", literals)[1:-1]
                         if self.advises(text) and not text[0].isupper():
                             yield os.path.relpath(path, ROOT), text.replace('\\"', '"')
