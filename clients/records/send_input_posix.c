@@ -12,10 +12,11 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "clients/c/source_posix.h"
-#include "clients/records/send_input_content_posix.h"
+#include "clients/records/suggestion_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
+    INSPECTION_READS_MAX = 8, /* The most reads between two checks for signals and events. */
     LINES_MAX = 64, /* The most lines that are sent in one call. */
     SHORT_FILE_BYTES = 16 << 10, /* The records of such a file usually fit into one frame. */
 };
@@ -136,6 +137,98 @@ static void note_progress(struct send_input *f, const uint8_t *end, bool is_boun
             (f->options->spool == NULL || records_in_file(f) > 0)) {
         source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, memory));
     }
+}
+
+/* --- checking the content ---
+ *
+ * The rules are in clients/formats/text.h and clients/formats/magic.h. After an error, the file
+ * cannot be sent. */
+
+static const struct magic NOT_TEXT = {
+        .what = "is not text, but binary data or a damaged file; move it out of the directory, or "
+                "add --binary to send it as it is"};
+
+/* A spool deletes its files, so it checks each one before it sends any of it: it reads enough to
+ * know whether the file is text, and all of a compressed file, whose checksum comes last. */
+static int inspect_file(struct send_input *f, struct error *err)
+{
+    size_t size;
+    uint8_t *room = input_room(&f->rows.input, &size);
+
+    for (int i = 0; i < INSPECTION_READS_MAX; i++) {
+        int rc = input_file_read(&f->file, room, INPUT_READ_BYTES, &size, err);
+        enum text_verdict verdict;
+
+        if (rc < 0) {
+            return rc;
+        }
+        verdict = text_examine(&f->text, bytes_of(room, size), rc == INPUT_FILE_END);
+        if (rc == INPUT_FILE_END || verdict == TEXT_IS_BINARY ||
+                (verdict == TEXT_IS_TEXT && f->file.compression == COMPRESSION_NONE)) {
+            f->is_inspecting = false;
+            return input_file_rewind(&f->file, err);
+        }
+    }
+    return 0;
+}
+
+/* Input that does not come from a spool is not deleted, so it is sent even if it is not text. */
+static void warn_if_binary(struct send_input *f, struct bytes next, bool is_last)
+{
+    struct error warning;
+
+    if (f->text.verdict == TEXT_UNDECIDED &&
+            text_examine(&f->text, next, is_last) == TEXT_IS_BINARY) {
+        (void)error_set(&warning, 0,
+                "%.300s is not text, but binary data or a damaged file, so its records are "
+                "probably meaningless; if they are intended, add --binary",
+                f->rows.name);
+        f->warn(f->context, warning.text);
+        f->has_sent_binary = true;
+    }
+}
+
+/* True if the first line may turn out to be a whole file with carriage returns as line ends. Only a
+ * regular file is read further to find out, because the next line of a pipe may never come. */
+static bool awaits_end_of_file(const struct send_input *f, struct bytes begin)
+{
+    return f->file.opened_bytes > 0 && !f->rows.input.ended && !f->is_inside_line &&
+           magic_has_only_returns(begin);
+}
+
+/* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
+ * set if more bytes are needed. */
+static int check_format(struct send_input *f, struct error *err)
+{
+    const struct input *in = &f->rows.input;
+    struct bytes begin = input_unread(in);
+    const struct magic *magic;
+    enum magic_status status;
+    char *text;
+
+    f->needs_input = f->is_inspecting;
+    if (f->is_inspecting || in->count > 0 || in->is_skipping || f->resume.is_verifying ||
+            !send_input_are_checked(f->options)) {
+        return 0;
+    }
+    if (begin.size > 0 && in->ended && f->resume.added_end == f->resume.read_bytes &&
+            f->has_positions) {
+        begin.size--; /* This line feed is not part of the file. */
+    }
+    status = send_input_find_magic(begin, in->ended, f->options, &magic);
+    if (status == MAGIC_NONE && f->options->spool != NULL && f->text.verdict == TEXT_IS_BINARY) {
+        status = MAGIC_FOUND;
+        magic = &NOT_TEXT;
+    }
+    f->needs_input = status == MAGIC_MORE || (status == MAGIC_NONE && awaits_end_of_file(f, begin));
+    if (status != MAGIC_FOUND) {
+        return 0;
+    }
+    text = suggestion(f->options, f->next - 1, f->file.compression, magic,
+            sizeof(err->text) - strlen(f->rows.name) - 2);
+    (void)error_set(err, ERR_INVALID, "%s %s", f->rows.name, text);
+    free(text);
+    return ERR_INVALID;
 }
 
 /* --- reading --- */
@@ -312,7 +405,7 @@ static int read_rows(struct send_input *f, struct error *err)
     if (rc < 0) {
         return reject_file(f, rc);
     }
-    send_input_content_warn(f, bytes_of(room, size), rc == INPUT_FILE_END);
+    warn_if_binary(f, bytes_of(room, size), rc == INPUT_FILE_END);
     if (rc == INPUT_FILE_END) {
         end_file(f, room);
     } else if (size > 0) {
@@ -325,8 +418,7 @@ static int read_rows(struct send_input *f, struct error *err)
 
 int send_input_read(struct send_input *f, struct error *err)
 {
-    return f->is_inspecting ? reject_if_failed(f, send_input_content_inspect(f, err))
-                            : read_rows(f, err);
+    return f->is_inspecting ? reject_if_failed(f, inspect_file(f, err)) : read_rows(f, err);
 }
 
 /* --- sending --- */
@@ -574,8 +666,7 @@ int send_input_send(struct send_input *f, struct error *err)
     bool sends_one = sends_one_record(f);
     uint64_t sent_before = f->records;
     int status = ROWS_RECORD;
-    int rc =
-            f->is_idle ? next_input(f, err) : reject_if_failed(f, send_input_content_check(f, err));
+    int rc = f->is_idle ? next_input(f, err) : reject_if_failed(f, check_format(f, err));
 
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;
