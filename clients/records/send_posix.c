@@ -1,4 +1,3 @@
-#include "clients/c/source_posix.h"
 #include "clients/records/send_posix.h"
 
 #include <assert.h>
@@ -13,15 +12,11 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
+#include "clients/c/source_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
-#include "clients/commands/settings_posix.h"
 #include "clients/commands/show.h"
 #include "clients/protocol/client_posix.h"
-#include "clients/records/fail_posix.h"
-#include "clients/records/send_input_check_posix.h"
-#include "clients/records/replay_posix.h"
-#include "clients/records/warnings_posix.h"
 
 enum {
     BLOCKER_BYTES = 160,
@@ -532,6 +527,94 @@ static void print_total(const struct send_input *sent, uint64_t took_ms)
             format_ms(took_ms, took), format_count(sent->records * 1000 / (took_ms + 1), rate));
 }
 
+static void warn_of_keyless(const struct send_input *f)
+{
+    const struct rows_warning *missing = &f->rows.keyless;
+    char name[ROWS_FIELD_BYTES];
+    char keyless[FORMAT_TEXT_BYTES];
+    char lines[FORMAT_TEXT_BYTES];
+
+    cmd_notice(
+            "%s of %s lines have no field %s, so they were all sent to one sink with an empty key; "
+            "the first is line %llu of %s",
+            format_count(missing->count, keyless),
+            format_count(f->committed_skipped + f->records - f->headers, lines),
+            rows_field(&f->rows, name), (unsigned long long)missing->line, missing->file);
+}
+
+static void warn_of_irregular(const struct rows_warning *odd)
+{
+    char lines[FORMAT_TEXT_BYTES];
+
+    cmd_notice("%s line%s misplaced quotes or a different number of fields from the header, so the "
+               "key may be wrong; the first is line %llu of %s",
+            format_count(odd->count, lines), odd->count == 1 ? " has" : "s have",
+            (unsigned long long)odd->line, odd->file);
+}
+
+static void warn_of_bad_encoding(const struct rows *rows)
+{
+    cmd_notice(
+            rows->is_decomposed
+                    ? "line %llu of %s contains decomposed accents (Unicode NFD), so its key "
+                      "differs from the same text with composed accents; uconv -x nfc converts the "
+                      "file"
+                    : "line %llu of %s is not UTF-8, so its key differs from the same text in "
+                      "UTF-8; iconv converts the file, for example from WINDOWS-1252",
+            (unsigned long long)rows->bad_encoding.line, rows->bad_encoding.file);
+}
+
+static void warn_of_quoted(const struct rows_warning *quoted)
+{
+    cmd_notice(
+            "line %llu of %s has a delimiter inside quotes, before or in the key field; lines are "
+            "split at every delimiter, so keys may be wrong. If the input is CSV, add --csv",
+            (unsigned long long)quoted->line, quoted->file);
+}
+
+static void warn_of_reordered(const struct rows_warning *mixed)
+{
+    cmd_notice("%s begins with the same fields as the first file, in a different order; if these "
+               "lines are headers, add --header so that such files are rejected",
+            mixed->file);
+}
+
+/* Reports how many lines --skip-long has left out. */
+static void warn_of_skipped(const struct send_input *f)
+{
+    char skipped[FORMAT_TEXT_BYTES];
+    char most[FORMAT_TEXT_BYTES];
+
+    cmd_notice("%s line%s longer than %s bytes and skipped", format_count(f->rows.skipped, skipped),
+            f->rows.skipped == 1 ? " was" : "s were", format_count(f->rows.input.line_max, most));
+}
+
+/* Reports the records that were sent although they, or their keys, may be wrong. */
+static void warn_of_doubtful_records(const struct send_input *f)
+{
+    if (f->unterminated != NULL && f->records > 0) {
+        cmd_notice(
+                "the last line of %s has no line end and was sent as a record; if that line grows, "
+                "the input cannot be resumed under this name",
+                f->unterminated);
+    }
+    if (f->rows.keyless.count > 0) {
+        warn_of_keyless(f);
+    }
+    if (f->rows.bad_encoding.count > 0 && !f->has_sent_binary && !f->options->accepts_binary) {
+        warn_of_bad_encoding(&f->rows);
+    }
+    if (f->rows.quoted.count > 0) {
+        warn_of_quoted(&f->rows.quoted);
+    }
+    if (f->rows.reordered.count > 0) {
+        warn_of_reordered(&f->rows.reordered);
+    }
+    if (f->rows.irregular.count > 0) {
+        warn_of_irregular(&f->rows.irregular);
+    }
+}
+
 /* Tells the user how to get past a file of the spool that cannot be sent. */
 static void print_remedy(const struct send *s)
 {
@@ -559,7 +642,7 @@ static void print_end(const struct send *s)
         print_report(s, took_ms);
     }
     if (s->files.rows.skipped > 0) {
-        warnings_print_skipped(&s->files);
+        warn_of_skipped(&s->files);
     }
     if (s->failure.text[0] != '\0') {
         (void)cmd_fail(s->exit, "%s", s->failure.text);
@@ -570,7 +653,7 @@ static void print_end(const struct send *s)
         }
         return;
     }
-    warnings_print(&s->files);
+    warn_of_doubtful_records(&s->files);
     if (s->options->shows_progress && !s->options->is_json && isatty(STDERR_FILENO) != 0) {
         print_total(&s->files, took_ms);
     }
@@ -645,118 +728,4 @@ int send_run(int fd, const struct send_options *options)
     send_input_close(&s.files);
     free(s.summary);
     return s.exit;
-}
-
-static enum record_key_kind kind_of(const struct cli_value *flag)
-{
-    return flag[CLI_JSON].given        ? RECORD_KEY_JSON
-           : flag[CLI_CSV].given       ? RECORD_KEY_CSV
-           : flag[CLI_KEY_FIELD].given ? RECORD_KEY_FIELD
-                                       : RECORD_KEY_LINE;
-}
-
-static struct record_key_options keys_of(const struct cli_value *flag)
-{
-    const struct cli_value *field = &flag[CLI_KEY_FIELD];
-    struct record_key_options keys = {.kind = kind_of(flag),
-            .field = field->number,
-            .has_header = flag[CLI_HEADER].given,
-            .format = {.delimiter = flag[CLI_CSV].given ? ',' : '\t',
-                    .escape = (uint8_t)flag[CLI_ESCAPE].number}};
-
-    if (flag[CLI_DELIMITER].given) {
-        keys.format.delimiter = (uint8_t)flag[CLI_DELIMITER].number;
-    }
-    if (flag[CLI_JSON].given) {
-        keys.name = flag[CLI_JSON].text;
-    } else if (cli_is_number_list(field)) {
-        keys.numbers = field->text;
-    } else if (field->number == 0) {
-        keys.name = field->text;
-    }
-    return keys;
-}
-
-struct send_options send_options_of(const struct cli *cli)
-{
-    const struct cli_value *flag = cli->flag;
-
-    return (struct send_options){.files = {.cli = cli,
-                                         .stage = cli->arguments[0],
-                                         .rows = {.keys = keys_of(flag),
-                                                 .is_raw = flag[CLI_TO].given,
-                                                 .ends_with_nul = flag[CLI_NULL].given,
-                                                 .skips_long = flag[CLI_SKIP_LONG].given,
-                                                 .lines_to_skip = flag[CLI_SKIP_LINES].number},
-                                         .accepts_binary = flag[CLI_BINARY].given,
-                                         .to = flag[CLI_TO].number,
-                                         .name = flag[CLI_NAME].text},
-            .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number : 1,
-            .deadline_ms = cmd_deadline_ms(cli),
-            .is_json = cli_is_json(cli),
-            .shows_progress = !flag[CLI_QUIET].given,
-            .stop_fd = -1};
-}
-
-static int connect_and_send(const struct cli *cli, struct send_options *options)
-{
-    char socket[CONF_SOCKET_BYTES];
-    struct client client;
-    int code = cmd_connect(cli, options->deadline_ms, &client);
-
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    options->socket = settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
-    options->stop_fd = cmd_catch_signals();
-    return cmd_finish(send_run(client_release(&client), options));
-}
-
-static int send_from_spool(const struct cli *cli, struct send_options options)
-{
-    struct spool spool;
-    struct error err;
-    int code;
-
-    if (spool_open(&spool, cli->flag[CLI_FROM].text, options.files.name, &err) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
-    }
-    if (spool.was_created && options.shows_progress) {
-        cmd_notice("created the directory %s, which did not exist", spool.path);
-    }
-    spool.include = cli->flag[CLI_INCLUDE].text;
-    atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
-    options.files.spool = &spool;
-    options.files.name = spool.source;
-    code = connect_and_send(cli, &options);
-    if (code == CLI_EXIT_DONE) {
-        spool_end_source(&spool);
-        if (spool_check_all_sent(&spool, &err) != 0) {
-            code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
-        }
-    }
-    spool_close(&spool);
-    return code;
-}
-
-int cmd_send(const struct cli *cli)
-{
-    struct send_options options = send_options_of(cli);
-    int code;
-
-    options.files.paths = cli->arguments + 1;
-    options.files.paths_count = cli->arguments_count - 1;
-    code = replay_check(&options.files, cli->flag[CLI_FROM].text);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    if (cli->flag[CLI_FROM].given) {
-        return send_from_spool(cli, options);
-    }
-    code = send_input_check(&options.files);
-    if (code != CLI_EXIT_DONE) {
-        fail_at_sinks(cli, options.files.stage, options.sinks, send_input_format(&options.files));
-        return code;
-    }
-    return connect_and_send(cli, &options);
 }
