@@ -124,7 +124,7 @@ void commit_close(struct commit *c)
     shuffle_partitions_clear(&c->requested_partitions);
     shuffle_partitions_clear(&c->local_cut.written_partitions);
     free(c->claims.items);
-    stage_reasons_clear(&c->diagnosis.source_stages);
+    stage_set_clear(&c->diagnosis.source_stages);
     commit_value_clear(&c->acceptor.accepted);
     free(c->text);
     free(c->log_text);

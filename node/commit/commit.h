@@ -153,7 +153,7 @@ void commit_report_lost_sink(
 /* Requests a name for a local source, and writes the reason for the wait to `why`. Repeat the call
  * until COMMIT_NAMED is emitted. */
 void commit_request_source_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *wanted, char why[static STAGE_REASON_BYTES]);
+        const struct shuffle_name *wanted, struct shuffle_reason *why);
 
 /* Asks the leader to remove the name of a source; only `stage` and `name` are used. `since` is
  * the latest decided epoch at the first call. Repeat the call until COMMIT_NAME_REMOVED, or until

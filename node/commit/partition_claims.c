@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +16,7 @@
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/partition_holders.h"
 #include "node/commit/state/wait_reason.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     REPEAT_MS = 250,
@@ -89,49 +89,43 @@ static bool may_request(const struct commit *c)
 
 /* --- why a claim is not granted --- */
 
-static void emit_wait(struct commit *c, struct shuffle_partition claim, const char *why)
+static void tell_worker(
+        struct commit *c, struct shuffle_partition claim, const struct shuffle_reason *why)
 {
-    commit_action_queue_push(
-            c, (struct commit_action){
-                       .type = COMMIT_CLAIM_WAITING, .partitions = {&claim, 1}, .text = why});
-}
+    enum commit_action_type type =
+            shuffle_reason_is_refusal(why->code) ? COMMIT_CLAIM_REFUSED : COMMIT_CLAIM_WAITING;
 
-static void emit_refusal(struct commit *c, struct shuffle_partition claim, const char *why)
-{
     commit_action_queue_push(
-            c, (struct commit_action){
-                       .type = COMMIT_CLAIM_REFUSED, .partitions = {&claim, 1}, .text = why});
+            c, (struct commit_action){.type = type, .partitions = {&claim, 1}, .reason = why});
 }
 
 /* Explains a claim that nothing is known to prevent, once it has waited for a while. */
 static void explain_delay(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
 {
     uint64_t leader = commit_leadership_find_leader(c);
-    char why[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
     if (now_ms < claim->since_ms + QUIET_MS) {
         return;
     }
     if (!commit_self(c)->active) {
-        emit_wait(c, claim->partition,
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NODE_NOT_READY, 0,
                 "waiting for this node, which is still joining the cluster or is leaving it");
-        return;
-    }
-    if (!commit_waiting_explain(c, now_ms, why)) {
-        (void)snprintf(why, sizeof(why),
+    } else if (!commit_waiting_explain(c, now_ms, &why)) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_CLUSTER, leader,
                 "waiting for node %" PRIu64 ", the leader, to grant partition %" PRIu32 "/%" PRIu32,
                 leader, claim->partition.index, claim->partition.count);
     }
-    emit_wait(c, claim->partition, why);
+    tell_worker(c, claim->partition, &why);
 }
 
 static void explain_wait_for_node(
         struct commit *c, const struct shuffle_partition *claim, struct commit_wait wait)
 {
-    char why[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
-    commit_wait_reason_describe(wait, why);
-    emit_wait(c, *claim, why);
+    commit_wait_reason_describe(wait, &why);
+    tell_worker(c, *claim, &why);
 }
 
 /* A partition that this node holds for an earlier sink is about to be released. */
@@ -139,51 +133,52 @@ static void explain_holder(
         struct commit *c, uint64_t now_ms, const struct commit_claim *claim, uint64_t node)
 {
     const struct shuffle_partition *wanted = &claim->partition;
-    char why[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
     if (node == c->options.id) {
         explain_delay(c, now_ms, claim);
         return;
     }
-    (void)snprintf(why, sizeof(why),
+    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_PARTITION_HELD, node,
             "waiting for partition %" PRIu32 "/%" PRIu32
             " of stage %s, which a worker on node %" PRIu64 " holds",
             wanted->index, wanted->count, wanted->stage, node);
-    emit_wait(c, *wanted, why);
+    tell_worker(c, *wanted, &why);
 }
 
 static void refuse_other_count(struct commit *c, const struct shuffle_partition *claim)
 {
-    struct error why;
+    struct shuffle_reason why;
 
-    (void)error_set(&why, 0,
+    (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_PARTITION_COUNT, 0,
             "the stage has %" PRIu32 " partitions, not %" PRIu32
-            "; to change that, stop its workers and run: weft forget stage %s",
+            "; to change that, stop its workers and run: " SHUFFLE_RELEASED_FORGET_STAGE " %s",
             commit_find_partitions(c, bytes_text(claim->stage))->count, claim->count, claim->stage);
-    emit_refusal(c, *claim, why.text);
+    tell_worker(c, *claim, &why);
 }
 
 static void refuse_for_full_table(struct commit *c, const struct shuffle_partition *claim)
 {
-    struct error why;
+    struct shuffle_reason why;
 
-    (void)error_set(&why, 0,
+    (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_PARTITIONS_FULL, 0,
             "the cluster has %zu partitions, and %" PRIu32 " more would exceed its limit of %d; "
-            "remove those of a stage that is no longer used with: weft forget stage STAGE",
+            "remove those of a stage that is no longer used with: " SHUFFLE_RELEASED_FORGET_STAGE
+            " STAGE",
             c->partitions.entries.count, claim->count, CONTROL_PARTITIONS_MAX);
-    emit_refusal(c, *claim, why.text);
+    tell_worker(c, *claim, &why);
 }
 
 static void refuse_for_unpartitioned_sink(
         struct commit *c, const struct shuffle_partition *claim, uint64_t node)
 {
-    struct error why;
+    struct shuffle_reason why;
 
-    (void)error_set(&why, 0,
-            "a sink of stage %s is running without --partition on node %" PRIu64
+    (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_UNPARTITIONED_SINK, node,
+            "a sink of stage %s is running " SHUFFLE_RELEASED_WITHOUT_PARTITION " on node %" PRIu64
             "; stop it before you start workers with partitions",
             claim->stage, node);
-    emit_refusal(c, *claim, why.text);
+    tell_worker(c, *claim, &why);
 }
 
 /* Partitions need a history, because only that keeps leaders of earlier releases from deciding
@@ -191,11 +186,12 @@ static void refuse_for_unpartitioned_sink(
 static void wait_for_history(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
 {
     struct error reason;
-    struct error why;
+    struct shuffle_reason why;
 
     if (commit_keeper_rule_is_required(c, &reason)) {
-        (void)error_set(&why, 0, "waiting until the cluster supports partitions: %s", reason.text);
-        emit_wait(c, claim->partition, why.text);
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_CLUSTER, commit_keeper_find_outdated(c, false),
+                "waiting until the cluster supports partitions: %s", reason.text);
+        tell_worker(c, claim->partition, &why);
         return;
     }
     explain_delay(c, now_ms, claim);

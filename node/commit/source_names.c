@@ -3,7 +3,6 @@
 #include "node/commit/commit.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/error.h"
 #include "node/commit/acceptor/outbox.h"
@@ -24,33 +23,37 @@ static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle
 }
 
 void commit_request_source_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *wanted, char why[static STAGE_REASON_BYTES])
+        const struct shuffle_name *wanted, struct shuffle_reason *why)
 {
     const struct shuffle_name *known = commit_name_table_find(c, wanted);
     uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_names);
+    uint64_t leader = commit_leadership_find_leader(c);
     int size = (int)wanted->name.size;
     const char *name = (const char *)wanted->name.data;
 
     if (outdated != 0) {
         commit_wait_reason_describe(
                 (struct commit_wait){COMMIT_WAIT_NAMES_UNSUPPORTED, outdated}, why);
+        why->code = SHUFFLE_WAIT_SOURCE_NAME;
         return;
     }
     if (known != NULL && commit_name_table_is_held(c, known)) {
-        (void)snprintf(why, STAGE_REASON_BYTES,
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, known->node,
                 "waiting for the source on node %" PRIu64
                 " that is already using the name \"%.*s\"",
                 known->node, size, name);
     } else if (known == NULL && !commit_name_plan_has_room(c)) {
-        (void)snprintf(why, STAGE_REASON_BYTES,
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, 0,
                 "waiting for room in the table of %d source names; list them with weft info -o "
                 "json, and remove one with: weft forget source STAGE NAME",
                 CONTROL_NAMES_MAX);
     } else if (!commit_waiting_explain(c, now_ms, why)) {
-        (void)snprintf(why, STAGE_REASON_BYTES,
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, leader,
                 "waiting for node %" PRIu64 ", the leader, to register the source name \"%.*s\"",
-                commit_leadership_find_leader(c), size, name);
+                leader, size, name);
     }
+    /* Whatever holds up the cluster, the source itself is waiting for its name. */
+    why->code = SHUFFLE_WAIT_SOURCE_NAME;
     send_request(c, now_ms, wanted);
 }
 

@@ -180,26 +180,24 @@ static bool read_base64(
     return ok && decoded->size <= size_max;
 }
 
-/* Lists are read into memory that is not cleared, so optional fields are reset first. */
 static bool read_name(struct control_memory *m, struct bytes value, struct shuffle_name *name)
 {
-    *name = (struct shuffle_name){.node = 0};
     return codec_read_object(m, value, NAME_FIELDS, COUNT_OF(NAME_FIELDS), name) &&
            name->position_at <= name->records;
 }
 
 /* --- packed sinks --- */
 
-static bool read_sink_id(struct bytes value, struct shuffle_sink_id *sink)
+/* Reads an array of exactly `count` strings of digits. */
+static bool read_tuple(struct bytes value, uint64_t *const *parts, size_t count)
 {
-    uint64_t *const parts[] = {&sink->node, &sink->generation, &sink->number};
     struct json_walk walk;
     struct bytes item;
 
     if (!json_walk_enter(value, '[', &walk)) {
         return false;
     }
-    for (size_t i = 0; i < COUNT_OF(parts); i++) {
+    for (size_t i = 0; i < count; i++) {
         if (!json_walk_next(&walk, NULL, &item) || !read_digits(item, parts[i])) {
             return false;
         }
@@ -220,8 +218,9 @@ static bool read_packed(struct control_memory *m, struct bytes value, struct byt
     }
     while (json_walk_next(&walk, NULL, &item)) {
         struct shuffle_sink_id sink;
+        uint64_t *const parts[] = {&sink.node, &sink.generation, &sink.number};
 
-        if (!read_sink_id(item, &sink) || sink.node <= last) {
+        if (!read_tuple(item, parts, COUNT_OF(parts)) || sink.node <= last) {
             return false;
         }
         last = sink.node;
@@ -310,6 +309,54 @@ static void put_partition(struct writer *w, const struct shuffle_partition *entr
     json_write(w, "]");
 }
 
+/* --- reason codes --- */
+
+/* Completes the reasons that were just read, which are in the message's own memory. */
+static bool read_codes(struct bytes value, struct stage_reason *const *reasons, size_t count)
+{
+    struct json_walk walk;
+    struct bytes item;
+
+    if (!json_walk_enter(value, '[', &walk)) {
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        uint64_t code;
+        uint64_t *const parts[] = {&code, &(*reasons)[i].node};
+
+        if (!json_walk_next(&walk, NULL, &item) || !read_tuple(item, parts, COUNT_OF(parts)) ||
+                code > UINT8_MAX) {
+            return false;
+        }
+        (*reasons)[i].code = (uint8_t)code;
+    }
+    return !json_walk_next(&walk, NULL, &item);
+}
+
+static void put_codes(struct writer *w, const struct stage_reason *reasons, size_t count)
+{
+    json_write(w, "[");
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t parts[] = {reasons[i].code, reasons[i].node};
+        const uint64_t *first = parts;
+
+        json_write(w, i > 0 ? "," : "");
+        put_list(w, &LISTS[IDS], &first, COUNT_OF(parts));
+    }
+    json_write(w, "]");
+}
+
+/* An empty text already says that a stage is resting, so most cuts need no codes. */
+static bool needs_codes(const struct stage_reason *reasons, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (reasons[i].code != SHUFFLE_REASON_UNKNOWN && reasons[i].code != SHUFFLE_WAIT_RESTING) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- words --- */
 
 /* Decodes a JSON string. The result is empty if the string is too long to be a known word. */
@@ -393,6 +440,8 @@ bool codec_read_value(
         return read_base64(m, value, SHUFFLE_PARTITIONS_MAX, at);
     case PARTITION:
         return read_partition(value, at);
+    case CODES:
+        return read_codes(value, at, *count);
     case GENERATIONS:
         members = *count;
         return read_list(m, &LISTS[kind], value, at, count) && *count == members;
@@ -468,6 +517,9 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
     case PARTITION:
         put_partition(w, at);
         break;
+    case CODES:
+        put_codes(w, *(const struct stage_reason *const *)at, count);
+        break;
     case NAME:
         put_object(w, NAME_FIELDS, COUNT_OF(NAME_FIELDS), 0, at);
         break;
@@ -537,7 +589,7 @@ static bool read_list(struct control_memory *m, const struct list_type *t, struc
         uint8_t *element;
 
         list = reserve(buffer, (*count + 1) * t->size);
-        element = list + *count * t->size;
+        element = memset(list + *count * t->size, 0, t->size);
         if (*count == t->max || !codec_read_value(m, t->key, name, element, &no_list) ||
                 !codec_read_value(m, t->value, item, element + t->value_at, &no_list) ||
                 !is_in_order(t, list, *count)) {
@@ -661,6 +713,10 @@ static bool is_absent(const struct field *f, const uint8_t *message)
 
     if ((f->phases & OPTIONAL) == 0) {
         return false;
+    }
+    if (f->kind == CODES) {
+        return !needs_codes(*(const struct stage_reason *const *)at,
+                *(const size_t *)(message + f->count_offset));
     }
     if (f->kind == BOOLEAN) {
         return !*(const bool *)at;

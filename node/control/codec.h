@@ -47,6 +47,7 @@ enum kind {
     SINKS, /* {"words":"3"} */
     PLACES, /* {"words":{"epoch":"5","sinks":[…]}} */
     REASONS, /* {"words":"waits for node 3"} */
+    CODES, /* [["48","3"]]: the code and the node of each entry of the preceding REASONS */
     EPOCHS, /* {"words":"5"} */
     VOTERS, /* {"1":"5843"} */
     LEAVING, /* {"1":"1767225600000"} */

@@ -70,6 +70,7 @@ static const struct field VALUE_FIELDS[] = {
                 IN_PREPARE},
         {"wait_ms", NUMBER, AT(msg.prepare_cut.sink_timeout_ms), 0, IN_PREPARE | OPTIONAL},
         {"without", REASONS, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
+        {"codes", CODES, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
         {"names", NAMES, V(names), V(names_count), IN_ACCEPT_AND_DECIDED | OPTIONAL},
         {"partitions", PARTITIONS, V(partitions), V(partitions_count),
                 IN_ACCEPT_AND_DECIDED | OPTIONAL},
@@ -137,6 +138,7 @@ static const struct field BLOCKED_FIELDS[] = {
         {"attempt", DIGITS, AT(msg.blocked.attempt), 0, 0},
         {"members", ASCENDING_IDS, AT(msg.blocked.members), AT(msg.blocked.members_count), 0},
         {"without", REASONS, AT(msg.blocked.stages), AT(msg.blocked.stages_count), OPTIONAL},
+        {"codes", CODES, AT(msg.blocked.stages), AT(msg.blocked.stages_count), OPTIONAL},
 };
 
 static const struct field WANT_FIELDS[] = {

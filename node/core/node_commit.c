@@ -157,18 +157,18 @@ uint64_t node_commit_deadline_ms(const struct node *n)
 static void report_source_stages(struct node *n)
 {
     const struct shuffle_partitions *entries = &n->commit.partitions.entries;
-    struct stage_reasons stages = {.items = NULL};
+    struct stage_set stages = {.names = NULL};
 
     for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
         struct bytes name = bytes_text(entries->items[at].stage);
         const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
 
         if (stage != NULL && stage->sources != NULL) {
-            stage_reasons_add(&stages, name, "%s", "");
+            (void)stage_set_add(&stages, name);
         }
     }
     commit_set_source_stages(&n->commit, &stages);
-    stage_reasons_clear(&stages);
+    stage_set_clear(&stages);
 }
 
 void node_commit_tick(struct node *n)
@@ -301,8 +301,8 @@ bool node_perform_commit_action(
         break;
     case COMMIT_CLAIM_WAITING:
     case COMMIT_CLAIM_REFUSED:
-        shuffle_streams_set_claim_state(&n->streams, n->now_ms, action->partitions.items,
-                action->type == COMMIT_CLAIM_REFUSED, action->text);
+        shuffle_streams_explain_claim(
+                &n->streams, n->now_ms, action->partitions.items, action->reason);
         break;
     case COMMIT_STORE_FAILED:
         node_log(n, NODE_WARNING, "cannot store commit decisions: %s", action->text);

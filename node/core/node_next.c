@@ -106,14 +106,14 @@ static enum step next_of_placement(struct node *n, struct node_action *action)
 /* Tells the streams which stages are left after new placements may have evicted others. */
 static void pass_on_evictions(struct node *n)
 {
-    struct stage_reason stages[COMMIT_STAGES_MAX];
+    struct bytes stages[COMMIT_STAGES_MAX];
     char why[STAGE_REASON_BYTES];
 
     if (n->commit.placements_count < COMMIT_STAGES_MAX) {
         return;
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        stages[i] = (struct stage_reason){.stage = bytes_text(n->commit.placements[i].stage)};
+        stages[i] = bytes_text(n->commit.placements[i].stage);
     }
     (void)snprintf(why, sizeof(why),
             "its stage had no sink and was dropped to make room for another, because a cluster has "

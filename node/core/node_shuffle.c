@@ -270,10 +270,10 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
             .node = n->options.id,
             .generation = n->streams.options.generation,
             .number = action->count};
-    char why[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
-    commit_request_source_name(&n->commit, n->now_ms, &wanted, why);
-    shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->count, why);
+    commit_request_source_name(&n->commit, n->now_ms, &wanted, &why);
+    shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->count, &why);
 }
 
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)

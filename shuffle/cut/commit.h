@@ -117,7 +117,7 @@ void shuffle_streams_apply_commit_outcome(
 /* Reports that epochs were decided without this node. Its exactly-once sources fail and its sinks
  * are evicted, except in the `spared` stages, which those epochs did not cut. */
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
-        const struct stage_reason *spared, size_t spared_count);
+        const struct bytes *spared, size_t spared_count);
 
 /* Reports that another node considers this sink lost. Evicts the sink if it is still attached
  * here. */
@@ -128,7 +128,7 @@ void shuffle_streams_evict_lost_sink(struct shuffle_streams *st, uint64_t now_ms
  * stage fail, and its sinks are evicted and attach again. `why` is the reason that they are
  * given. */
 void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t now_ms,
-        const struct stage_reason *stages, size_t count, const char *why);
+        const struct bytes *stages, size_t count, const char *why);
 
 /* Sets the nodes that take part in the next cut. Ignored while a cut is in progress. */
 void shuffle_streams_set_cut_members(

@@ -237,10 +237,10 @@ void shuffle_recovery_install_placement(
 
 /* ---- missed epochs ---- */
 
-static bool is_listed(struct bytes stage, const struct stage_reason *stages, size_t count)
+static bool is_listed(struct bytes stage, const struct bytes *stages, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (bytes_equal(stage, stages[i].stage)) {
+        if (bytes_equal(stage, stages[i])) {
             return true;
         }
     }
@@ -248,7 +248,7 @@ static bool is_listed(struct bytes stage, const struct stage_reason *stages, siz
 }
 
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
-        const struct stage_reason *spared, size_t spared_count)
+        const struct bytes *spared, size_t spared_count)
 {
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
@@ -299,7 +299,7 @@ static void evict_stage(struct shuffle_streams *st, const char *name, const char
 }
 
 void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t now_ms,
-        const struct stage_reason *stages, size_t count, const char *why)
+        const struct bytes *stages, size_t count, const char *why)
 {
     struct shuffle_stored_placement **at = &st->placements;
 

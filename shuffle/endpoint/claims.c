@@ -231,20 +231,6 @@ void shuffle_streams_explain_claim(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
-void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_partition *claim, bool is_refused, const char *why)
-{
-    enum shuffle_reason_code refusal = shuffle_released_refusal(bytes_text(why));
-    struct shuffle_reason reason;
-
-    (void)shuffle_reason_set(&reason,
-            !is_refused                         ? SHUFFLE_WAIT_OTHER
-            : refusal == SHUFFLE_REASON_UNKNOWN ? SHUFFLE_REFUSED_INVALID
-                                                : refusal,
-            shuffle_released_wait(bytes_text(why)).node, "%s", why);
-    shuffle_streams_explain_claim(st, now_ms, claim, &reason);
-}
-
 /* ---- runs that outlive a sink ---- */
 
 /* The workers of an evicted sink attach again one by one, and the first may finish before the last

@@ -59,10 +59,6 @@ size_t shuffle_streams_list_claims(
 void shuffle_streams_explain_claim(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_partition *claim, const struct shuffle_reason *why);
 
-/* Like shuffle_streams_explain_claim, for a sentence without a code. */
-void shuffle_streams_set_claim_state(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_partition *claim, bool is_refused, const char *why);
-
 /* --- for the streams --- */
 
 /* Returns the sink's claims, or NULL if it has no partitions. */

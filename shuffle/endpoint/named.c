@@ -16,7 +16,6 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/name_list.h"
 #include "shuffle/state/positions.h"
-#include "shuffle/wire/released_texts.h"
 
 enum {
     REPEAT_MS = 500, /* the interval between two requests for a name */
@@ -215,17 +214,13 @@ void shuffle_streams_name_removed(
     }
 }
 
-void shuffle_streams_set_name_wait_reason(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text)
+void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t number, const struct shuffle_reason *why)
 {
     st->now_ms = now_ms;
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if (s->number == number && now_ms >= s->name.waiting_ms + NOTIFY_MS) {
-            struct shuffle_reason why;
-
-            (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SOURCE_NAME,
-                    shuffle_released_wait(bytes_text(text)).node, "%s", text);
-            shuffle_open_send_notify(st, s, &why);
+            shuffle_open_send_notify(st, s, why);
         }
     }
 }

@@ -44,5 +44,5 @@ void shuffle_streams_name_removed(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
 
 /* Reports why the source with that number has not been granted its name yet. */
-void shuffle_streams_set_name_wait_reason(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text);
+void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t number, const struct shuffle_reason *why);

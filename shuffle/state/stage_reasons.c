@@ -80,8 +80,7 @@ void stage_reasons_set(struct stage_reasons *list, const struct stage_reason *it
 {
     stage_reasons_clear(list);
     for (size_t i = 0; i < count; i++) {
-        stage_reasons_copy(
-                list, &(struct stage_reason){.stage = items[i].stage, .text = items[i].text});
+        stage_reasons_copy(list, &items[i]);
     }
 }
 

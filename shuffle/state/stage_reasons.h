@@ -37,7 +37,7 @@ void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *i
 void stage_reasons_add(struct stage_reasons *list, struct bytes stage, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* Replaces the list with the stages and texts of the items, and derives their codes. */
+/* Replaces the list with copies of the items. */
 void stage_reasons_set(struct stage_reasons *list, const struct stage_reason *items, size_t count);
 
 /* Replaces the list with `latest`, which becomes empty. A stage that is in both keeps its

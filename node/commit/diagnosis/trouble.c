@@ -30,6 +30,16 @@ static const char *list_absent(const struct commit *c, char text[static IDS_BYTE
     return text;
 }
 
+static uint64_t find_first_absent(const struct commit *c)
+{
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        if (!commit_voter_is_present(c, &c->roster.voters[i])) {
+            return c->roster.voters[i].id;
+        }
+    }
+    return 0;
+}
+
 static void explain_voters(const struct commit *c, struct error *why)
 {
     char absent[IDS_BYTES];
@@ -58,7 +68,7 @@ static uint64_t find_needed_node(const struct commit *c)
     return commit_keeper_is_absent(c) && c->keeper != COMMIT_KEEPER_FENCE ? c->keeper : 0;
 }
 
-void commit_trouble_explain_quorum(const struct commit *c, struct error *why)
+uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why)
 {
     uint64_t needed = find_needed_node(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, needed);
@@ -66,7 +76,9 @@ void commit_trouble_explain_quorum(const struct commit *c, struct error *why)
     assert(!commit_quorum_is_possible(c));
     if (c->roster.history != 0) {
         explain_voters(c, why);
-    } else if (entry != NULL && commit_participants_include(c, entry)) {
+        return find_first_absent(c);
+    }
+    if (entry != NULL && commit_participants_include(c, entry)) {
         (void)error_set(why, 0, "waiting for node %" PRIu64 " to send the latest commits", needed);
     } else if (needed != 0) {
         (void)error_set(why, 0,
@@ -79,12 +91,14 @@ void commit_trouble_explain_quorum(const struct commit *c, struct error *why)
                 "waiting for the voters, whose list an older version of Weft has dropped; start "
                 "them, or if they are lost, run: weft forget node %" PRIu64 " --force",
                 c->options.id);
+        return c->options.id;
     } else {
         (void)error_set(why, 0,
                 "waiting for a majority of the %" PRIu32
                 " expected nodes (checkpoint.expect); weft members shows which are down",
                 c->options.expect);
     }
+    return needed;
 }
 
 static const struct shuffle_member *find_foreign(const struct commit *c)
@@ -138,7 +152,7 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
         return COMMIT_TROUBLE_HISTORY;
     }
     if (!commit_quorum_is_possible(c)) {
-        commit_trouble_explain_quorum(c, why);
+        (void)commit_trouble_explain_quorum(c, why);
         return COMMIT_TROUBLE_MAJORITY;
     }
     return COMMIT_TROUBLE_NONE;

@@ -13,8 +13,9 @@ enum commit_trouble {
     COMMIT_TROUBLE_HISTORY,
 };
 
-/* Describes which nodes are missing for a quorum, and what the operator can do. */
-void commit_trouble_explain_quorum(const struct commit *c, struct error *why);
+/* Describes which nodes are missing for a quorum, and what the operator can do. Returns the
+ * first node that the sentence names, or 0. */
+uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why);
 
 /* Returns what an operator has to repair, and describes it in `why`. A node that has never been
  * needed for a commit has no trouble. */

@@ -1,6 +1,5 @@
 #include "node/commit/diagnosis/waiting.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/error.h"
@@ -58,45 +57,45 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
 }
 
 /* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
-static void explain_quorum(const struct commit *c, char text[static STAGE_REASON_BYTES])
+static void explain_quorum(const struct commit *c, struct shuffle_reason *why)
 {
-    struct error why;
+    struct error advice;
+    uint64_t node = commit_trouble_explain_quorum(c, &advice);
 
-    commit_trouble_explain_quorum(c, &why);
-    (void)snprintf(text, STAGE_REASON_BYTES, "%.*s", REASON_BYTES_MAX,
-            strlen(why.text) <= REASON_BYTES_MAX
-                    ? why.text
-                    : "waiting for nodes that must confirm each commit; weft health shows which, "
-                      "and what to do");
+    if (strlen(advice.text) <= REASON_BYTES_MAX) {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, node, "%s", advice.text);
+    } else {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, 0,
+                "waiting for nodes that must confirm each commit; weft health shows which, "
+                "and what to do");
+    }
 }
 
-bool commit_waiting_explain(
-        const struct commit *c, uint64_t now_ms, char text[static STAGE_REASON_BYTES])
+bool commit_waiting_explain(const struct commit *c, uint64_t now_ms, struct shuffle_reason *why)
 {
     struct commit_wait wait = find_obstacle(c, now_ms);
 
     if (c->startup.has_joined && !commit_quorum_is_possible(c)) {
-        explain_quorum(c, text);
+        explain_quorum(c, why);
         return true;
     }
     if (wait.reason == COMMIT_WAIT_NONE) {
         return false;
     }
-    commit_wait_reason_describe(wait, text);
+    commit_wait_reason_describe(wait, why);
     return true;
 }
 
-static void add_reason(
-        struct stage_reasons *found, struct bytes stage, const struct stage_reason *reason)
+void commit_set_source_stages(struct commit *c, const struct stage_set *stages)
 {
-    stage_reasons_add(
-            found, stage, "%.*s", (int)reason->text.size, (const char *)reason->text.data);
-}
+    struct stage_set *known = &c->diagnosis.source_stages;
+    bool is_same = known->count == stages->count;
 
-void commit_set_source_stages(struct commit *c, const struct stage_reasons *stages)
-{
-    if (!stage_reasons_equal(&c->diagnosis.source_stages, stages)) {
-        stage_reasons_set(&c->diagnosis.source_stages, stages->items, stages->count);
+    for (size_t i = 0; is_same && i < stages->count; i++) {
+        is_same = stage_set_has(known, stages->names[i]);
+    }
+    if (!is_same) {
+        stage_set_assign(known, stages->names, stages->count);
         c->diagnosis.update_ms = 0;
     }
 }
@@ -107,25 +106,24 @@ static bool is_in_use(const struct commit *c, const struct shuffle_partition *fi
     struct bytes stage = bytes_text(first->stage);
 
     return commit_partition_count_held(first) > 0 ||
-           stage_reasons_find(&c->diagnosis.source_stages, stage) != NULL ||
+           stage_set_has(&c->diagnosis.source_stages, stage) ||
            stage_reasons_find(&c->blocked.skipped_stages, stage) != NULL;
 }
 
 /* Adds the stages that lack a partition. While nothing can be decided, the table may be out of
  * date and no claim can be granted, so `obstacle` is given as their reason unless it is NULL. */
 static void add_missing_partitions(
-        const struct commit *c, const char *obstacle, struct stage_reasons *found)
+        const struct commit *c, const struct shuffle_reason *obstacle, struct stage_reasons *found)
 {
     const struct shuffle_partitions *entries = &c->partitions.entries;
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
     for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
         const struct shuffle_partition *first = &entries->items[at];
 
         if (commit_partition_count_held(first) < first->count && is_in_use(c, first)) {
-            commit_partition_describe_missing(first, text);
-            stage_reasons_add(
-                    found, bytes_text(first->stage), "%s", obstacle != NULL ? obstacle : text);
+            commit_partition_describe_missing(first, &why);
+            stage_reasons_put(found, bytes_text(first->stage), obstacle != NULL ? obstacle : &why);
         }
     }
 }
@@ -136,22 +134,22 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     struct bytes names[COMMIT_STAGES_MAX];
     size_t count = commit_stages_list(c, names);
     uint64_t unable = commit_participants_find_unable_node(c);
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
     bool has_obstacle = (count > 0 || c->partitions.entries.count > 0) &&
-                        commit_waiting_explain(c, now_ms, text);
+                        commit_waiting_explain(c, now_ms, &why);
 
-    add_missing_partitions(c, has_obstacle ? text : NULL, &found);
+    add_missing_partitions(c, has_obstacle ? &why : NULL, &found);
     commit_stages_add_refused(c, names, count, &found);
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
         const struct stage_reason *reason = &c->blocked.skipped_stages.items[i];
 
         if (now_ms >= reason->since_ms + WAIT_MIN_MS) {
-            add_reason(&found, reason->stage, reason);
+            stage_reasons_copy(&found, reason);
         }
     }
     for (size_t i = 0; now_ms < c->diagnosis.reported_until_ms && i < c->diagnosis.reported.count;
             i++) {
-        add_reason(&found, c->diagnosis.reported.items[i].stage, &c->diagnosis.reported.items[i]);
+        stage_reasons_copy(&found, &c->diagnosis.reported.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_placement_table_find(c, names[i]) == NULL) {
@@ -160,7 +158,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
         }
     }
     for (size_t i = 0; has_obstacle && i < count; i++) {
-        stage_reasons_add(&found, names[i], "%s", text);
+        stage_reasons_put(&found, names[i], &why);
     }
     stage_reasons_update(&c->waiting, &found, now_ms);
 }

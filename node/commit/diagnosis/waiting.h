@@ -6,12 +6,11 @@
 #include "node/commit/state/state.h"
 
 /* Writes why no stage can commit. Returns false if this node knows of no such reason. */
-bool commit_waiting_explain(
-        const struct commit *c, uint64_t now_ms, char text[static STAGE_REASON_BYTES]);
+bool commit_waiting_explain(const struct commit *c, uint64_t now_ms, struct shuffle_reason *why);
 
 /* Replaces the list of partitioned stages that have a local source. Such a stage is reported as
  * waiting even if none of its partitions is held. */
-void commit_set_source_stages(struct commit *c, const struct stage_reasons *stages);
+void commit_set_source_stages(struct commit *c, const struct stage_set *stages);
 
 /* Rebuilds `c->waiting`. commit_waiting_tick does so four times a second. */
 void commit_waiting_update(struct commit *c, uint64_t now_ms);

@@ -47,8 +47,7 @@ static void add_waits_to_report(const struct commit *c, struct stage_reasons *wa
         const struct shuffle_partition *first = commit_find_partitions(c, wait->stage);
 
         if (first == NULL || commit_partition_count_held(first) == first->count) {
-            stage_reasons_add(waits, wait->stage, "%.*s", (int)wait->text.size,
-                    (const char *)wait->text.data);
+            stage_reasons_copy(waits, wait);
         }
     }
 }

@@ -102,14 +102,14 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
 static void end_streams_that_missed_a_cut(
         struct commit *c, uint64_t previous_head, uint64_t own_cut_epoch)
 {
-    struct stage_reason spared[COMMIT_STAGES_MAX];
+    struct bytes spared[COMMIT_STAGES_MAX];
     size_t count = 0;
 
     for (size_t i = 0; i < c->placements_count; i++) {
         const struct commit_placement *placement = &c->placements[i];
 
         if (placement->cut_epoch <= previous_head || placement->cut_epoch == own_cut_epoch) {
-            spared[count++] = (struct stage_reason){.stage = bytes_text(placement->stage)};
+            spared[count++] = bytes_text(placement->stage);
         }
     }
     commit_action_queue_push(c,

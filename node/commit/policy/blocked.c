@@ -306,8 +306,7 @@ static void add_reported(const struct commit *c, struct stage_reasons *found)
         const struct stage_reasons *blocked = &c->blocked.reports[i].blocked;
 
         for (size_t k = 0; k < blocked->count; k++) {
-            stage_reasons_add(found, blocked->items[k].stage, "%.*s",
-                    (int)blocked->items[k].text.size, (const char *)blocked->items[k].text.data);
+            stage_reasons_copy(found, &blocked->items[k]);
         }
     }
 }

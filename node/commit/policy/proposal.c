@@ -76,7 +76,9 @@ static void list_skipped_stages(
         demand->is_resting = c->can_pace && !demand->is_due &&
                              (c->lead.is_cut_selective || demand->has_long_interval);
         if (demand->is_resting) {
-            stage_reasons_add(skipped, bytes_text(c->placements[i].stage), "%s", "");
+            stage_reasons_copy(
+                    skipped, &(struct stage_reason){.stage = bytes_text(c->placements[i].stage),
+                                     .code = SHUFFLE_WAIT_RESTING});
         }
     }
     commit_stages_trim(c, skipped);

@@ -7,6 +7,16 @@ static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
     return bytes_of(actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
 }
 
+static const struct bytes *copy_stages(struct commit *c, const struct bytes *stages, size_t count)
+{
+    struct bytes *copy = actions_copy(&c->actions, stages, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i] = copy_bytes(c, copy[i]);
+    }
+    return copy;
+}
+
 static const struct stage_reason *copy_waits(
         struct commit *c, const struct stage_reason *waits, size_t count)
 {
@@ -63,7 +73,7 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
                 &c->actions, action.members, action.members_count * sizeof(*action.members));
     }
     if (action.spared != NULL) {
-        action.spared = copy_waits(c, action.spared, action.spared_count);
+        action.spared = copy_stages(c, action.spared, action.spared_count);
     }
     if (action.name != NULL) {
         action.name = copy_names(c, action.name, 1);
@@ -74,6 +84,9 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
     if (action.partitions.items != NULL) {
         action.partitions.items = actions_copy(&c->actions, action.partitions.items,
                 action.partitions.count * sizeof(*action.partitions.items));
+    }
+    if (action.reason != NULL) {
+        action.reason = actions_copy(&c->actions, action.reason, sizeof(*action.reason));
     }
     if (action.text != NULL) {
         action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);

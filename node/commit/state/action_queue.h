@@ -44,9 +44,9 @@ enum commit_action_type {
     /* End the local sink that is the holder in the single entry of `partitions`, if it is still
      * attached. It has been released, or may have been. */
     COMMIT_SINK_RELEASED,
-    /* The single claim in `partitions` is waiting, for the reason in `text`. */
+    /* The single claim in `partitions` is waiting, for `reason`. */
     COMMIT_CLAIM_WAITING,
-    /* The single claim in `partitions` cannot be granted, for the reason in `text`. */
+    /* The single claim in `partitions` cannot be granted, for `reason`. */
     COMMIT_CLAIM_REFUSED,
     /* The state could not be stored. Warn the operator with `text`. */
     COMMIT_STORE_FAILED,
@@ -62,7 +62,8 @@ struct commit_action {
     enum shuffle_outcome_code outcome;
     enum commit_removal removal;
     const char *text;
-    const struct stage_reason *spared;
+    const struct shuffle_reason *reason;
+    const struct bytes *spared;
     size_t spared_count;
     const struct shuffle_name *name;
     const struct shuffle_name *previous_name;

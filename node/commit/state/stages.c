@@ -134,11 +134,14 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
 
     while (next_sink(c, &at, &stage)) {
         if (!has_name(admitted, admitted_count, stage)) {
-            stage_reasons_add(waits, stage,
+            struct shuffle_reason why;
+
+            (void)shuffle_reason_set(&why, SHUFFLE_WAIT_CLUSTER, 0,
                     "waiting because the cluster is at its limit of %d exactly-once %s; stop the "
                     "sinks of another stage",
                     has_all_stages ? COMMIT_STAGES_MAX : COMMIT_ADMITTED_SINKS_MAX,
                     has_all_stages ? "stages" : "sinks");
+            stage_reasons_put(waits, stage, &why);
         }
     }
 }
@@ -150,8 +153,7 @@ static void add_while_room(const struct commit *c, const struct stage_reasons *w
         const struct stage_reason *wait = &waits->items[i];
 
         if ((commit_placement_table_find(c, wait->stage) != NULL) == placed) {
-            stage_reasons_add(
-                    kept, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);
+            stage_reasons_copy(kept, wait);
         }
     }
 }

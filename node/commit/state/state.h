@@ -412,7 +412,7 @@ struct commit_diagnosis {
     struct stage_reasons reported;
     uint64_t reported_until_ms;
     /* The partitioned stages that have a source on this node. */
-    struct stage_reasons source_stages;
+    struct stage_set source_stages;
 };
 
 struct commit {

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <stdio.h>
 
 /* Each text follows the words "waiting for node N". */
 static const char *const wait_texts[] = {
@@ -19,18 +18,18 @@ static const char *const wait_texts[] = {
                 " to be upgraded: its version of Weft does not support partitions",
 };
 
-void commit_wait_reason_describe(struct commit_wait wait, char text[static STAGE_REASON_BYTES])
+void commit_wait_reason_describe(struct commit_wait wait, struct shuffle_reason *why)
 {
     assert(wait.reason != COMMIT_WAIT_NONE);
-    (void)snprintf(text, STAGE_REASON_BYTES, "waiting for node %" PRIu64 "%s", wait.node,
-            wait_texts[wait.reason]);
+    (void)shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, wait.node, "waiting for node %" PRIu64 "%s",
+            wait.node, wait_texts[wait.reason]);
 }
 
 void commit_wait_reason_add(
         struct stage_reasons *waits, struct bytes stage, struct commit_wait wait)
 {
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
-    commit_wait_reason_describe(wait, text);
-    stage_reasons_add(waits, stage, "%s", text);
+    commit_wait_reason_describe(wait, &why);
+    stage_reasons_put(waits, stage, &why);
 }

@@ -21,9 +21,9 @@ struct commit_wait {
     uint64_t node;
 };
 
-/* Writes the text that users see. The reason must not be COMMIT_WAIT_NONE. */
-void commit_wait_reason_describe(struct commit_wait wait, char text[static STAGE_REASON_BYTES]);
+/* Fills in the code, the node and the sentence. The reason must not be COMMIT_WAIT_NONE. */
+void commit_wait_reason_describe(struct commit_wait wait, struct shuffle_reason *why);
 
-/* Adds the stage to `waits`, with that text. */
+/* Adds the stage to `waits`, with that reason. */
 void commit_wait_reason_add(
         struct stage_reasons *waits, struct bytes stage, struct commit_wait wait);

@@ -292,7 +292,7 @@ static uint64_t find_last_holder(const struct shuffle_partition *first)
 }
 
 void commit_partition_describe_missing(
-        const struct shuffle_partition *first, char text[static STAGE_REASON_BYTES])
+        const struct shuffle_partition *first, struct shuffle_reason *why)
 {
     uint32_t missing = first->count - commit_partition_count_held(first);
     uint64_t node = find_last_holder(first);
@@ -305,8 +305,9 @@ void commit_partition_describe_missing(
     if (node != 0) {
         (void)snprintf(holder, sizeof(holder), ", last held by node %" PRIu64, node);
     }
-    (void)snprintf(text, STAGE_REASON_BYTES, "waiting for partition%s %.*s of stage %s%s",
-            missing > 1 ? "s" : "", (int)w.size, list, first->stage, holder);
+    (void)shuffle_reason_set(why, SHUFFLE_WAIT_PARTITION_MISSING, node,
+            "waiting for partition%s %.*s of stage %s%s", missing > 1 ? "s" : "", (int)w.size, list,
+            first->stage, holder);
 }
 
 /* Returns the holder with the lowest node id above `node`, or NULL. */

@@ -85,7 +85,7 @@ uint32_t commit_partition_count_held(const struct shuffle_partition *first);
 
 /* Writes which partitions nobody holds. At least one must be missing. */
 void commit_partition_describe_missing(
-        const struct shuffle_partition *first, char text[static STAGE_REASON_BYTES]);
+        const struct shuffle_partition *first, struct shuffle_reason *why);
 
 /* Writes the placement that gives each partition to its holder, and returns it with epoch 0. All
  * partitions must be held. The result is empty if `w` is full, or if two different sinks of one

@@ -1200,3 +1200,27 @@ FIXTURE_TEST(kinds_that_share_a_step_are_told_apart)
         assert_int_equal(read_golden_commit(*state, cases[i].golden).kind, cases[i].kind);
     }
 }
+
+#define BLOCKED_WITH(fields)                                                                       \
+    STEP("blocked", "8", "\"attempt\":\"0\",\"members\":[],\"without\":{\"a\":\"x\"}" fields)
+
+FIXTURE_TEST(codes_of_blocked_stages_are_optional)
+{
+    static const char *const invalid[] = {
+            BLOCKED_WITH(",\"codes\":[]"),
+            BLOCKED_WITH(",\"codes\":[[\"48\"]]"),
+            BLOCKED_WITH(",\"codes\":[[\"256\",\"3\"]]"),
+            BLOCKED_WITH(",\"codes\":[[\"48\",\"3\"],[\"48\",\"3\"]]"),
+    };
+    struct epoch_message r =
+            read_golden_commit(*state, BLOCKED_WITH(",\"codes\":[[\"48\",\"3\"]]"));
+
+    assert_int_equal(r.blocked.stages[0].code, SHUFFLE_WAIT_CLUSTER);
+    assert_int_equal(r.blocked.stages[0].node, 3);
+    r = read_golden_commit(*state, BLOCKED_WITH(""));
+    assert_int_equal(r.blocked.stages[0].code, SHUFFLE_REASON_UNKNOWN);
+    assert_int_equal(r.blocked.stages[0].node, 0);
+    for (size_t i = 0; i < COUNT_OF(invalid); i++) {
+        assert_false(epoch_message_read(*state, bytes_text(invalid[i]), &r));
+    }
+}

@@ -456,11 +456,13 @@ FIXTURE_TEST(a_waiting_worker_is_told_the_reason_or_refused)
 
     assert_int_equal(shuffle_streams_list_claims(&f->st, &claim, 1), 1);
     f->now_ms += 1000;
-    shuffle_streams_set_claim_state(&f->st, f->now_ms, &claim, false, "held by node 2");
+    shuffle_streams_explain_claim(&f->st, f->now_ms, &claim,
+            &(struct shuffle_reason){SHUFFLE_WAIT_PARTITION_HELD, 2, "held by node 2"});
     settle(f);
     assert_int_equal(p->state, SHUFFLE_STATE_WAITING);
     assert_string_equal(p->text, "held by node 2");
-    shuffle_streams_set_claim_state(&f->st, f->now_ms, &claim, true, "never");
+    shuffle_streams_explain_claim(&f->st, f->now_ms, &claim,
+            &(struct shuffle_reason){SHUFFLE_REFUSED_INVALID, 0, "never"});
     settle(f);
     assert_int_equal(p->state, SHUFFLE_STATE_REFUSED);
     assert_true(p->is_closed && shuffle_streams_is_idle(&f->st));

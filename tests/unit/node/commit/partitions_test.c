@@ -24,8 +24,8 @@ struct node {
     /* What the next cut reports as written. */
     struct shuffle_partitions written;
     size_t released;
-    char waiting[256];
-    char refusal[256];
+    char waiting[SHUFFLE_REASON_BYTES];
+    char refusal[SHUFFLE_REASON_BYTES];
 };
 
 static struct shuffle_partition entry_of(
@@ -82,9 +82,9 @@ static void perform(struct node *n, const struct commit_action *action)
         n->released++;
         n->claims_count = 0;
     } else if (action->type == COMMIT_CLAIM_WAITING) {
-        (void)snprintf(n->waiting, sizeof(n->waiting), "%s", action->text);
+        (void)snprintf(n->waiting, sizeof(n->waiting), "%s", action->reason->text);
     } else if (action->type == COMMIT_CLAIM_REFUSED) {
-        (void)snprintf(n->refusal, sizeof(n->refusal), "%s", action->text);
+        (void)snprintf(n->refusal, sizeof(n->refusal), "%s", action->reason->text);
     }
 }
 
@@ -657,12 +657,13 @@ TEST(long_list_of_missing_partitions_is_abbreviated)
 {
     const struct shuffle_partition entry = entry_of("orders", 1, 256, 1, 4);
     struct commit_partition_table table = {.changed_epoch = 0};
-    char text[STAGE_REASON_BYTES];
+    struct shuffle_reason why;
 
     assert_false(commit_partition_table_set(&table, &entry));
-    commit_partition_describe_missing(table.entries.items, text);
-    assert_string_equal(
-            text, "waiting for partitions 0/256, 2/256, 3/256, 4/256 and 251 more of stage orders");
+    commit_partition_describe_missing(table.entries.items, &why);
+    assert_int_equal(why.code, SHUFFLE_WAIT_PARTITION_MISSING);
+    assert_string_equal(why.text,
+            "waiting for partitions 0/256, 2/256, 3/256, 4/256 and 251 more of stage orders");
     commit_partition_table_clear(&table);
 }
 
