@@ -340,6 +340,7 @@ static bool pipe_run(struct pipe *p)
     /* The program may run before the source has its name. */
     rc = rc == 0 && !job.has_ended ? run_program(p) : rc;
     rc = rc >= 0 ? begin_sending(p) : rc;
+    rc = rc == 0 ? send_output(p, 1) : rc;
     while (rc == 0 && !job.has_ended && (rc = run_program(p)) == 1) {
         rc = send_output(p, 2);
     }
@@ -402,9 +403,14 @@ static bool has_each_record_once(struct world *w)
     struct collection failed = {.directory = disk_directory(&w->disk, PIPE_FAILED)};
     char expected[TEXT_BYTES] = "";
     bool is_once = true;
+    struct directory root = disk_directory(&w->disk, ".");
+    struct file_status ended;
     struct prng unused;
 
     disk_restart(&w->disk, DISK_LOSES_ALL, &unused);
+    if (root.ops->stat(&root, PIPE_ENDED, &ended) == 0) {
+        return false;
+    }
     (void)failed.directory.ops->list(&failed.directory, ".", collect_file, &failed);
     for (const char *at = RECORDS; *at != '\0'; at++) {
         expected[strlen(expected)] = occurrences(failed.records, *at) == 0 ? *at : '\0';
