@@ -10,7 +10,7 @@
 #include "node/commit/acceptor/acceptor.h"
 #include "node/commit/acceptor/disk.h"
 #include "node/commit/acceptor/local_cut.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
 #include "node/commit/learner/catch_up.h"
@@ -21,12 +21,12 @@
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
+#include "node/commit/state/kept_value.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/name_table.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
-#include "node/commit/state/value.h"
 #include "node/control/compat.h"
 
 enum {
@@ -52,7 +52,8 @@ static bool restore(struct commit *c, const char *stored)
     control_memory_init(&memory);
     ok = epoch_message_read(&memory, bytes_text(stored), &msg) && msg.kind == EPOCH_STATE &&
          commit_log_merge(&c->log, state->log) &&
-         (state->accepted.size == 0 || commit_value_parse(&c->acceptor.accepted, state->accepted));
+         (state->accepted.size == 0 ||
+                 commit_kept_value_parse(&c->acceptor.accepted, state->accepted));
     if (ok) {
         c->acceptor.promised = state->promised;
         commit_roster_read(&c->roster, &state->roster);
@@ -125,7 +126,7 @@ void commit_close(struct commit *c)
     shuffle_partitions_clear(&c->local_cut.written_partitions);
     free(c->claims.items);
     stage_set_clear(&c->diagnosis.source_stages);
-    commit_value_clear(&c->acceptor.accepted);
+    commit_kept_value_clear(&c->acceptor.accepted);
     free(c->text);
     free(c->log_text);
     actions_close(&c->actions);
@@ -210,21 +211,21 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
 
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
-    commit_outbox_ask_leader(
+    commit_messenger_ask_leader(
             c, now_ms, &(struct epoch_message){EPOCH_WANT_OUTCOME, .want_outcome = {epoch}});
     commit_tick(c, now_ms);
 }
 
 void commit_request_epoch(struct commit *c, uint64_t now_ms)
 {
-    commit_outbox_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
+    commit_messenger_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
     commit_tick(c, now_ms);
 }
 
 void commit_request_stage(
         struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms)
 {
-    commit_outbox_ask_leader(c, now_ms,
+    commit_messenger_ask_leader(c, now_ms,
             &(struct epoch_message){
                     EPOCH_WANT_CUT, .want_cut = {.stage = stage, .interval_ms = interval_ms}});
     commit_tick(c, now_ms);
@@ -235,7 +236,7 @@ void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_
     uint64_t leader = commit_leadership_find_leader(c);
 
     if (leader != 0) {
-        commit_outbox_send(c, leader,
+        commit_messenger_send(c, leader,
                 &(struct epoch_message){EPOCH_WANT_CUT,
                         .want_cut = {
                                 .stage = stage, .interval_ms = interval_ms, .is_deferred = true}});
@@ -245,7 +246,7 @@ void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_
 void commit_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    commit_outbox_report_lost_sink(c, now_ms, stage, sink);
+    commit_messenger_report_lost_sink(c, now_ms, stage, sink);
     commit_tick(c, now_ms);
 }
 
@@ -293,7 +294,7 @@ void commit_on_cut_failed(
     if (c->local_cut.can_skip_stages) {
         commit_report_blocked(c, now_ms, blocked);
     } else {
-        commit_outbox_refuse(
+        commit_messenger_refuse(
                 c, c->local_cut.leader, c->local_cut.attempt, "a stage is not ready to commit");
         commit_tick(c, now_ms);
     }
@@ -336,7 +337,7 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
         }
         /* The election for the next epoch will reveal any missed epochs. */
     } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
-        commit_outbox_send_state(c, leader, EPOCH_STATE_REQUEST);
+        commit_messenger_send_state(c, leader, EPOCH_STATE_REQUEST);
         c->startup.request_ms = now_ms + ASK_MS;
     } else {
         commit_learner_confirm_placements(c);

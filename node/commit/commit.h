@@ -59,9 +59,9 @@
  *
  *   tables/      the log, the roster and the partition table, as plain data structures
  *   state/       struct commit, the decided state, the participants, and the queue of actions
- *   policy/      quorums, and what to propose; it cannot reach the outbox, so it sends nothing
+ *   policy/      quorums, and what to propose; a policy returns its result and sends nothing
  *   diagnosis/   why stages wait, and what an operator can do
- *   acceptor/    promises and acceptances, the disk, this node's part in a cut, and the outbox
+ *   acceptor/    promises and acceptances, the disk, this node's part in a cut, and sending
  *   learner/     applying decided epochs, and catching up
  *   leader/      the phases of a term, and the requests of members
  *   this folder  the entry points, which alone call commit_tick, and this node's own requests

@@ -2,7 +2,7 @@
 #include "node/commit/commit.h"
 
 #include "node/commit/acceptor/acceptor.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
 #include "node/commit/leader/phases.h"
@@ -26,7 +26,7 @@ static void on_decided(
     if (commit_acceptor_is_next(c, value)) {
         commit_learner_apply(c, now_ms, value);
     } else if (is_newer) {
-        commit_outbox_send_state(c, from, EPOCH_STATE_REQUEST);
+        commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
     }
 }
 

@@ -13,7 +13,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/policy/keeper.h"
 #include "node/commit/policy/quorum.h"
 #include "node/commit/state/participants.h"
@@ -126,7 +126,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
 
     *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);
     if (code == 0 && (has_voter || may_force)) {
-        commit_outbox_ask_leader(c, now_ms, &want);
+        commit_messenger_ask_leader(c, now_ms, &want);
         commit_tick(c, now_ms);
     } else if (code == 0 && !commit_roster_is_confirmed(c)) {
         /* This node may have missed the epoch that confirms the new roster. */

@@ -8,14 +8,14 @@
 #include "base/deadline.h"
 #include "base/error.h"
 #include "base/xmalloc.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/policy/keeper.h"
 #include "node/commit/policy/partition_plan.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
+#include "node/commit/state/node_wait.h"
 #include "node/commit/state/partition_holders.h"
-#include "node/commit/state/wait_reason.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {
@@ -29,7 +29,7 @@ enum {
 void commit_partition_claims_send(
         struct commit *c, uint64_t now_ms, const struct shuffle_partition *requests, size_t count)
 {
-    commit_outbox_ask_leader(c, now_ms,
+    commit_messenger_ask_leader(c, now_ms,
             &(struct epoch_message){
                     EPOCH_WANT_PARTITIONS, .want_partitions = {.history = c->roster.history,
                                                    .release_epoch = c->partitions.release_epoch,
@@ -124,7 +124,7 @@ static void explain_wait_for_node(
 {
     struct shuffle_reason why;
 
-    commit_wait_reason_describe(wait, &why);
+    commit_node_wait_describe(wait, &why);
     tell_worker(c, *claim, &why);
 }
 
@@ -195,7 +195,7 @@ static void wait_for_history(struct commit *c, uint64_t now_ms, const struct com
         return;
     }
     explain_delay(c, now_ms, claim);
-    commit_outbox_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
+    commit_messenger_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
 }
 
 /* Tells the worker why its claim is not granted, and returns whether to ask the leader for it. */
@@ -258,7 +258,8 @@ static bool release_abandoned(struct commit *c, uint64_t now_ms)
                 entry->holder.node == c->options.id && find_claim(c, entry) == NULL) {
             reported = entry;
             if (may_request(c)) {
-                commit_outbox_report_lost_sink(c, now_ms, bytes_text(entry->stage), &entry->holder);
+                commit_messenger_report_lost_sink(
+                        c, now_ms, bytes_text(entry->stage), &entry->holder);
             }
         }
     }

@@ -2,9 +2,9 @@
 
 #include "node/commit/acceptor/disk.h"
 #include "node/commit/acceptor/local_cut.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/state/history.h"
-#include "node/commit/state/value.h"
+#include "node/commit/state/kept_value.h"
 
 bool commit_acceptor_is_next(const struct commit *c, const struct epoch_value *value)
 {
@@ -27,7 +27,7 @@ void commit_acceptor_on_elect(
 {
     if (commit_compare_terms(elect->term, c->acceptor.promised) < 0 ||
             (c->roster.history != 0 && elect->history != c->roster.history)) {
-        commit_outbox_send_state(c, from, EPOCH_STATE_REQUEST);
+        commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
     c->acceptor.promised = elect->term;
@@ -41,7 +41,7 @@ void commit_acceptor_on_prepare(
     uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
 
     if (!may_take_part(c, value)) {
-        commit_outbox_refuse(c, from, value->attempt, "");
+        commit_messenger_refuse(c, from, value->attempt, "");
         return;
     }
     if (c->local_cut.cut_id == cut_id) {
@@ -58,8 +58,8 @@ void commit_acceptor_on_prepare(
 void commit_acceptor_on_accept(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_value *value)
 {
-    if (!may_take_part(c, value) || !commit_value_set(c, &c->acceptor.accepted, value)) {
-        commit_outbox_refuse(c, from, value->attempt, "");
+    if (!may_take_part(c, value) || !commit_kept_value_set(c, &c->acceptor.accepted, value)) {
+        commit_messenger_refuse(c, from, value->attempt, "");
         return;
     }
     c->acceptor.promised = value->term;
@@ -85,10 +85,10 @@ void commit_acceptor_send_answer(struct commit *c, uint64_t to, enum epoch_kind 
         return;
     }
     if (kind == EPOCH_PROMISE) {
-        commit_outbox_send_state(c, to, kind);
+        commit_messenger_send_state(c, to, kind);
     } else if (kind == EPOCH_WRITTEN) {
         commit_local_cut_send_written(c);
     } else if (c->acceptor.accepted.text != NULL) {
-        commit_outbox_send(c, to, &(struct epoch_message){EPOCH_ACCEPTED, .accepted = accepted});
+        commit_messenger_send(c, to, &(struct epoch_message){EPOCH_ACCEPTED, .accepted = accepted});
     }
 }

@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "base/deadline.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/state/action_queue.h"
 
 enum {
@@ -17,7 +17,7 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
     if (c->disk.is_storing || !c->disk.is_dirty || now_ms < c->disk.retry_ms) {
         return;
     }
-    if (!commit_outbox_encode_state(c)) {
+    if (!commit_messenger_encode_state(c)) {
         commit_action_queue_push(
                 c, (struct commit_action){.type = COMMIT_STORE_FAILED,
                            .text = "the placements of all stages and the names of their "

@@ -3,13 +3,13 @@
 #include <assert.h>
 
 #include "base/deadline.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
+#include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
-#include "node/commit/state/wait_reason.h"
 #include "node/control/compat.h"
 
 enum {
@@ -97,7 +97,7 @@ void commit_local_cut_send_written(struct commit *c)
 
     if (c->local_cut.cut_id != 0 && c->local_cut.is_written) {
         c->local_cut.keepalive_ms = DEADLINE_NEVER;
-        commit_outbox_send(
+        commit_messenger_send(
                 c, c->local_cut.leader, &(struct epoch_message){EPOCH_WRITTEN, .written = written});
     }
 }
@@ -112,17 +112,17 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
 
     stage_reasons_set(&waits, c->local_cut.blocked.items, c->local_cut.blocked.count);
     for (size_t i = 0; c->disk.is_failing && i < self->sinks_count; i++) {
-        commit_wait_reason_add(&waits, self->sinks[i].stage,
+        commit_node_wait_add(&waits, self->sinks[i].stage,
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     for (size_t i = 0; c->disk.is_failing && i < c->claims.count; i++) {
-        commit_wait_reason_add(&waits, bytes_text(c->claims.items[i].partition.stage),
+        commit_node_wait_add(&waits, bytes_text(c->claims.items[i].partition.stage),
                 (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     commit_stages_trim(c, &waits);
     blocked.stages = waits.items;
     blocked.stages_count = waits.count;
-    commit_outbox_send(c, to, &(struct epoch_message){EPOCH_BLOCKED, .blocked = blocked});
+    commit_messenger_send(c, to, &(struct epoch_message){EPOCH_BLOCKED, .blocked = blocked});
     stage_reasons_clear(&waits);
 }
 

@@ -6,10 +6,10 @@
 #include "node/commit/diagnosis/trouble.h"
 #include "node/commit/policy/quorum.h"
 #include "node/commit/state/leadership.h"
+#include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
-#include "node/commit/state/wait_reason.h"
 
 enum {
     /* Shorter waits are not reported. */
@@ -82,7 +82,7 @@ bool commit_waiting_explain(const struct commit *c, uint64_t now_ms, struct shuf
     if (wait.reason == COMMIT_WAIT_NONE) {
         return false;
     }
-    commit_wait_reason_describe(wait, why);
+    commit_node_wait_describe(wait, why);
     return true;
 }
 
@@ -153,7 +153,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_placement_table_find(c, names[i]) == NULL) {
-            commit_wait_reason_add(
+            commit_node_wait_add(
                     &found, names[i], (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, unable});
         }
     }

@@ -1,7 +1,7 @@
 #include "node/commit/leader/leader_events.h"
 
 #include "base/deadline.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/leader/phases.h"
 #include "node/commit/leader/stall_watch.h"
 #include "node/commit/learner/catch_up.h"
@@ -51,7 +51,7 @@ void commit_leader_events_on_state_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
     if (lacks_state(c, state) || state->epoch == commit_log_head(&c->log)) {
-        commit_outbox_send_state(c, from, EPOCH_STATE);
+        commit_messenger_send_state(c, from, EPOCH_STATE);
     }
     learn_from_dissent(c, now_ms, from, state);
 }
@@ -60,7 +60,7 @@ void commit_leader_events_on_refuse(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_refuse *refusal)
 {
     if (lacks_state(c, &refusal->state)) {
-        commit_outbox_send_state(c, from, EPOCH_STATE);
+        commit_messenger_send_state(c, from, EPOCH_STATE);
     }
     if (c->lead.phase == COMMIT_PHASE_CUTTING && refusal->attempt == c->lead.attempts) {
         if (!commit_participants_can_skip_stages(c)) {

@@ -4,18 +4,18 @@
 #include <stdlib.h>
 
 #include "base/xmalloc.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/policy/blocked.h"
 #include "node/commit/policy/quorum.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/history.h"
+#include "node/commit/state/kept_value.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/partition_holders.h"
-#include "node/commit/state/value.h"
 #include "node/control/compat.h"
 
 enum {
@@ -38,7 +38,7 @@ static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct e
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (!c->lead.participants[i].has_answered) {
-            commit_outbox_send(c, c->lead.participants[i].id, msg);
+            commit_messenger_send(c, c->lead.participants[i].id, msg);
         }
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
@@ -105,7 +105,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
             return;
         }
         next.term = c->lead.term;
-        (void)commit_value_set(c, value, &next);
+        (void)commit_kept_value_set(c, value, &next);
         commit_phases_begin_accepting(c, now_ms);
     }
 }
@@ -123,7 +123,7 @@ static void note_accepted(struct commit *c, const struct epoch_value *reported)
     if (c->lead.value.text == NULL || reported->epoch > best->epoch ||
             (reported->epoch == best->epoch &&
                     commit_compare_terms(reported->term, best->term) > 0)) {
-        (void)commit_value_set(c, &c->lead.value, reported);
+        (void)commit_kept_value_set(c, &c->lead.value, reported);
     }
 }
 
@@ -156,10 +156,10 @@ void commit_phases_on_promise(
     struct commit_value accepted = {.text = NULL};
 
     /* An accepted value may be decided, so a promise does not count if its value is unreadable. */
-    if (promise->accepted.size == 0 || commit_value_parse(&accepted, promise->accepted)) {
+    if (promise->accepted.size == 0 || commit_kept_value_parse(&accepted, promise->accepted)) {
         count_promise(c, now_ms, from, promise, &accepted);
     }
-    commit_value_clear(&accepted);
+    commit_kept_value_clear(&accepted);
 }
 
 /* --- cut --- */
@@ -170,7 +170,7 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
 
     assert(c->lead.phase == COMMIT_PHASE_CUTTING);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
-        commit_outbox_send(c, c->lead.participants[i].id, &msg);
+        commit_messenger_send(c, c->lead.participants[i].id, &msg);
     }
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms + pause_ms;
@@ -237,7 +237,7 @@ static bool add_names_to_value(struct commit *c)
     next.names = c->lead.named_sources.items;
     next.names_count = c->lead.named_sources.count;
     return next.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
-           commit_value_set(c, &c->lead.value, &next);
+           commit_kept_value_set(c, &c->lead.value, &next);
 }
 
 /* Collects, at the leader, the partitions that a WRITTEN reports. */
@@ -277,7 +277,8 @@ static bool add_partitions_to_value(struct commit *c)
     next = c->lead.value.decoded;
     next.partitions = written->items;
     next.partitions_count = written->count;
-    return written->count <= CONTROL_PARTITIONS_MAX && commit_value_set(c, &c->lead.value, &next);
+    return written->count <= CONTROL_PARTITIONS_MAX &&
+           commit_kept_value_set(c, &c->lead.value, &next);
 }
 
 /* Returns whether the answer is for this term and for the epoch that is being decided. */
@@ -333,17 +334,17 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     for (size_t i = 0; i < c->lead.participants_count; i++) {
         if (c->lead.participants[i].id != c->options.id) {
-            commit_outbox_send(c, c->lead.participants[i].id,
+            commit_messenger_send(c, c->lead.participants[i].id,
                     &(struct epoch_message){EPOCH_DECIDED, .decided = value.decoded});
         }
     }
     commit_learner_apply(c, now_ms, &value.decoded);
-    commit_value_clear(&value);
+    commit_kept_value_clear(&value);
 }
 
 void commit_phases_send_accept(struct commit *c, uint64_t to)
 {
-    commit_outbox_send(
+    commit_messenger_send(
             c, to, &(struct epoch_message){EPOCH_ACCEPT, .accept = c->lead.value.decoded});
 }
 

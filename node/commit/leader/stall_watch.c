@@ -4,7 +4,7 @@
 
 #include "base/deadline.h"
 #include "base/xmalloc.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/phases.h"
 #include "node/commit/policy/blocked.h"
@@ -21,7 +21,7 @@ static void report_attached_lost(struct commit *c)
 {
     for (size_t i = 0; i < c->lost_count; i++) {
         if (commit_lost_sinks_is_attached(c, &c->lost[i])) {
-            commit_outbox_send_lost_sink(
+            commit_messenger_send_lost_sink(
                     c, c->lost[i].sink.node, bytes_text(c->lost[i].stage), &c->lost[i].sink);
         }
     }
@@ -34,7 +34,7 @@ static void probe_silent(struct commit *c)
     const struct epoch_message elect = commit_phases_make_elect_message(c);
 
     for (size_t i = 0; i < c->blocked.silent_count; i++) {
-        commit_outbox_send(c, c->blocked.silent[i].id, &elect);
+        commit_messenger_send(c, c->blocked.silent[i].id, &elect);
     }
 }
 
@@ -77,7 +77,7 @@ static void report_waiting(struct commit *c)
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (commit_participants_include(c, entry) && compat_knows_blocked(&entry->facts)) {
-            commit_outbox_send(
+            commit_messenger_send(
                     c, entry->facts.id, &(struct epoch_message){EPOCH_BLOCKED, .blocked = blocked});
         }
     }

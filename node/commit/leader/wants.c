@@ -1,6 +1,6 @@
 #include "node/commit/leader/wants.h"
 
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/policy/name_plan.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/name_table.h"
@@ -17,11 +17,11 @@ void commit_wants_on_voter_removal(struct commit *c, uint64_t now_ms, uint64_t f
         const struct epoch_want_voter_removal *want)
 {
     if (want->roster_epoch > c->roster.epoch) {
-        commit_outbox_send_state(c, from, EPOCH_STATE_REQUEST);
+        commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
     if (want->history != c->roster.history || want->roster_epoch != c->roster.epoch) {
-        commit_outbox_send_state(c, from, EPOCH_STATE);
+        commit_messenger_send_state(c, from, EPOCH_STATE);
         return;
     }
     if (c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
@@ -41,7 +41,7 @@ void commit_wants_on_names(struct commit *c, uint64_t from, const struct epoch_w
         const struct shuffle_name *known = commit_name_table_find(c, wanted);
 
         if (commit_name_plan_is_outdated(wanted, known)) {
-            commit_outbox_send_state(c, from, EPOCH_STATE);
+            commit_messenger_send_state(c, from, EPOCH_STATE);
         } else if (known == NULL ? !commit_name_plan_has_room(c)
                                  : commit_name_table_is_held(c, known)) {
             /* A source may have ended since the latest cut, which only another cut can reveal. */
@@ -91,7 +91,7 @@ void commit_wants_on_outcome(struct commit *c, uint64_t from, const struct epoch
     }
     if (want->epoch <= commit_log_head(&c->log)) {
         /* The requested epoch is decided already, and the sender has missed it. */
-        commit_outbox_send_state(c, from, EPOCH_STATE);
+        commit_messenger_send_state(c, from, EPOCH_STATE);
     }
 }
 

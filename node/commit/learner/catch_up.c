@@ -4,15 +4,15 @@
 
 #include "base/deadline.h"
 #include "node/commit/acceptor/local_cut.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
+#include "node/commit/state/kept_value.h"
 #include "node/commit/state/name_table.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/partition_holders.h"
 #include "node/commit/state/placement_table.h"
-#include "node/commit/state/value.h"
 
 enum {
     /* The interval between requests for the state while this node has no history. */
@@ -26,9 +26,9 @@ enum {
 static bool has_accepted_cut(const struct epoch_state *state)
 {
     struct commit_value value = {.text = NULL};
-    bool has_cut = commit_value_parse(&value, state->accepted) && value.decoded.has_cut;
+    bool has_cut = commit_kept_value_parse(&value, state->accepted) && value.decoded.has_cut;
 
-    commit_value_clear(&value);
+    commit_kept_value_clear(&value);
     return has_cut;
 }
 
@@ -90,7 +90,7 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
         }
         discard_state(c);
     }
-    commit_value_clear(&c->acceptor.accepted);
+    commit_kept_value_clear(&c->acceptor.accepted);
     return true;
 }
 
@@ -258,7 +258,7 @@ void commit_catch_up_tick(struct commit *c, uint64_t now_ms)
         const struct shuffle_member_entry *entry = &c->members->items[c->histories.turn++ % count];
 
         if (commit_history_is_other(c, entry)) {
-            commit_outbox_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
+            commit_messenger_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
             c->histories.request_ms =
                     now_ms + (commit_self(c)->epochs.history == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
@@ -285,7 +285,7 @@ bool commit_catch_up_request_newer_table(struct commit *c)
         if (commit_participants_include(c, entry) &&
                 entry->facts.epochs.history == c->roster.history &&
                 entry->facts.epochs.partitions_epoch > commit_log_head(&c->log)) {
-            commit_outbox_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
+            commit_messenger_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
             return true;
         }
     }

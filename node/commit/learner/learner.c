@@ -6,11 +6,11 @@
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
+#include "node/commit/state/kept_value.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/name_table.h"
 #include "node/commit/state/partition_holders.h"
 #include "node/commit/state/placement_table.h"
-#include "node/commit/state/value.h"
 
 /* Promises are valid only for the voters or the keeper for which they were collected, so a leader
  * that learns of a change has to be elected again. */
@@ -42,7 +42,7 @@ void commit_learner_finish(
     }
     adopt_roster_and_keeper(c, roster, keeper);
     if (c->acceptor.accepted.decoded.epoch <= commit_log_head(&c->log)) {
-        commit_value_clear(&c->acceptor.accepted);
+        commit_kept_value_clear(&c->acceptor.accepted);
     }
     if (roster->history != 0 && c->partitions.changed_epoch == 0 && c->claims.count > 0) {
         /* The first claims have been waiting for a history. */

@@ -6,10 +6,10 @@
 #include "base/array.h"
 #include "base/deadline.h"
 #include "node/commit/state/lost_sinks.h"
+#include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
-#include "node/commit/state/wait_reason.h"
 #include "node/control/compat.h"
 
 enum {
@@ -320,7 +320,7 @@ static void add_silent_sinks(const struct commit *c, struct stage_reasons *found
             uint64_t node = shuffle_wire_sink_at(&placement->sinks, k).node;
 
             if (commit_participants_is_silent(c, node)) {
-                commit_wait_reason_add(found, bytes_text(placement->stage),
+                commit_node_wait_add(found, bytes_text(placement->stage),
                         (struct commit_wait){COMMIT_WAIT_SINK_SILENT, node});
             }
         }

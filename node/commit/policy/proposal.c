@@ -9,9 +9,9 @@
 #include "node/commit/policy/partition_plan.h"
 #include "node/commit/policy/placement_plan.h"
 #include "node/commit/policy/voters.h"
+#include "node/commit/state/kept_value.h"
 #include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
-#include "node/commit/state/value.h"
 
 static bool is_outcome_wanted(const struct commit *c)
 {
@@ -121,7 +121,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct e
     }
     commit_roster_write(next, &value.roster);
     value.keeper = commit_keeper_choose(c, plan, next);
-    return commit_value_set(c, &c->lead.value, &value);
+    return commit_kept_value_set(c, &c->lead.value, &value);
 }
 
 /* Prepares the next epoch. An epoch that grants or removes names or partitions has no cut. */

@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
+#include "node/commit/state/kept_value.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/value.h"
 #include "node/control/compat.h"
 #include "node/control/leader_choice.h"
 
@@ -41,7 +41,7 @@ uint64_t commit_leadership_find_leader(const struct commit *c)
 void commit_leadership_close(struct commit_lead *lead)
 {
     free(lead->participants);
-    commit_value_clear(&lead->value);
+    commit_kept_value_clear(&lead->value);
     shuffle_names_clear(&lead->named_sources);
     shuffle_partitions_clear(&lead->written_partitions);
     *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};

@@ -117,7 +117,7 @@ struct commit_silent {
     uint64_t since_ms;
 };
 
-/* A Paxos value that this node keeps (value.h). A zeroed struct holds no value. */
+/* A Paxos value that this node keeps (kept_value.h). A zeroed struct holds no value. */
 struct commit_value {
     struct epoch_value decoded;
     /* The value as an ACCEPT message, in which form a state contains it, or NULL if there is no

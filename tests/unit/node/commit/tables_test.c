@@ -1,7 +1,7 @@
 /* The tables of the commit core at their limits, in clusters too large for a quick simulation. */
 #include "base/xmalloc.h"
 #include "node/commit/acceptor/disk.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/commit.h"
 #include "node/commit/policy/placement_plan.h"
 #include "node/commit/state/lost_sinks.h"
@@ -88,7 +88,7 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_d
     add_nodes(l, nodes, COMMIT_STAGES_MAX);
     settle(&l->commit);
     assert_int_equal(l->commit.placements_count, admitted);
-    assert_true(commit_outbox_encode_state(&l->commit));
+    assert_true(commit_messenger_encode_state(&l->commit));
     commit_waiting_update(&l->commit, 1);
     assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
     wait = &l->commit.waiting.items[0];

@@ -1,4 +1,4 @@
-#include "node/commit/state/wait_reason.h"
+#include "node/commit/state/node_wait.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -18,18 +18,17 @@ static const char *const wait_texts[] = {
                 " to be upgraded: its version of Weft does not support partitions",
 };
 
-void commit_wait_reason_describe(struct commit_wait wait, struct shuffle_reason *why)
+void commit_node_wait_describe(struct commit_wait wait, struct shuffle_reason *why)
 {
     assert(wait.reason != COMMIT_WAIT_NONE);
     (void)shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, wait.node, "waiting for node %" PRIu64 "%s",
             wait.node, wait_texts[wait.reason]);
 }
 
-void commit_wait_reason_add(
-        struct stage_reasons *waits, struct bytes stage, struct commit_wait wait)
+void commit_node_wait_add(struct stage_reasons *waits, struct bytes stage, struct commit_wait wait)
 {
     struct shuffle_reason why;
 
-    commit_wait_reason_describe(wait, &why);
+    commit_node_wait_describe(wait, &why);
     stage_reasons_put(waits, stage, &why);
 }

@@ -4,26 +4,28 @@
 #include "node/commit/state/state.h"
 
 /* Sends a message, unless it is too long. */
-void commit_outbox_send(struct commit *c, uint64_t peer, const struct epoch_message *msg);
+void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_message *msg);
 
 /* Encodes this node's state as a STATE into `c->text`. Returns false if it is too long. */
-bool commit_outbox_encode_state(struct commit *c);
+bool commit_messenger_encode_state(struct commit *c);
 
 /* Sends this node's state in a STATE, PROMISE or STATE_REQUEST. The peer answers a request unless
  * it has fewer epochs than this node. */
-void commit_outbox_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind);
+void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind);
 
 /* Rejects the leader's attempt. The refusal carries this node's state, from which the leader can
  * tell the cause. */
-void commit_outbox_refuse(struct commit *c, uint64_t leader, uint64_t attempt, const char *reason);
+void commit_messenger_refuse(
+        struct commit *c, uint64_t leader, uint64_t attempt, const char *reason);
 
 /* Sends a request to the leader, if there is one, and starts to wait for its answer. */
-void commit_outbox_ask_leader(struct commit *c, uint64_t now_ms, const struct epoch_message *want);
+void commit_messenger_ask_leader(
+        struct commit *c, uint64_t now_ms, const struct epoch_message *want);
 
 /* Tells the peer that the sink is lost. */
-void commit_outbox_send_lost_sink(
+void commit_messenger_send_lost_sink(
         struct commit *c, uint64_t peer, struct bytes stage, const struct shuffle_sink_id *sink);
 
-/* Like commit_outbox_ask_leader, for the report that a sink is lost. */
-void commit_outbox_report_lost_sink(
+/* Like commit_messenger_ask_leader, for the report that a sink is lost. */
+void commit_messenger_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);

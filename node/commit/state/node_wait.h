@@ -22,8 +22,7 @@ struct commit_wait {
 };
 
 /* Fills in the code, the node and the sentence. The reason must not be COMMIT_WAIT_NONE. */
-void commit_wait_reason_describe(struct commit_wait wait, struct shuffle_reason *why);
+void commit_node_wait_describe(struct commit_wait wait, struct shuffle_reason *why);
 
 /* Adds the stage to `waits`, with that reason. */
-void commit_wait_reason_add(
-        struct stage_reasons *waits, struct bytes stage, struct commit_wait wait);
+void commit_node_wait_add(struct stage_reasons *waits, struct bytes stage, struct commit_wait wait);

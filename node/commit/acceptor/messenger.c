@@ -1,4 +1,4 @@
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 
 #include <assert.h>
 
@@ -16,7 +16,7 @@ static void send_encoded(struct commit *c, uint64_t peer)
             c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
 }
 
-void commit_outbox_send(struct commit *c, uint64_t peer, const struct epoch_message *msg)
+void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_message *msg)
 {
     if (encode_message(c, msg)) {
         send_encoded(c, peer);
@@ -33,7 +33,6 @@ static bool encode_state(
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     struct epoch_state state = {.promised = c->acceptor.promised,
             .epoch = commit_log_head(&c->log),
-
             .keeper = c->keeper,
             .keeper_epoch = c->keeper_epoch,
             .placements = placements,
@@ -45,7 +44,6 @@ static bool encode_state(
             .removal_epoch = c->removal_epoch,
             .accepted =
                     bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text),
-
             .disk = commit_self(c)->epochs.disk};
 
     for (size_t i = 0; i < c->placements_count; i++) {
@@ -69,12 +67,12 @@ static bool encode_state(
     return encode_message(c, &(struct epoch_message){kind, .state = state});
 }
 
-bool commit_outbox_encode_state(struct commit *c)
+bool commit_messenger_encode_state(struct commit *c)
 {
     return encode_state(c, EPOCH_STATE, 0, "");
 }
 
-void commit_outbox_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind)
+void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind)
 {
     assert(kind == EPOCH_STATE || kind == EPOCH_PROMISE || kind == EPOCH_STATE_REQUEST);
     if (encode_state(c, kind, 0, "")) {
@@ -82,7 +80,8 @@ void commit_outbox_send_state(struct commit *c, uint64_t peer, enum epoch_kind k
     }
 }
 
-void commit_outbox_refuse(struct commit *c, uint64_t leader, uint64_t attempt, const char *reason)
+void commit_messenger_refuse(
+        struct commit *c, uint64_t leader, uint64_t attempt, const char *reason)
 {
     if (encode_state(c, EPOCH_REFUSE, attempt, reason)) {
         send_encoded(c, leader);
@@ -100,16 +99,17 @@ static uint64_t await_leader(struct commit *c, uint64_t now_ms)
     return leader;
 }
 
-void commit_outbox_ask_leader(struct commit *c, uint64_t now_ms, const struct epoch_message *want)
+void commit_messenger_ask_leader(
+        struct commit *c, uint64_t now_ms, const struct epoch_message *want)
 {
     uint64_t leader = await_leader(c, now_ms);
 
     if (leader != 0) {
-        commit_outbox_send(c, leader, want);
+        commit_messenger_send(c, leader, want);
     }
 }
 
-void commit_outbox_send_lost_sink(
+void commit_messenger_send_lost_sink(
         struct commit *c, uint64_t peer, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     uint8_t packed[SHUFFLE_SINK_BYTES];
@@ -118,16 +118,16 @@ void commit_outbox_send_lost_sink(
 
     shuffle_wire_put_sink(&w, sink);
     lost.sinks.packed = writer_bytes(&w);
-    commit_outbox_send(
+    commit_messenger_send(
             c, peer, &(struct epoch_message){EPOCH_WANT_NEW_SINKS, .want_new_sinks = {&lost, 1}});
 }
 
-void commit_outbox_report_lost_sink(
+void commit_messenger_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     uint64_t leader = await_leader(c, now_ms);
 
     if (leader != 0) {
-        commit_outbox_send_lost_sink(c, leader, stage, sink);
+        commit_messenger_send_lost_sink(c, leader, stage, sink);
     }
 }

@@ -5,18 +5,18 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "node/commit/acceptor/outbox.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/policy/name_plan.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/name_table.h"
+#include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/wait_reason.h"
 #include "node/control/compat.h"
 
 static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
 {
-    commit_outbox_ask_leader(c, now_ms,
+    commit_messenger_ask_leader(c, now_ms,
             &(struct epoch_message){
                     EPOCH_WANT_NAMES, .want_names = {.names = wanted, .names_count = 1}});
     commit_tick(c, now_ms);
@@ -32,7 +32,7 @@ void commit_request_source_name(struct commit *c, uint64_t now_ms,
     const char *name = (const char *)wanted->name.data;
 
     if (outdated != 0) {
-        commit_wait_reason_describe(
+        commit_node_wait_describe(
                 (struct commit_wait){COMMIT_WAIT_NAMES_UNSUPPORTED, outdated}, why);
         why->code = SHUFFLE_WAIT_SOURCE_NAME;
         return;
