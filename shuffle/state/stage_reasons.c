@@ -1,7 +1,6 @@
 #include "shuffle/state/stage_reasons.h"
 
-#include <stdarg.h>
-#include <stdio.h>
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +11,7 @@ const struct stage_reason *stage_reasons_find(const struct stage_reasons *list, 
 {
     size_t index = stage_set_index(&list->stages, stage);
 
+    assert(list->count == 0 || list->items != NULL);
     return index < list->count ? &list->items[index] : NULL;
 }
 
@@ -51,17 +51,6 @@ void stage_reasons_put(
         item.text = bytes_trim_partial_utf8(bytes_of(reason->text, STAGE_REASON_BYTES - 1));
     }
     stage_reasons_copy(list, &item);
-}
-
-void stage_reasons_add(struct stage_reasons *list, struct bytes stage, const char *format, ...)
-{
-    char text[STAGE_REASON_BYTES];
-    va_list args;
-
-    va_start(args, format);
-    (void)vsnprintf(text, sizeof(text), format, args);
-    va_end(args);
-    stage_reasons_copy(list, &(struct stage_reason){.stage = stage, .text = bytes_text(text)});
 }
 
 void stage_reasons_clear(struct stage_reasons *list)

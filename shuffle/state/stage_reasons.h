@@ -30,12 +30,9 @@ struct stage_reasons {
 void stage_reasons_put(
         struct stage_reasons *list, struct bytes stage, const struct shuffle_reason *reason);
 
-/* Adds a copy of the item, without its times. */
+/* Adds a copy of the item, without its times. An item without a code comes from an earlier release
+ * or is a resting stage in a message, so its code and node are derived from its text. */
 void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *item);
-
-/* Adds the stage with a formatted text, from which the code is derived. */
-void stage_reasons_add(struct stage_reasons *list, struct bytes stage, const char *format, ...)
-        __attribute__((format(printf, 3, 4)));
 
 /* Replaces the list with copies of the items. */
 void stage_reasons_set(struct stage_reasons *list, const struct stage_reason *items, size_t count);
