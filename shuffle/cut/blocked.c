@@ -26,7 +26,7 @@ void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage 
     struct shuffle_reason why;
 
     (void)shuffle_wait_reason_set(st, stage, code, node, &why);
-    stage_reasons_put(&st->commit->blocked, bytes_text(stage->name), &why);
+    stage_reasons_add(&st->commit->blocked, bytes_text(stage->name), &why);
 }
 
 /* ---- connections ---- */

@@ -39,7 +39,7 @@ void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *i
     list->count++;
 }
 
-void stage_reasons_put(
+void stage_reasons_add(
         struct stage_reasons *list, struct bytes stage, const struct shuffle_reason *reason)
 {
     struct stage_reason item = {.stage = stage,

@@ -27,7 +27,7 @@ struct stage_reasons {
 };
 
 /* Adds the stage with a copy of the reason, whose text is truncated to STAGE_REASON_BYTES. */
-void stage_reasons_put(
+void stage_reasons_add(
         struct stage_reasons *list, struct bytes stage, const struct shuffle_reason *reason);
 
 /* Adds a copy of the item, without its times. An item without a code comes from an earlier release

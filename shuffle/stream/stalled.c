@@ -32,7 +32,7 @@ static void add_wait(const struct shuffle_streams *st, struct stage_reasons *fou
     struct shuffle_reason why;
 
     (void)shuffle_wait_reason_set(st, stage, code, node, &why);
-    stage_reasons_put(found, bytes_text(stage->name), &why);
+    stage_reasons_add(found, bytes_text(stage->name), &why);
 }
 
 /* ---- sources ---- */
@@ -127,7 +127,7 @@ static void update_source(
 
     if (!shuffle_source_is_established(source)) {
         if (source->opening.waits_for.text[0] != '\0') {
-            stage_reasons_put(found, stage, &source->opening.waits_for);
+            stage_reasons_add(found, stage, &source->opening.waits_for);
         }
         return;
     }
@@ -136,7 +136,7 @@ static void update_source(
         return;
     }
     source->stall.found_ms = st->now_ms;
-    stage_reasons_put(found, stage, &why);
+    stage_reasons_add(found, stage, &why);
     if (source->stall.since_ms == 0) {
         source->stall.since_ms = st->now_ms;
     }
@@ -180,7 +180,7 @@ static void update_sink(
         shuffle_sink_update(st, sink);
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, &why);
-        stage_reasons_put(found, bytes_text(sink->stage->name), &why);
+        stage_reasons_add(found, bytes_text(sink->stage->name), &why);
     } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
         add_wait(st, found, sink->stage, SHUFFLE_WAIT_SINK_NOT_READING, st->options.id);
     }

@@ -123,7 +123,7 @@ static void add_missing_partitions(
 
         if (commit_partition_count_held(first) < first->count && is_in_use(c, first)) {
             commit_partition_describe_missing(first, &why);
-            stage_reasons_put(found, bytes_text(first->stage), obstacle != NULL ? obstacle : &why);
+            stage_reasons_add(found, bytes_text(first->stage), obstacle != NULL ? obstacle : &why);
         }
     }
 }
@@ -158,7 +158,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
         }
     }
     for (size_t i = 0; has_obstacle && i < count; i++) {
-        stage_reasons_put(&found, names[i], &why);
+        stage_reasons_add(&found, names[i], &why);
     }
     stage_reasons_update(&c->waiting, &found, now_ms);
 }

@@ -30,5 +30,5 @@ void commit_node_wait_add(struct stage_reasons *waits, struct bytes stage, struc
     struct shuffle_reason why;
 
     commit_node_wait_describe(wait, &why);
-    stage_reasons_put(waits, stage, &why);
+    stage_reasons_add(waits, stage, &why);
 }

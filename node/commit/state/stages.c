@@ -141,7 +141,7 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
                     "sinks of another stage",
                     has_all_stages ? COMMIT_STAGES_MAX : COMMIT_ADMITTED_SINKS_MAX,
                     has_all_stages ? "stages" : "sinks");
-            stage_reasons_put(waits, stage, &why);
+            stage_reasons_add(waits, stage, &why);
         }
     }
 }

@@ -275,7 +275,7 @@ static void pass_on_disk_errors(struct node *n)
                 (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SINK_CANNOT_STORE, found.node_id,
                         "the sink on node %" PRIu64 " " SHUFFLE_RELEASED_CANNOT_STORE ": %.*s",
                         found.node_id, (int)text.size, (const char *)text.data);
-                stage_reasons_put(&faults, json_text(row, "stage"), &why);
+                stage_reasons_add(&faults, json_text(row, "stage"), &why);
             }
         }
         json_close(rows);

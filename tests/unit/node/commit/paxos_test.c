@@ -160,7 +160,7 @@ static void fail_cut(struct cluster *c, struct node *n, uint64_t number)
 
     for (size_t i = 0; i < STAGES; i++) {
         if (blocked.count == 0 || prng_below(&c->prng, 3) == 0) {
-            stage_reasons_put(&blocked, bytes_text(stages[i]),
+            stage_reasons_add(&blocked, bytes_text(stages[i]),
                     &(struct shuffle_reason){SHUFFLE_WAIT_SINK_SYNCING, 0, "waits"});
         }
     }
