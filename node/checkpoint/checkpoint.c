@@ -125,8 +125,8 @@ void checkpoint_report_epoch_floor(
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_announcement *announcement)
+void checkpoint_on_announcement(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        uint64_t version, const struct control_announcement *announcement)
 {
     bool may_raise_partly = announcement->phase == CHECKPOINT_PREPARE && from == c->leader;
 
@@ -153,7 +153,7 @@ static bool is_about_our_attempt(const struct checkpoint *c, const struct checkp
            ack->attempt == ours->attempt && ack->checkpoint_id == ours->checkpoint_id;
 }
 
-void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+void checkpoint_on_ack(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_ack *ack)
 {
     struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
@@ -174,7 +174,7 @@ void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_disconnected(struct checkpoint *c, uint64_t peer)
+void checkpoint_on_disconnected(struct checkpoint *c, uint64_t peer)
 {
     struct checkpoint_peer *known = checkpoint_find_peer(c, peer);
 
@@ -183,7 +183,7 @@ void checkpoint_disconnected(struct checkpoint *c, uint64_t peer)
     }
 }
 
-void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer)
+void checkpoint_on_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer)
 {
     struct checkpoint_peer *known = checkpoint_find_peer(c, peer);
 
@@ -198,12 +198,13 @@ void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer)
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
+void checkpoint_on_unreachable(
+        struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
 {
     size_t at = checkpoint_attempt_find(&c->lead.attempt, peer);
 
     /* The frames that were queued for the peer are lost too. */
-    checkpoint_disconnected(c, peer);
+    checkpoint_on_disconnected(c, peer);
     if (peer == c->leader) {
         c->unreached.leader = peer;
         checkpoint_reason_copy(c->unreached.reason, bytes_text(text));

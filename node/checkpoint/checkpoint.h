@@ -165,18 +165,19 @@ void checkpoint_set_sinks(
 
 /* These handle a member's record. `version` is that of the KV entry that contained the record, or 0
  * if it arrived in a CONTROL frame. Repeated records change nothing. */
-void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_announcement *announcement);
-void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+void checkpoint_on_announcement(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        uint64_t version, const struct control_announcement *announcement);
+void checkpoint_on_ack(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_ack *ack);
-void checkpoint_requested(struct checkpoint *c, uint64_t now_us, uint64_t from,
+void checkpoint_on_request(struct checkpoint *c, uint64_t now_us, uint64_t from,
         const struct control_request *request);
 
 /* These report that a connection to the peer could not be made, was lost, or is up again. Records
  * that may have been lost with a connection are resent. */
-void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text);
-void checkpoint_disconnected(struct checkpoint *c, uint64_t peer);
-void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer);
+void checkpoint_on_unreachable(
+        struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text);
+void checkpoint_on_disconnected(struct checkpoint *c, uint64_t peer);
+void checkpoint_on_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer);
 
 /* Reports the progress of the cut. For SHUFFLE_CUT_FAILED, `text` is the reason, and `peer` is the
  * node that caused the failure, or 0. */

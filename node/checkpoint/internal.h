@@ -120,7 +120,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
 
 /* --- receive.c: Prepare, Commit and Abort of other leaders, and outcomes --- */
 
-/* Handles an announcement of another node. checkpoint_announced describes `version`. */
+/* Handles an announcement of another node. checkpoint_on_announcement describes `version`. */
 void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *announcement);
 

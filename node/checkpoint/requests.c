@@ -421,7 +421,7 @@ void checkpoint_drain_tick(struct checkpoint *c, uint64_t now_us)
 
 /* --- requests of other members --- */
 
-void checkpoint_requested(
+void checkpoint_on_request(
         struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_request *request)
 {
     const struct control_request well = {.why = CONTROL_WHY_WELL};

@@ -85,7 +85,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                                  .can_lead = true,
                                                  .can_forget = true,
                                                  .can_partition = true,
-                                                 .can_pace = true}});
+                                                 .supports_intervals = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = DEADLINE_NEVER;
     c->local_cut.keepalive_ms = DEADLINE_NEVER;
@@ -145,7 +145,8 @@ void commit_set_generation(struct commit *c, uint64_t generation)
 
 static void members_changed(struct commit *c, uint64_t now_ms)
 {
-    c->can_pace = commit_participants_find_without_feature(c, compat_knows_intervals) == 0;
+    c->supports_intervals =
+            commit_participants_find_without_feature(c, compat_knows_intervals) == 0;
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
     if (c->startup.request_ms == DEADLINE_NEVER) {

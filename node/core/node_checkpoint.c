@@ -91,12 +91,12 @@ static void receive_record(
         checkpoint_report_epoch_floor(c, now_us, from, epoch);
     } else if (kind == SHUFFLE_CONTROL_ANNOUNCEMENT &&
                control_read_announcement(&n->parse.control, text, &announcement)) {
-        checkpoint_announced(c, now_us, from, version, &announcement);
+        checkpoint_on_announcement(c, now_us, from, version, &announcement);
     } else if (kind == SHUFFLE_CONTROL_ACK && control_read_ack(&n->parse.control, text, &ack)) {
-        checkpoint_acked(c, now_us, from, version, &ack);
+        checkpoint_on_ack(c, now_us, from, version, &ack);
     } else if (kind == SHUFFLE_CONTROL_REQUEST &&
                control_read_request(&n->parse.control, text, &request)) {
-        checkpoint_requested(c, now_us, from, &request);
+        checkpoint_on_request(c, now_us, from, &request);
     } else {
         node_count_invalid_control(n);
     }
@@ -242,7 +242,7 @@ static void send_control(struct node *n, const struct checkpoint_action *action)
 
     if (shuffle_pool_control(&n->pool, n->now_ms, action->peer, action->kind,
                 bytes_text(action->text), &err) != 0) {
-        checkpoint_unreachable(&n->checkpoint, node_now_us(n), action->peer, err.text);
+        checkpoint_on_unreachable(&n->checkpoint, node_now_us(n), action->peer, err.text);
     }
 }
 

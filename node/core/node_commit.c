@@ -176,7 +176,7 @@ void node_commit_tick(struct node *n)
     node_repeat_forgetting(n);
     report_source_stages(n);
     commit_tick(&n->commit, n->now_ms);
-    shuffle_streams_allow_intervals(&n->streams, n->commit.can_pace);
+    shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
     publish_epochs_if_changed(n);
     node_log_commit_changes(n);

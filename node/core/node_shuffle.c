@@ -100,7 +100,7 @@ static void on_link_down(struct node *n, const struct shuffle_pool_action *actio
         const struct shuffle_laminar_loss loss = {action->unsent_frames, action->unacked_frames};
 
         shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
-        checkpoint_disconnected(&n->checkpoint, action->peer);
+        checkpoint_on_disconnected(&n->checkpoint, action->peer);
     }
 }
 
@@ -129,7 +129,7 @@ static void on_peer_unreachable(struct node *n, const struct shuffle_pool_action
     shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
     shuffle_streams_on_unreachable(&n->streams, n->now_ms, action->peer, action->text);
     placement_unreachable(&n->placement, n->now_ms, action->peer);
-    checkpoint_unreachable(&n->checkpoint, node_now_us(n), action->peer, action->text);
+    checkpoint_on_unreachable(&n->checkpoint, node_now_us(n), action->peer, action->text);
 }
 
 bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *action)
@@ -152,7 +152,7 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
             shuffle_streams_on_link_up(
                     &n->streams, n->now_ms, action->link, action->peer, action->outgoing);
             if (action->outgoing) {
-                checkpoint_connected(&n->checkpoint, node_now_us(n), action->peer);
+                checkpoint_on_connected(&n->checkpoint, node_now_us(n), action->peer);
             }
         }
         break;

@@ -43,7 +43,7 @@ void shuffle_barriers_close(struct shuffle_barriers *b)
     *b = (struct shuffle_barriers){0};
 }
 
-struct shuffle_barriers_find_peer *shuffle_barriers_find_peer(
+struct shuffle_barriers_peer *shuffle_barriers_find_peer(
         const struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_barriers *b = st->barriers;
@@ -225,7 +225,7 @@ static void find_blocked(struct shuffle_streams *st)
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
-            struct shuffle_barriers_find_peer *peer =
+            struct shuffle_barriers_peer *peer =
                     shuffle_barriers_find_peer(st, s->streams[i]->sink.node);
 
             if (peer != NULL && shuffle_outstream_owes_mark(s->streams[i])) {
@@ -236,7 +236,7 @@ static void find_blocked(struct shuffle_streams *st)
 }
 
 /* Sends our Barrier to the peer. LaminarDB peers know the cut by a different number. */
-static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_find_peer *peer)
+static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
@@ -262,7 +262,7 @@ static void send_barriers(struct shuffle_streams *st)
     find_blocked(st);
     b->has_due = false;
     for (size_t i = 0; i < b->peers_count; i++) {
-        struct shuffle_barriers_find_peer *peer = &b->peers[i];
+        struct shuffle_barriers_peer *peer = &b->peers[i];
 
         if (peer->is_due && !peer->is_blocked) {
             peer->is_due = false;
@@ -293,7 +293,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->peers = xrealloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers));
     for (size_t i = 0; i < order->members_count; i++) {
         assert(i == 0 || order->members[i - 1].id < order->members[i].id);
-        b->peers[i] = (struct shuffle_barriers_find_peer){.id = order->members[i].id,
+        b->peers[i] = (struct shuffle_barriers_peer){.id = order->members[i].id,
                 .speaks_weft = order->members[i].speaks_weft,
                 .is_due = true};
     }
@@ -305,8 +305,8 @@ static void apply_early(struct shuffle_streams *st)
     struct shuffle_barriers *b = st->barriers;
 
     for (size_t i = 0; i < b->early_count; i++) {
-        const struct shuffle_barriers_find_or_add_early *early = &b->early[i];
-        struct shuffle_barriers_find_peer *peer = shuffle_barriers_find_peer(st, early->node);
+        const struct shuffle_early_cut *early = &b->early[i];
+        struct shuffle_barriers_peer *peer = shuffle_barriers_find_peer(st, early->node);
 
         if (early->cut_id != b->cut.cut_id) {
             continue;
@@ -371,7 +371,7 @@ void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uin
         uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    struct shuffle_barriers_find_peer *listed;
+    struct shuffle_barriers_peer *listed;
 
     shuffle_streams_enter(st, now_ms);
     if (!speaks_weft) {
@@ -392,7 +392,7 @@ void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms
         uint64_t cut_id, int code, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_find_peer *listed = shuffle_barriers_find_peer(st, peer);
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
 
     shuffle_streams_enter(st, now_ms);
     if (code == 0 || listed == NULL ||
@@ -413,7 +413,7 @@ void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms
 void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t peer)
 {
     struct shuffle_barriers *b = st->barriers;
-    struct shuffle_barriers_find_peer *listed = shuffle_barriers_find_peer(st, peer);
+    struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
 
     if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
         listed->is_due = true;

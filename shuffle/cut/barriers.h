@@ -16,7 +16,7 @@
 
 #include "shuffle/cut/cuts.h"
 
-struct shuffle_barriers_find_peer {
+struct shuffle_barriers_peer {
     uint64_t id;
     bool speaks_weft;
     bool has_barrier; /* its Barrier has arrived; Weft participants only */
@@ -25,7 +25,7 @@ struct shuffle_barriers_find_peer {
 };
 
 /* What a node has sent for a cut that is not announced yet. */
-struct shuffle_barriers_find_or_add_early {
+struct shuffle_early_cut {
     uint64_t cut_id;
     uint64_t node;
     uint64_t since_ms;
@@ -39,10 +39,9 @@ struct shuffle_barriers {
     bool has_due; /* our Barrier is due for at least one peer */
     bool has_failed_source; /* a local source has failed since the cut was WRITTEN */
     uint64_t retry_ms; /* when a Barrier that could not be sent is retried */
-    struct shuffle_barriers_find_peer *peers; /* the other participants, sorted by id */
+    struct shuffle_barriers_peer *peers; /* the other participants, sorted by id */
     size_t peers_count;
-    struct shuffle_barriers_find_or_add_early
-            *early; /* at most one for each node, the oldest first */
+    struct shuffle_early_cut *early; /* at most one for each node, the oldest first */
     size_t early_count;
     uint64_t discarded; /* counts the early cuts that no Prepare announced in time */
     uint64_t *blockers; /* memory for the result of shuffle_streams_list_cut_blockers */
@@ -55,7 +54,7 @@ void shuffle_barriers_check(const struct shuffle_streams *st);
 bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node);
 
 /* Returns the participant with that id, or NULL. */
-struct shuffle_barriers_find_peer *shuffle_barriers_find_peer(
+struct shuffle_barriers_peer *shuffle_barriers_find_peer(
         const struct shuffle_streams *st, uint64_t node);
 
 /* Fails the announced cut if it is running. `peer` is the node that caused the failure, or 0. */
@@ -84,7 +83,7 @@ void shuffle_barriers_finish(struct shuffle_streams *st);
 
 /* Returns the record of what the node has sent for an unannounced cut, and creates it if necessary.
  * Any other early cut of that node is discarded. */
-struct shuffle_barriers_find_or_add_early *shuffle_barriers_find_or_add_early(
+struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
         struct shuffle_streams *st, uint64_t cut_id, uint64_t node);
 void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id);
 

@@ -57,7 +57,7 @@ void shuffle_barriers_expire(struct shuffle_streams *st)
     shuffle_streams_arm(st, expires_ms(st));
 }
 
-struct shuffle_barriers_find_or_add_early *shuffle_barriers_find_or_add_early(
+struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
         struct shuffle_streams *st, uint64_t cut_id, uint64_t node)
 {
     struct shuffle_barriers *b = st->barriers;
@@ -73,8 +73,8 @@ struct shuffle_barriers_find_or_add_early *shuffle_barriers_find_or_add_early(
         discard_early_cut(st, b->early[at].cut_id);
     }
     b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
-    b->early[b->early_count++] = (struct shuffle_barriers_find_or_add_early){
-            .cut_id = cut_id, .node = node, .since_ms = st->now_ms};
+    b->early[b->early_count++] =
+            (struct shuffle_early_cut){.cut_id = cut_id, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, expires_ms(st));
     return &b->early[b->early_count - 1];
 }
@@ -83,7 +83,7 @@ struct shuffle_barriers_find_or_add_early *shuffle_barriers_find_or_add_early(
 static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t peer, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    struct shuffle_barriers_find_or_add_early *early;
+    struct shuffle_early_cut *early;
 
     if (shuffle_cut_is_current(cut, cut_id)) {
         shuffle_barriers_fail(st, peer, "%s", text);
@@ -216,7 +216,7 @@ void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_i
 void shuffle_barriers_on_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_find_peer *peer = shuffle_barriers_find_peer(st, in->source.node);
+    const struct shuffle_barriers_peer *peer = shuffle_barriers_find_peer(st, in->source.node);
     const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut, 0);
 
     if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.cut_id == 0 && peer != NULL &&

@@ -407,10 +407,10 @@ void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now
     start_next_epoch(st, placements, count);
 }
 
-void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool can_pace)
+void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool supports_intervals)
 {
-    if (st->commit->can_pace != can_pace) {
-        st->commit->can_pace = can_pace;
+    if (st->commit->supports_intervals != supports_intervals) {
+        st->commit->supports_intervals = supports_intervals;
         shuffle_streams_request_turn(st);
     }
 }

@@ -56,7 +56,7 @@ struct shuffle_commit {
     bool can_skip_stages; /* the leader can skip blocked stages; release 0.2 cannot */
     uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
-    bool can_pace; /* all nodes support commit intervals; otherwise every stage has the default */
+    bool supports_intervals; /* all nodes support commit intervals; otherwise every stage has the default */
     bool has_resting_stage; /* the latest cut left out a stage only because it was not due */
     /* When the stages with the default interval were last requested or committed together. */
     uint64_t requested_at_ms;
@@ -135,7 +135,7 @@ void shuffle_streams_set_cut_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count);
 
 /* Reports whether all nodes that take part in commits support commit intervals. */
-void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool can_pace);
+void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool supports_intervals);
 
 /* Replaces the list of stages that get no epochs at present. Their programs are told the reason. */
 void shuffle_streams_set_waiting_stages(

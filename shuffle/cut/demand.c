@@ -118,7 +118,8 @@ static void demote_if_skipped(const struct shuffle_streams *st, struct demand *d
 {
     if (d->need == NOW && find_skipped(st, d->stage) != NULL && !is_resting(st, d->stage)) {
         d->need = SOON;
-        d->interval_ms = d->interval_ms < SHUFFLE_COMMIT_MS ? d->interval_ms : SHUFFLE_COMMIT_MS;
+        d->interval_ms = d->interval_ms < SHUFFLE_DEFAULT_INTERVAL_MS ? d->interval_ms
+                                                                      : SHUFFLE_DEFAULT_INTERVAL_MS;
     }
 }
 
@@ -129,20 +130,20 @@ static uint32_t find_source_interval_ms(
 {
     uint32_t longest_ms = 0;
 
-    if (!st->commit->can_pace || st->drain_at_ms != 0 || !shuffle_source_is_established(source) ||
-            shuffle_source_awaits_partitions(source)) {
-        return SHUFFLE_COMMIT_MS;
+    if (!st->commit->supports_intervals || st->drain_at_ms != 0 ||
+            !shuffle_source_is_established(source) || shuffle_source_awaits_partitions(source)) {
+        return SHUFFLE_DEFAULT_INTERVAL_MS;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
-        uint32_t wanted_ms = out->interval_ms != 0 ? out->interval_ms : SHUFFLE_COMMIT_MS;
+        uint32_t wanted_ms = out->interval_ms != 0 ? out->interval_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
 
         if (out->state != SHUFFLE_OUT_DONE && !out->is_leaving && wanted_ms > longest_ms) {
             longest_ms = wanted_ms;
         }
     }
     if (longest_ms == 0) {
-        return SHUFFLE_COMMIT_MS;
+        return SHUFFLE_DEFAULT_INTERVAL_MS;
     }
     return longest_ms < SHUFFLE_COMMIT_MAX_MS ? longest_ms : SHUFFLE_COMMIT_MAX_MS;
 }
@@ -151,7 +152,7 @@ static uint32_t find_source_interval_ms(
  * interval. */
 static struct demand demand_of(const struct shuffle_streams *st, const struct shuffle_program *p)
 {
-    struct demand d = {.need = NONE, .interval_ms = SHUFFLE_COMMIT_MS};
+    struct demand d = {.need = NONE, .interval_ms = SHUFFLE_DEFAULT_INTERVAL_MS};
 
     if (p->source != NULL && p->source->mode->is_exactly_once) {
         d.stage = p->source->stage;
@@ -200,7 +201,7 @@ static void report_lost_sinks(struct shuffle_streams *st)
         shuffle_streams_arm(st, st->commit->report_lost_ms);
         return;
     }
-    st->commit->report_lost_ms = st->now_ms + SHUFFLE_COMMIT_MS;
+    st->commit->report_lost_ms = st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
     shuffle_streams_arm(st, st->commit->report_lost_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
@@ -232,7 +233,7 @@ static uint64_t back_off(uint64_t repeat_ms)
     if (repeat_ms == 0) {
         return REPEAT_INTERVAL_MIN_MS;
     }
-    return repeat_ms < SHUFFLE_COMMIT_MS ? 2 * repeat_ms : SHUFFLE_COMMIT_MS;
+    return repeat_ms < SHUFFLE_DEFAULT_INTERVAL_MS ? 2 * repeat_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
 }
 
 static void push_request(
@@ -240,7 +241,7 @@ static void push_request(
 {
     const struct shuffle_streams_action action = {.type = type,
             .stage = bytes_text(d->stage->name),
-            .count = d->interval_ms == SHUFFLE_COMMIT_MS ? 0 : d->interval_ms};
+            .count = d->interval_ms == SHUFFLE_DEFAULT_INTERVAL_MS ? 0 : d->interval_ms};
 
     shuffle_actions_push(&st->actions, &action, action.stage);
 }
@@ -266,7 +267,7 @@ static uint64_t stage_due_ms(const struct demand *d)
     if (d->need == NOW) {
         return 0;
     }
-    if (d->interval_ms > SHUFFLE_COMMIT_MS) {
+    if (d->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS) {
         return timing->pending_ms - 1 + d->interval_ms;
     }
     return timing->committed_ms + later_of(d->interval_ms, timing->load_pause_ms);
@@ -284,13 +285,13 @@ static void request_stage_if_due(struct shuffle_streams *st, const struct demand
     }
     if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, d->stage) &&
             (shuffle_cut_is_running(cut) ||
-                    !has_come(st, st->commit->begun_ms + SHUFFLE_COMMIT_MS))) {
+                    !has_come(st, st->commit->begun_ms + SHUFFLE_DEFAULT_INTERVAL_MS))) {
         return;
     }
     if (has_come(st, stage_due_ms(d))) {
         request_stage(st, d);
-    } else if (d->interval_ms > SHUFFLE_COMMIT_MS && has_come(st, timing->announce_ms)) {
-        timing->announce_ms = st->now_ms + SHUFFLE_COMMIT_MS;
+    } else if (d->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS && has_come(st, timing->announce_ms)) {
+        timing->announce_ms = st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
         push_request(st, SHUFFLE_STREAMS_COMMIT_DEFERRED, d);
         shuffle_streams_arm(st, timing->announce_ms);
     }
@@ -309,21 +310,21 @@ static void request_epoch_if_due(struct shuffle_streams *st, uint64_t due_ms)
     shuffle_actions_push(&st->actions,
             &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_WANTED},
             bytes_of(NULL, 0));
-    shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
+    shuffle_streams_arm(st, st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS);
 }
 
 /* Returns when a stage with the default interval needs the next common request. */
 static uint64_t common_due_ms(const struct shuffle_streams *st, const struct demand *d)
 {
     return later_of(st->commit->requested_at_ms, d->stage->demand.committed_ms) +
-           (d->need == NOW ? st->commit->repeat_interval_ms : SHUFFLE_COMMIT_MS);
+           (d->need == NOW ? st->commit->repeat_interval_ms : SHUFFLE_DEFAULT_INTERVAL_MS);
 }
 
 /* A resting stage with the default interval is named too, until its request has been served,
  * because the leader may remember a longer interval that the stage once had. */
 static bool is_requested_by_name(const struct shuffle_streams *st, const struct demand *d)
 {
-    return d->interval_ms != SHUFFLE_COMMIT_MS || is_resting(st, d->stage) ||
+    return d->interval_ms != SHUFFLE_DEFAULT_INTERVAL_MS || is_resting(st, d->stage) ||
            d->stage->demand.repeat_ms != 0;
 }
 

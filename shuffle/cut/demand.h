@@ -3,7 +3,7 @@
  * Epochs run only on demand. Each sink states a commit interval in its GRANT frames, and a stage
  * has the longest interval of its sinks. While a source has uncommitted records, its node asks:
  *
- *   default interval   once every SHUFFLE_COMMIT_MS, for all such stages together;
+ *   default interval   once every SHUFFLE_DEFAULT_INTERVAL_MS, for all such stages together;
  *   shorter interval   that long after the stage's previous commit, or later if that was large;
  *   longer interval    that long after the first uncommitted record. Until then it reminds the
  *                      leader once a second to leave the stage out of other stages' cuts.

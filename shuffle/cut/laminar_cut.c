@@ -178,7 +178,7 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
 
     for (; i < laminar->links_count; i++) {
         const struct shuffle_laminar_link *link = &laminar->links[i];
-        const struct shuffle_barriers_find_peer *peer = shuffle_barriers_find_peer(st, link->peer);
+        const struct shuffle_barriers_peer *peer = shuffle_barriers_find_peer(st, link->peer);
 
         if (peer != NULL && !peer->speaks_weft && link->has_data &&
                 !has_barrier_of(link, &st->barriers->cut)) {

@@ -59,16 +59,16 @@ static uint32_t find_interval_ms(const struct shuffle_sink *sink)
         return 0;
     }
     for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
-        uint32_t wanted_ms = w->interval_ms != 0 ? w->interval_ms : SHUFFLE_COMMIT_MS;
+        uint32_t wanted_ms = w->interval_ms != 0 ? w->interval_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
 
         if (!w->is_active && sink->workers->claims != NULL) {
             continue;
         }
         longest_ms = wanted_ms > longest_ms ? wanted_ms : longest_ms;
-        max_ms = w->is_active ? max_ms : SHUFFLE_COMMIT_MS;
+        max_ms = w->is_active ? max_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
     }
     longest_ms = longest_ms < max_ms ? longest_ms : max_ms;
-    return longest_ms == SHUFFLE_COMMIT_MS ? 0 : longest_ms;
+    return longest_ms == SHUFFLE_DEFAULT_INTERVAL_MS ? 0 : longest_ms;
 }
 
 static void update_interval(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -155,11 +155,12 @@ void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_si
 /* --- time --- */
 
 /* Leaves FILLING once the sink has received records for as long as its previous backlog took to
- * write, and for at least SHUFFLE_COMMIT_MS. */
+ * write, and for at least SHUFFLE_DEFAULT_INTERVAL_MS. */
 static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t for_ms =
-            sink->pace.wrote_ms > SHUFFLE_COMMIT_MS ? sink->pace.wrote_ms : SHUFFLE_COMMIT_MS;
+    uint64_t for_ms = sink->pace.wrote_ms > SHUFFLE_DEFAULT_INTERVAL_MS
+                              ? sink->pace.wrote_ms
+                              : SHUFFLE_DEFAULT_INTERVAL_MS;
 
     if (st->now_ms < sink->pace.since_ms + for_ms) {
         shuffle_streams_arm(st, sink->pace.since_ms + for_ms);

@@ -401,7 +401,7 @@ bool shuffle_outstream_acked(
     }
     if (!out->source->mode->retains_records) {
         drop_kept(st, out, out->acked_records);
-    } else if (out->interval_ms > SHUFFLE_COMMIT_MS) {
+    } else if (out->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS) {
         merge_acked(st, out);
     }
     return true;

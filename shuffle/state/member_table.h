@@ -34,7 +34,7 @@ struct shuffle_member_epochs {
     /* True if the member keeps the partition table, which Weft 0.3 does not. */
     bool can_partition;
     /* The node supports commit intervals. */
-    bool can_pace;
+    bool supports_intervals;
     bool is_disk_failing;
     /* The id of the member's disk (node/commit/tables/roster.h). Weft 0.3 publishes none. */
     uint64_t disk;

@@ -196,7 +196,7 @@ void shuffle_streams_on_unreachable(
 void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
-    const struct shuffle_barriers_find_peer *listed = shuffle_barriers_find_peer(st, peer);
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
 
     st->now_ms = now_ms;
     shuffle_laminar_peer_lost(st, peer, loss, text);

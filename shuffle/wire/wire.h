@@ -65,7 +65,7 @@ enum {
     SHUFFLE_POSITION_MAX = 64, /* the longest position of a source, in bytes */
     SHUFFLE_VERSION = 1, /* the protocol version that GREET announces */
     SHUFFLE_HASH_XXH3 = 1,
-    SHUFFLE_COMMIT_MS = 1000, /* the commit interval of a sink that states none */
+    SHUFFLE_DEFAULT_INTERVAL_MS = 1000, /* the commit interval of a sink that states none */
     SHUFFLE_COMMIT_MAX_MS = 3600000, /* the longest commit interval */
 
     /* Payload sizes. For a payload of variable length, the size of its fixed part or its
@@ -255,7 +255,7 @@ struct shuffle_wire_grant {
     };
     /* The largest record allowed, with its header. 0 means SHUFFLE_RECORD_COMMON_MAX. */
     uint32_t record_max;
-    /* The commit interval that an exactly-once sink wants. 0 means SHUFFLE_COMMIT_MS. */
+    /* The commit interval that an exactly-once sink wants. 0 means SHUFFLE_DEFAULT_INTERVAL_MS. */
     uint32_t interval_ms;
 };
 

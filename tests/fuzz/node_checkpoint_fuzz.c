@@ -127,7 +127,7 @@ static void announce(struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint6
 
     if (control_write_announcement(&a, f->text, sizeof(f->text)) == 0 &&
             control_read_announcement(&f->memory, bytes_text(f->text), &a)) {
-        checkpoint_announced(c, at_us, from, version, &a);
+        checkpoint_on_announcement(c, at_us, from, version, &a);
     }
 }
 
@@ -154,7 +154,7 @@ static void acknowledge(struct fuzz *f, struct checkpoint *c, uint64_t at_us, ui
     ack.missing_count = some_members(f);
     if (control_write_ack(&ack, f->text, sizeof(f->text)) == 0 &&
             control_read_ack(&f->memory, bytes_text(f->text), &ack)) {
-        checkpoint_acked(c, at_us, from, version, &ack);
+        checkpoint_on_ack(c, at_us, from, version, &ack);
     }
 }
 
@@ -171,7 +171,7 @@ static void demand(struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_
     f->stages[0] = disturb_stage(f->choices);
     if (control_write_request(&request, f->text, sizeof(f->text)) == 0 &&
             control_read_request(&f->memory, bytes_text(f->text), &request)) {
-        checkpoint_requested(c, at_us, from, &request);
+        checkpoint_on_request(c, at_us, from, &request);
     }
 }
 

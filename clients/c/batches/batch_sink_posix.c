@@ -44,7 +44,8 @@ static uint32_t wanted_interval_ms(const struct batch_sink *s)
     bool is_behind = s->previous_ready > taken && s->previous_ready > s->after;
     uint32_t interval_ms = settle_interval_ms(&s->committer.lifecycle.settle, s->interval_ms);
 
-    return is_behind && interval_ms < SHUFFLE_COMMIT_MS ? SHUFFLE_COMMIT_MS : interval_ms;
+    return is_behind && interval_ms < SHUFFLE_DEFAULT_INTERVAL_MS ? SHUFFLE_DEFAULT_INTERVAL_MS
+                                                                  : interval_ms;
 }
 
 /* --- records --- */

@@ -24,9 +24,10 @@ bool settle_has_lost(const struct settle *s)
 
 uint32_t settle_interval_ms(const struct settle *s, uint32_t wanted_ms)
 {
-    bool is_short = wanted_ms != 0 && wanted_ms < SHUFFLE_COMMIT_MS;
+    bool is_short = wanted_ms != 0 && wanted_ms < SHUFFLE_DEFAULT_INTERVAL_MS;
 
-    return is_short && s->own_files->earliest != UINT64_MAX ? SHUFFLE_COMMIT_MS : wanted_ms;
+    return is_short && s->own_files->earliest != UINT64_MAX ? SHUFFLE_DEFAULT_INTERVAL_MS
+                                                            : wanted_ms;
 }
 
 /* --- finding the next file --- */

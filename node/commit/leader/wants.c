@@ -76,7 +76,7 @@ void commit_wants_on_cut(struct commit *c, uint64_t from, const struct epoch_wan
         }
         return;
     }
-    placement->demand.has_long_interval = want->interval_ms > SHUFFLE_COMMIT_MS;
+    placement->demand.has_long_interval = want->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS;
     if (!want->is_deferred && (placement->demand.is_resting || !is_cutting_for(c, from))) {
         placement->demand.is_due = true;
         commit_agenda_add(c, want->interval_ms == 0 ? COMMIT_DUE_CUT : COMMIT_DUE_STAGES);

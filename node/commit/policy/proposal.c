@@ -73,7 +73,7 @@ static void list_skipped_stages(
     for (size_t i = 0; i < c->placements_count; i++) {
         struct commit_stage_demand *demand = &c->placements[i].demand;
 
-        demand->is_resting = c->can_pace && !demand->is_due &&
+        demand->is_resting = c->supports_intervals && !demand->is_due &&
                              (c->lead.is_cut_selective || demand->has_long_interval);
         if (demand->is_resting) {
             stage_reasons_copy(

@@ -453,7 +453,7 @@ struct commit {
     struct commit_claims claims;
     struct commit_forgotten forgotten;
     /* All nodes that take part in commits support commit intervals. */
-    bool can_pace;
+    bool supports_intervals;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
     uint64_t unanswered_since_ms;
 

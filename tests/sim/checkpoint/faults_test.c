@@ -197,7 +197,7 @@ static void contradict(struct flow *f, uint64_t id)
 
     if (id == 2 && checkpoint_is_running(c)) {
         f->has_struck = true;
-        checkpoint_announced(c, n->clock_us, 1, 0, &other);
+        checkpoint_on_announcement(c, n->clock_us, 1, 0, &other);
     }
 }
 

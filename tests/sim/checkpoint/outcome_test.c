@@ -215,7 +215,7 @@ TAP_TEST(a_lost_outcome_is_sent_again)
     assert_int_equal(seen(1)->commits, 1);
     assert_int_equal(seen(2)->commits, 0);
     tap(1)->drops_to[2] = false;
-    checkpoint_connected(core(w, 1), now_us(w, 1), 2);
+    checkpoint_on_connected(core(w, 1), now_us(w, 1), 2);
     settle(w, 1);
     world_run(w, 50);
     assert_int_equal(seen(1)->commits, 2);
@@ -232,7 +232,7 @@ TAP_TEST(a_lost_ack_is_sent_again)
     world_run(w, 50);
     assert_int_equal(seen(1)->commits, 0);
     tap(2)->drops_to[1] = false;
-    checkpoint_connected(core(w, 2), now_us(w, 2), 1);
+    checkpoint_on_connected(core(w, 2), now_us(w, 2), 1);
     settle(w, 2);
     world_run(w, 10);
     assert_int_equal(seen(1)->commits, 1);

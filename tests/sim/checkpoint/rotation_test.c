@@ -100,7 +100,7 @@ TAP_TEST(a_missed_placement_is_sent_again_after_an_abort)
 
     (void)world_barrier(w, 1);
     world_run(w, 20);
-    checkpoint_unreachable(core(w, 1), now_us(w, 1), 3, "reset");
+    checkpoint_on_unreachable(core(w, 1), now_us(w, 1), 3, "reset");
     settle(w, 1);
     world_run(w, 20);
     assert_int_equal(seen(1)->aborts, 1);

@@ -211,20 +211,20 @@ static inline bool f_is_suspended(const struct fixture *f, uint64_t id)
 static inline void f_announce(
         struct fixture *f, uint64_t from, uint64_t version, struct control_announcement a)
 {
-    checkpoint_announced(&f->cp, f->now_us, from, version, &a);
+    checkpoint_on_announcement(&f->cp, f->now_us, from, version, &a);
     f_drain(f);
 }
 
 static inline void f_ack(struct fixture *f, uint64_t from, uint64_t version, struct control_ack ack)
 {
-    checkpoint_acked(&f->cp, f->now_us, from, version, &ack);
+    checkpoint_on_ack(&f->cp, f->now_us, from, version, &ack);
     f_drain(f);
 }
 
 static inline void f_requested(
         struct fixture *f, uint64_t from, const struct control_request *request)
 {
-    checkpoint_requested(&f->cp, f->now_us, from, request);
+    checkpoint_on_request(&f->cp, f->now_us, from, request);
     f_drain(f);
 }
 

@@ -158,7 +158,7 @@ F_TEST(an_undelivered_outcome_is_sent_before_the_next_prepare)
     f_ack(f, 2, 0, f_make_ack(f));
     f_run(f, 1);
     assert_int_equal(f->seen.commits, 1);
-    checkpoint_unreachable(&f->cp, f->now_us, 2, "refused");
+    checkpoint_on_unreachable(&f->cp, f->now_us, 2, "refused");
     sent = f->seen.sent;
     f_begin(f);
     assert_int_equal(f->seen.sent, sent + 2);

@@ -103,7 +103,7 @@ F_TEST(two_answers_start_one_new_generation)
     f_member_changed(f, f_member(3));
     checkpoint_paused(&f->cp, f->now_us, 100);
     f_drain(f);
-    checkpoint_requested(&f->cp, f->now_us, 1, &word);
+    checkpoint_on_request(&f->cp, f->now_us, 1, &word);
     f_requested(f, 3, &word);
     assert_int_equal(f->seen.rejoined, 1);
 }

@@ -79,7 +79,7 @@ F_TEST(a_request_is_refused_when_the_leader_is_unreachable)
 
     f_start_beside(f, 2, f_member(1));
     f_begin(f);
-    checkpoint_unreachable(&f->cp, f->now_us, 1, why);
+    checkpoint_on_unreachable(&f->cp, f->now_us, 1, why);
     f_run(f, 4999);
     assert_int_equal(f->seen.answers_count, 0);
     f_run(f, 1);
