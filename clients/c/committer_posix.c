@@ -102,7 +102,7 @@ static int lock_file(struct committer *c, struct error *err)
     char name[COMMIT_NAME_BYTES];
     int rc;
 
-    commit_files_name(&c->lifecycle.settle.file, name);
+    commit_files_unfinished_name(&c->lifecycle.settle.file, name);
     rc = sink_dir_lock(c->earlier_files.dir, &c->earlier_files.marked, name, err);
     if (rc < 0) {
         return rc;
@@ -319,7 +319,7 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
 
     count_records(c, event);
     if (event->type == WEFT_MARK) {
-        rc = commit_files_mark(&c->own_files->files, event->checkpoint, event->epoch, err);
+        rc = commit_files_on_mark(&c->own_files->files, event->checkpoint, event->epoch, err);
     } else if (event->type == WEFT_COMMITTED || event->type == WEFT_ABORTED) {
         rc = settle_own_outcome(&c->lifecycle.settle, event->epoch, event->checkpoint,
                 event->type == WEFT_COMMITTED ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED,

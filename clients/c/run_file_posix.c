@@ -102,7 +102,7 @@ static int create_marker(struct run_file *r, uint64_t node, uint64_t epoch, stru
         if (getrandom(&r->file.cut_id, sizeof(r->file.cut_id), 0) < 0) {
             return sink_dir_fail(r->dir, "name a file in", "", err);
         }
-        commit_files_name(&r->file, name);
+        commit_files_unfinished_name(&r->file, name);
         (void)strcat(name, RUN_FILE_SUFFIX);
         rc = sink_dir_create(r->dir, &r->marker, name, false, err);
     }

@@ -33,7 +33,8 @@ void commit_files_final_name(const struct commit_file *file, char name[static CO
     (void)snprintf(name, COMMIT_NAME_BYTES, "%s-%012" PRIu64 "-%s", copy.stage, copy.epoch, sink);
 }
 
-void commit_files_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
+void commit_files_unfinished_name(
+        const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
 {
     const struct commit_file copy = *file;
     char sink[SINK_BYTES];
@@ -89,7 +90,7 @@ bool commit_files_parse(struct commit_file *file, struct bytes stage, const char
             !bytes_to_u64(rest, &file->cut_id)) {
         return false;
     }
-    commit_files_name(file, written);
+    commit_files_unfinished_name(file, written);
     return file->worker != 1 && strcmp(written, name) == 0;
 }
 
@@ -176,20 +177,20 @@ static void add_file_step(struct commit_files *f, enum commit_step_kind kind,
 {
     struct commit_step *step = add_step(f, kind);
 
-    commit_files_name(file, step->name);
+    commit_files_unfinished_name(file, step->name);
     if (to != NULL) {
-        commit_files_name(to, step->to);
+        commit_files_unfinished_name(to, step->to);
     }
 }
 
 static void publish(struct commit_files *f, const struct commit_file *file)
 {
-    struct commit_step *step = add_step(f, COMMIT_PUBLISH);
+    struct commit_step *step = add_step(f, FILE_STEP_PUBLISH);
 
-    commit_files_name(file, step->name);
+    commit_files_unfinished_name(file, step->name);
     commit_files_final_name(file, step->to);
     step->file = *file;
-    (void)add_step(f, COMMIT_SYNC_DIRECTORY);
+    (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
     f->published = file->epoch > f->published ? file->epoch : f->published;
 }
 
@@ -234,16 +235,16 @@ void commit_files_set_worker(struct commit_files *f, uint64_t worker)
     }
 }
 
-void commit_files_records(struct commit_files *f)
+void commit_files_on_records(struct commit_files *f)
 {
     begin_event(f);
     if (!f->has_current) {
-        add_file_step(f, COMMIT_CREATE, &f->current, NULL);
+        add_file_step(f, FILE_STEP_CREATE, &f->current, NULL);
         f->has_current = true;
     }
 }
 
-int commit_files_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, struct error *err)
+int commit_files_on_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, struct error *err)
 {
     begin_event(f);
     if (f->is_marked || epoch == 0) {
@@ -262,14 +263,14 @@ int commit_files_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, s
     f->marked.epoch = epoch;
     f->is_marked = true;
     if (f->has_current) {
-        commit_files_final_name(&f->marked, add_step(f, COMMIT_CHECK)->name);
-        add_file_step(f, COMMIT_SYNC, &f->current, NULL);
-        add_file_step(f, COMMIT_MARK, &f->current, &f->marked);
-        (void)add_step(f, COMMIT_SYNC_DIRECTORY);
+        commit_files_final_name(&f->marked, add_step(f, FILE_STEP_CHECK)->name);
+        add_file_step(f, FILE_STEP_SYNC, &f->current, NULL);
+        add_file_step(f, FILE_STEP_MARK, &f->current, &f->marked);
+        (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
         f->has_marked = true;
         f->has_current = false;
     }
-    (void)add_step(f, COMMIT_ECHO);
+    (void)add_step(f, FILE_STEP_ECHO);
     return 0;
 }
 
@@ -278,20 +279,21 @@ int commit_files_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, s
 static void resume(struct commit_files *f)
 {
     if (f->has_current) {
-        add_file_step(f, COMMIT_APPEND, &f->current, &f->marked);
+        add_file_step(f, FILE_STEP_APPEND, &f->current, &f->marked);
     }
-    add_file_step(f, COMMIT_RESUME, &f->marked, &f->current);
+    add_file_step(f, FILE_STEP_RESUME, &f->marked, &f->current);
     f->has_current = true;
 }
 
 /* Leaves a committed segment for a later pass, which assigns final names in the right order. */
 static void defer_segment(struct commit_files *f)
 {
-    add_file_step(f, COMMIT_LEAVE, &f->marked, NULL);
+    add_file_step(f, FILE_STEP_LEAVE, &f->marked, NULL);
     f->waiting++;
 }
 
-void commit_files_outcome(struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code)
+void commit_files_on_outcome(
+        struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code)
 {
     begin_event(f);
     if (!f->is_marked || cut_id != f->marked.cut_id || code == SHUFFLE_OUTCOME_UNKNOWN) {
@@ -347,7 +349,7 @@ void commit_files_settle(
     if (file->epoch != 0 && code == SHUFFLE_OUTCOME_COMMITTED) {
         publish(f, file);
     } else {
-        add_file_step(f, COMMIT_REMOVE, file, NULL);
+        add_file_step(f, FILE_STEP_REMOVE, file, NULL);
     }
 }
 

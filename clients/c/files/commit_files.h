@@ -34,7 +34,7 @@
  *
  * This module performs no I/O. Each event produces steps, which the caller performs in order:
  *
- *     commit_files_mark(&files, cut_id, epoch, &err);         an event
+ *     commit_files_on_mark(&files, cut_id, epoch, &err);         an event
  *     while (commit_files_next(&files, &step)) ...            its steps
  *
  * All steps must be performed before the next event. If one fails, the run is over, and
@@ -56,17 +56,17 @@ enum {
 };
 
 enum commit_step_kind {
-    COMMIT_CREATE, /* create the current file `name` */
-    COMMIT_CHECK, /* fail if the future final name `name` already exists */
-    COMMIT_SYNC, /* sync the current file `name` */
-    COMMIT_MARK, /* rename the current file `name` to the marked segment `to` */
-    COMMIT_APPEND, /* add the content of the current file `name` to the segment `to` */
-    COMMIT_RESUME, /* rename the segment `name` to the current file `to`, replacing it */
-    COMMIT_PUBLISH, /* rename the segment `name` to `to`, and fail if that exists */
-    COMMIT_LEAVE, /* unlock the segment `name`, which is settled later */
-    COMMIT_REMOVE, /* remove the unfinished file `name` */
-    COMMIT_SYNC_DIRECTORY,
-    COMMIT_ECHO, /* return the MARK to the node */
+    FILE_STEP_CREATE, /* create the current file `name` */
+    FILE_STEP_CHECK, /* fail if the future final name `name` already exists */
+    FILE_STEP_SYNC, /* sync the current file `name` */
+    FILE_STEP_MARK, /* rename the current file `name` to the marked segment `to` */
+    FILE_STEP_APPEND, /* add the content of the current file `name` to the segment `to` */
+    FILE_STEP_RESUME, /* rename the segment `name` to the current file `to`, replacing it */
+    FILE_STEP_PUBLISH, /* rename the segment `name` to `to`, and fail if that exists */
+    FILE_STEP_LEAVE, /* unlock the segment `name`, which is settled later */
+    FILE_STEP_REMOVE, /* remove the unfinished file `name` */
+    FILE_STEP_SYNC_DIRECTORY,
+    FILE_STEP_ECHO, /* return the MARK to the node */
 };
 
 /* Partition `index` of `count`, counting from 0. `count` is 0 for a sink without a partition. */
@@ -89,11 +89,12 @@ struct commit_step {
     enum commit_step_kind kind;
     char name[COMMIT_NAME_BYTES];
     char to[COMMIT_NAME_BYTES];
-    struct commit_file file; /* The segment of COMMIT_PUBLISH. */
+    struct commit_file file; /* The segment of FILE_STEP_PUBLISH. */
 };
 
 /* These two format the name of a file while it is unfinished, and after it is committed. */
-void commit_files_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
+void commit_files_unfinished_name(
+        const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
 void commit_files_final_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
 
 struct commit_files {
@@ -121,15 +122,17 @@ void commit_files_init(struct commit_files *f, struct bytes stage, uint64_t node
 void commit_files_set_worker(struct commit_files *f, uint64_t worker);
 
 /* Call this when records have arrived, and write them after performing the steps. */
-void commit_files_records(struct commit_files *f);
+void commit_files_on_records(struct commit_files *f);
 
 /* Call this when all records before the MARK are written. Returns ERR_INVALID if the node violates
  * the protocol, because the previous mark has no outcome or the epoch is 0. Returns ERR_FULL if too
  * many segments wait for an earlier one. */
-int commit_files_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, struct error *err);
+int commit_files_on_mark(
+        struct commit_files *f, uint64_t cut_id, uint64_t epoch, struct error *err);
 
 /* An outcome is ignored unless it is known and belongs to the latest mark. */
-void commit_files_outcome(struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code);
+void commit_files_on_outcome(
+        struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code);
 
 /* True if every record that was written has been committed. */
 bool commit_files_is_settled(const struct commit_files *f);
@@ -139,7 +142,7 @@ bool commit_files_is_settled(const struct commit_files *f);
  * lifecycle/settle.h visits these files in passes, and uses the functions below. */
 
 /* Returns true if `name` is the name of an unfinished file of the stage, exactly as
- * commit_files_name would write it. */
+ * commit_files_unfinished_name would write it. */
 bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name);
 
 /* Parses a final name, which has no checkpoint. */

@@ -115,28 +115,28 @@ static int perform_step(
         struct commit_directory *d, const struct commit_step *step, struct error *err)
 {
     switch (step->kind) {
-    case COMMIT_CREATE:
+    case FILE_STEP_CREATE:
         return create_segment(d, step->name, err);
-    case COMMIT_CHECK:
+    case FILE_STEP_CHECK:
         return sink_dir_follow(d->dir, err) == 0 ? sink_dir_check_unused(d->dir, step->name, err)
                                                  : ERR_IO;
-    case COMMIT_SYNC:
+    case FILE_STEP_SYNC:
         return fsync(d->current.fd) == 0 ? 0 : sink_dir_fail_file(d->dir, "sync", &d->current, err);
-    case COMMIT_MARK:
+    case FILE_STEP_MARK:
         return mark(d, step->to, err);
-    case COMMIT_APPEND:
+    case FILE_STEP_APPEND:
         return append_current(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "write to", &d->marked, err);
-    case COMMIT_RESUME:
+    case FILE_STEP_RESUME:
         return resume_segment(d, step->to, err);
-    case COMMIT_PUBLISH:
+    case FILE_STEP_PUBLISH:
         return publish_segment(d, step, err);
-    case COMMIT_LEAVE:
+    case FILE_STEP_LEAVE:
         return leave_segment(d, err);
-    case COMMIT_REMOVE:
+    case FILE_STEP_REMOVE:
         return sink_dir_remove(d->dir, &d->marked, err);
-    case COMMIT_SYNC_DIRECTORY:
+    case FILE_STEP_SYNC_DIRECTORY:
         return sink_dir_sync(d->dir, err);
-    case COMMIT_ECHO:
+    case FILE_STEP_ECHO:
         break;
     }
     return 0;
@@ -166,7 +166,7 @@ int commit_files_write(struct commit_directory *d, struct bytes records, struct 
 {
     int rc;
 
-    commit_files_records(&d->files);
+    commit_files_on_records(&d->files);
     rc = commit_files_perform(d, err);
     if (rc == 0 && (rc = write_current(d, records, err)) != 0) {
         return note_failure(d, rc);

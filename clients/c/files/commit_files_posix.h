@@ -27,7 +27,7 @@ void commit_files_bind(struct commit_directory *d, struct sink_dir *dir);
 /* Closes the unfinished files, which stay in the directory and lose their locks. */
 void commit_files_release(struct commit_directory *d);
 
-/* Performs the steps of the latest event; COMMIT_ECHO is left to the caller. */
+/* Performs the steps of the latest event; FILE_STEP_ECHO is left to the caller. */
 int commit_files_perform(struct commit_directory *d, struct error *err);
 
 /* Writes whole records to the current file. */

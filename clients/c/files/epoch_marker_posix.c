@@ -18,7 +18,7 @@ void epoch_marker_name(const struct commit_file *file, const char *suffix,
 {
     char stem[COMMIT_NAME_BYTES];
 
-    commit_files_name(file, stem);
+    commit_files_unfinished_name(file, stem);
     (void)snprintf(name, EPOCH_MARKER_NAME_BYTES, "%s%s", stem, suffix);
 }
 

@@ -28,7 +28,7 @@ static int create_copy(struct sink_dir *dir, struct sink_file *copy, struct erro
         if (getrandom(&unmarked.cut_id, sizeof(uint64_t), 0) < 0) {
             return sink_dir_fail(dir, "name a file in", "", err);
         }
-        commit_files_name(&unmarked, copy->name);
+        commit_files_unfinished_name(&unmarked, copy->name);
         rc = sink_dir_open_locked(dir, copy, O_CREAT | O_EXCL, true, err);
         if (rc == SINK_GONE && sink_dir_open_hidden(dir, err) != 0) {
             return ERR_IO;

@@ -166,7 +166,7 @@ static int on_forgotten(struct settle *s, struct error *err)
         s->step = SETTLE_REMOVE;
         return 0;
     }
-    commit_files_name(&s->file, name);
+    commit_files_unfinished_name(&s->file, name);
     commit_files_final_name(&s->file, final_name);
     return error_set(err, ERR_NOT_FOUND,
             "the cluster no longer knows whether %.200s/%s was committed; rename it to %s if "
@@ -232,7 +232,7 @@ int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t cut_id,
             check_unread(s, epoch, err) != 0) {
         return ERR_INVALID;
     }
-    commit_files_outcome(own_files, cut_id, code);
+    commit_files_on_outcome(own_files, cut_id, code);
     if (is_committed && own_files->earliest != UINT64_MAX) {
         settle_request_pass(s); /* All earlier epochs are now decided too. */
     }

@@ -120,7 +120,7 @@ void settle_stop(struct settle *s);
 /* The node has given the sink a number, so the sink inherits the files with that number. */
 void settle_set_worker(struct settle *s, uint64_t worker);
 
-/* Passes an outcome to commit_files_outcome, whose steps the driver performs next. With
+/* Passes an outcome to commit_files_on_outcome, whose steps the driver performs next. With
  * `is_single_reader`, fails if the program may already have read the committed epoch. */
 int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t cut_id,
         enum shuffle_outcome_code code, struct error *err);

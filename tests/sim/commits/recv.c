@@ -78,18 +78,18 @@ static void perform(struct world *w, struct world_recv *r, const struct commit_s
     struct world_file *f;
 
     switch (s->kind) {
-    case COMMIT_CREATE:
+    case FILE_STEP_CREATE:
         check_free(w, r, s->name);
         world_directory_change(d, "", s->name);
         break;
-    case COMMIT_CHECK:
+    case FILE_STEP_CHECK:
         check_free(w, r, s->name);
         break;
-    case COMMIT_SYNC:
+    case FILE_STEP_SYNC:
         f = file_at(w, r, s->name);
         f->synced = f->count;
         break;
-    case COMMIT_PUBLISH:
+    case FILE_STEP_PUBLISH:
         check_free(w, r, s->to);
         world_check_name(w, r, s->to);
         world_check_holder(w, r, &s->file);
@@ -97,22 +97,22 @@ static void perform(struct world *w, struct world_recv *r, const struct commit_s
         world_check_files(w, r->stage);
         r->latest = s->file.epoch > r->latest.epoch ? s->file : r->latest;
         break;
-    case COMMIT_MARK:
-    case COMMIT_RESUME:
+    case FILE_STEP_MARK:
+    case FILE_STEP_RESUME:
         world_directory_change(d, s->name, s->to);
         break;
-    case COMMIT_APPEND:
+    case FILE_STEP_APPEND:
         append(w, r, s->name, s->to);
         break;
-    case COMMIT_REMOVE:
+    case FILE_STEP_REMOVE:
         world_directory_change(d, s->name, "");
         break;
-    case COMMIT_LEAVE:
+    case FILE_STEP_LEAVE:
         break; /* commit_files_owns is the lock */
-    case COMMIT_SYNC_DIRECTORY:
+    case FILE_STEP_SYNC_DIRECTORY:
         world_directory_sync(d);
         break;
-    case COMMIT_ECHO:
+    case FILE_STEP_ECHO:
         world_put(w, r->sink, SHUFFLE_TAG_MARK, &r->mark);
         break;
     }
@@ -120,17 +120,17 @@ static void perform(struct world *w, struct world_recv *r, const struct commit_s
 
 static bool step(struct world *w, struct world_recv *r, struct commit_files *files)
 {
-    static const char *const names[] = {[COMMIT_CREATE] = "create",
-            [COMMIT_CHECK] = "check",
-            [COMMIT_SYNC] = "sync",
-            [COMMIT_MARK] = "mark",
-            [COMMIT_APPEND] = "append",
-            [COMMIT_RESUME] = "resume",
-            [COMMIT_PUBLISH] = "publish",
-            [COMMIT_REMOVE] = "remove",
-            [COMMIT_LEAVE] = "leave",
-            [COMMIT_SYNC_DIRECTORY] = "sync the directory",
-            [COMMIT_ECHO] = "return the mark"};
+    static const char *const names[] = {[FILE_STEP_CREATE] = "create",
+            [FILE_STEP_CHECK] = "check",
+            [FILE_STEP_SYNC] = "sync",
+            [FILE_STEP_MARK] = "mark",
+            [FILE_STEP_APPEND] = "append",
+            [FILE_STEP_RESUME] = "resume",
+            [FILE_STEP_PUBLISH] = "publish",
+            [FILE_STEP_REMOVE] = "remove",
+            [FILE_STEP_LEAVE] = "leave",
+            [FILE_STEP_SYNC_DIRECTORY] = "sync the directory",
+            [FILE_STEP_ECHO] = "return the mark"};
     struct commit_step next;
 
     if (!commit_files_next(files, &next)) {
@@ -165,9 +165,9 @@ static void on_record(struct world *w, struct world_program *c, const struct wor
 
     world_check_delivery(w, r, record);
     r->has_records = true;
-    commit_files_records(&r->files);
+    commit_files_on_records(&r->files);
     (void)step(w, r, &r->files);
-    commit_files_name(&r->files.current, name);
+    commit_files_unfinished_name(&r->files.current, name);
     world_file_append(file_at(w, r, name), record);
 }
 
@@ -182,7 +182,7 @@ static void on_mark(struct world *w, struct world_program *c, const struct shuff
     r->mark = *mark;
     c->next_us = w->now_us + r->mark_us + (r->has_records ? r->write_us : 0);
     r->has_records = false;
-    if (commit_files_mark(&r->files, mark->cut_id, mark->epoch, &err) != 0) {
+    if (commit_files_on_mark(&r->files, mark->cut_id, mark->epoch, &err) != 0) {
         world_fail(w, r->node, "recv: %s", err.text);
     }
 }

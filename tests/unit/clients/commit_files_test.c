@@ -34,20 +34,20 @@ static void expect_end(struct commit_files *f)
 
 static void add_records(struct commit_files *f)
 {
-    commit_files_records(f);
-    expect(f, COMMIT_CREATE, CURRENT, NULL);
+    commit_files_on_records(f);
+    expect(f, FILE_STEP_CREATE, CURRENT, NULL);
     expect_end(f);
 }
 
 static void mark(struct commit_files *f, uint64_t checkpoint, uint64_t epoch, const char *name,
         const char *final_name)
 {
-    assert_int_equal(commit_files_mark(f, checkpoint, epoch, NULL), 0);
-    expect(f, COMMIT_CHECK, final_name, NULL);
-    expect(f, COMMIT_SYNC, CURRENT, NULL);
-    expect(f, COMMIT_MARK, CURRENT, name);
-    expect(f, COMMIT_SYNC_DIRECTORY, "", NULL);
-    expect(f, COMMIT_ECHO, "", NULL);
+    assert_int_equal(commit_files_on_mark(f, checkpoint, epoch, NULL), 0);
+    expect(f, FILE_STEP_CHECK, final_name, NULL);
+    expect(f, FILE_STEP_SYNC, CURRENT, NULL);
+    expect(f, FILE_STEP_MARK, CURRENT, name);
+    expect(f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    expect(f, FILE_STEP_ECHO, "", NULL);
     expect_end(f);
 }
 
@@ -84,13 +84,13 @@ TEST(a_committed_epoch_gets_its_final_name)
 
     begin(&f);
     add_records(&f);
-    commit_files_records(&f);
+    commit_files_on_records(&f);
     expect_end(&f);
     mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
     assert_false(commit_files_is_settled(&f));
-    commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
-    expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
+    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
+    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
     expect_end(&f);
     assert_true(commit_files_is_settled(&f));
 }
@@ -102,15 +102,15 @@ TEST(records_of_an_aborted_epoch_stay_in_the_current_file)
     begin(&f);
     add_records(&f);
     mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, COMMIT_RESUME, ".words-000000000007-3.1234", CURRENT);
+    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_ABORTED);
+    expect(&f, FILE_STEP_RESUME, ".words-000000000007-3.1234", CURRENT);
     expect_end(&f);
 
     mark(&f, 1235, 8, ".words-000000000008-3.1235", "words-000000000008-3");
     add_records(&f);
-    commit_files_outcome(&f, 1235, SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, COMMIT_APPEND, CURRENT, ".words-000000000008-3.1235");
-    expect(&f, COMMIT_RESUME, ".words-000000000008-3.1235", CURRENT);
+    commit_files_on_outcome(&f, 1235, SHUFFLE_OUTCOME_ABORTED);
+    expect(&f, FILE_STEP_APPEND, CURRENT, ".words-000000000008-3.1235");
+    expect(&f, FILE_STEP_RESUME, ".words-000000000008-3.1235", CURRENT);
     expect_end(&f);
     assert_false(commit_files_is_settled(&f));
 }
@@ -120,11 +120,11 @@ TEST(an_epoch_without_records_has_no_file)
     struct commit_files f;
 
     begin(&f);
-    assert_int_equal(commit_files_mark(&f, 1234, 7, NULL), 0);
-    expect(&f, COMMIT_ECHO, "", NULL);
+    assert_int_equal(commit_files_on_mark(&f, 1234, 7, NULL), 0);
+    expect(&f, FILE_STEP_ECHO, "", NULL);
     expect_end(&f);
     add_records(&f);
-    commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
     expect_end(&f);
     mark(&f, 1235, 8, ".words-000000000008-3.1235", "words-000000000008-3");
 }
@@ -134,18 +134,18 @@ TEST(an_unknown_outcome_changes_nothing)
     struct commit_files f;
 
     begin(&f);
-    commit_files_outcome(&f, 0, SHUFFLE_OUTCOME_COMMITTED);
+    commit_files_on_outcome(&f, 0, SHUFFLE_OUTCOME_COMMITTED);
     expect_end(&f);
     add_records(&f);
     mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_UNKNOWN);
+    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_UNKNOWN);
     expect_end(&f);
-    commit_files_outcome(&f, 1233, SHUFFLE_OUTCOME_COMMITTED);
+    commit_files_on_outcome(&f, 1233, SHUFFLE_OUTCOME_COMMITTED);
     expect_end(&f);
-    commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
-    expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
-    commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
+    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
     expect_end(&f);
 }
 
@@ -155,10 +155,10 @@ TEST(a_mark_before_the_outcome_of_the_last_is_rejected)
     struct error err;
 
     begin(&f);
-    assert_int_equal(commit_files_mark(&f, 1, 0, &err), ERR_INVALID);
-    assert_int_equal(commit_files_mark(&f, 1234, 7, &err), 0);
-    expect(&f, COMMIT_ECHO, "", NULL);
-    assert_int_equal(commit_files_mark(&f, 1235, 8, &err), ERR_INVALID);
+    assert_int_equal(commit_files_on_mark(&f, 1, 0, &err), ERR_INVALID);
+    assert_int_equal(commit_files_on_mark(&f, 1234, 7, &err), 0);
+    expect(&f, FILE_STEP_ECHO, "", NULL);
+    assert_int_equal(commit_files_on_mark(&f, 1235, 8, &err), ERR_INVALID);
     assert_non_null(strstr(err.text, "epoch 8 before reporting the outcome of epoch 7"));
     expect_end(&f);
 }
@@ -220,12 +220,12 @@ TEST(files_of_earlier_runs_are_named_or_removed)
 
     begin(&f);
     settle(&f, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-8.1234", "words-000000000007-8");
-    expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
+    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-8.1234", "words-000000000007-8");
+    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
     settle(&f, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, COMMIT_REMOVE, ".words-000000000007-8.1234", NULL);
+    expect(&f, FILE_STEP_REMOVE, ".words-000000000007-8.1234", NULL);
     settle(&f, ".words-000000000000-8.5", SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_REMOVE, ".words-000000000000-8.5", NULL);
+    expect(&f, FILE_STEP_REMOVE, ".words-000000000000-8.5", NULL);
     expect_end(&f);
 }
 
@@ -253,13 +253,13 @@ static void commit(struct commit_files *f, uint64_t epoch)
 {
     struct commit_step step;
 
-    commit_files_records(f);
+    commit_files_on_records(f);
     while (commit_files_next(f, &step)) {
     }
-    assert_int_equal(commit_files_mark(f, epoch * 10, epoch, NULL), 0);
+    assert_int_equal(commit_files_on_mark(f, epoch * 10, epoch, NULL), 0);
     while (commit_files_next(f, &step)) {
     }
-    commit_files_outcome(f, epoch * 10, SHUFFLE_OUTCOME_COMMITTED);
+    commit_files_on_outcome(f, epoch * 10, SHUFFLE_OUTCOME_COMMITTED);
 }
 
 TEST(a_committed_epoch_waits_for_an_earlier_file)
@@ -269,17 +269,17 @@ TEST(a_committed_epoch_waits_for_an_earlier_file)
     begin(&f);
     commit_files_end_pass(&f, 7);
     commit(&f, 7); /* the file of epoch 7 is of an aborted attempt */
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.70", "words-000000000007-3");
-    expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
+    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-3.70", "words-000000000007-3");
+    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
     commit(&f, 8);
-    expect(&f, COMMIT_LEAVE, ".words-000000000008-3.80", NULL);
+    expect(&f, FILE_STEP_LEAVE, ".words-000000000008-3.80", NULL);
     expect_end(&f);
     assert_true(commit_files_is_settled(&f));
 
     commit_files_end_pass(&f, UINT64_MAX);
     commit(&f, 9);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000009-3.90", "words-000000000009-3");
-    expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
+    expect(&f, FILE_STEP_PUBLISH, ".words-000000000009-3.90", "words-000000000009-3");
+    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
     expect_end(&f);
 }
 
@@ -292,19 +292,19 @@ TEST(a_sink_with_a_number_waits_for_a_pass)
 
     begin(&f);
     commit_files_set_worker(&f, 2);
-    commit_files_records(&f);
-    expect(&f, COMMIT_CREATE, current, NULL);
-    assert_int_equal(commit_files_mark(&f, 70, 7, NULL), 0);
-    expect(&f, COMMIT_CHECK, "words-000000000007-3.2", NULL);
-    expect(&f, COMMIT_SYNC, current, NULL);
-    expect(&f, COMMIT_MARK, current, name);
-    expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
-    expect(&f, COMMIT_ECHO, "", NULL);
-    commit_files_outcome(&f, 70, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_LEAVE, name, NULL);
+    commit_files_on_records(&f);
+    expect(&f, FILE_STEP_CREATE, current, NULL);
+    assert_int_equal(commit_files_on_mark(&f, 70, 7, NULL), 0);
+    expect(&f, FILE_STEP_CHECK, "words-000000000007-3.2", NULL);
+    expect(&f, FILE_STEP_SYNC, current, NULL);
+    expect(&f, FILE_STEP_MARK, current, name);
+    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    expect(&f, FILE_STEP_ECHO, "", NULL);
+    commit_files_on_outcome(&f, 70, SHUFFLE_OUTCOME_COMMITTED);
+    expect(&f, FILE_STEP_LEAVE, name, NULL);
     settle(&f, name, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_PUBLISH, name, "words-000000000007-3.2");
-    expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
+    expect(&f, FILE_STEP_PUBLISH, name, "words-000000000007-3.2");
+    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
     expect_end(&f);
 }
 
@@ -316,8 +316,8 @@ TEST(an_aborted_epoch_does_not_wait)
     commit_files_end_pass(&f, 6);
     add_records(&f);
     mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, COMMIT_RESUME, ".words-000000000007-3.1234", CURRENT);
+    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_ABORTED);
+    expect(&f, FILE_STEP_RESUME, ".words-000000000007-3.1234", CURRENT);
     expect_end(&f);
 }
 
@@ -334,12 +334,12 @@ TEST(a_mark_is_rejected_while_too_many_files_wait)
 
         commit(&f, epoch);
         assert_true(commit_files_next(&f, &step));
-        assert_int_equal(step.kind, COMMIT_LEAVE);
+        assert_int_equal(step.kind, FILE_STEP_LEAVE);
     }
-    assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), ERR_FULL);
+    assert_int_equal(commit_files_on_mark(&f, 1, last + 1, &err), ERR_FULL);
     assert_non_null(strstr(err.text, "64 files are waiting for the file of epoch 7"));
     commit_files_end_pass(&f, UINT64_MAX);
-    assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), 0);
+    assert_int_equal(commit_files_on_mark(&f, 1, last + 1, &err), 0);
 }
 
 TEST(a_run_owns_its_unfinished_files)
@@ -565,40 +565,40 @@ static void perform(struct run *r, const struct commit_step *step)
     struct disk *d = &r->disk;
 
     switch (step->kind) {
-    case COMMIT_CREATE:
+    case FILE_STEP_CREATE:
         create_file(d, step->name);
         break;
-    case COMMIT_CHECK:
+    case FILE_STEP_CHECK:
         assert_false(exists(live(d), step->name));
         break;
-    case COMMIT_SYNC:
+    case FILE_STEP_SYNC:
         open_file(d, step->name)->synced = open_file(d, step->name)->count;
         break;
-    case COMMIT_APPEND:
+    case FILE_STEP_APPEND:
         append(r, step);
         break;
-    case COMMIT_PUBLISH:
+    case FILE_STEP_PUBLISH:
         check_last(live(d), step->to);
         rename_file(d, step->name, step->to);
         break;
-    case COMMIT_MARK:
+    case FILE_STEP_MARK:
         assert_false(exists(live(d), step->to));
         rename_file(d, step->name, step->to);
         break;
-    case COMMIT_LEAVE:
+    case FILE_STEP_LEAVE:
         r->left++;
         break;
-    case COMMIT_RESUME:
+    case FILE_STEP_RESUME:
         rename_file(d, step->name, step->to);
         break;
-    case COMMIT_REMOVE:
+    case FILE_STEP_REMOVE:
         remove_file(change(d), step->name);
         break;
-    case COMMIT_SYNC_DIRECTORY:
+    case FILE_STEP_SYNC_DIRECTORY:
         d->states[0] = *live(d);
         d->states_count = 1;
         break;
-    case COMMIT_ECHO:
+    case FILE_STEP_ECHO:
         r->is_echoed = true;
         break;
     }
@@ -645,7 +645,7 @@ static void send_records(struct run *r)
         if (r->send_next == r->source_next) {
             r->source_next++;
         }
-        commit_files_records(&r->files);
+        commit_files_on_records(&r->files);
         perform_all(r);
         if (r->is_crashed) {
             return;
@@ -669,7 +669,7 @@ static void send_mark(struct run *r)
     r->cut = r->send_next;
     r->is_marked = true;
     r->is_echoed = false;
-    assert_int_equal(commit_files_mark(&r->files, r->attempts_count, r->epoch, NULL), 0);
+    assert_int_equal(commit_files_on_mark(&r->files, r->attempts_count, r->epoch, NULL), 0);
     r->attempts_count++;
     perform_all(r);
 }
@@ -679,12 +679,12 @@ static void send_outcome(struct run *r)
     uint64_t checkpoint = r->attempts_count - 1;
 
     if (chance(r, 4)) {
-        commit_files_outcome(&r->files, checkpoint, SHUFFLE_OUTCOME_UNKNOWN);
+        commit_files_on_outcome(&r->files, checkpoint, SHUFFLE_OUTCOME_UNKNOWN);
         perform_all(r);
         return;
     }
     decide(r);
-    commit_files_outcome(&r->files, checkpoint, r->attempts[checkpoint].outcome);
+    commit_files_on_outcome(&r->files, checkpoint, r->attempts[checkpoint].outcome);
     perform_all(r);
 }
 
@@ -821,7 +821,7 @@ TEST(columns_may_change_only_when_all_records_are_committed)
 
     commit_files_init(&f, bytes_text("orders"), 1, 1);
     assert_int_equal(commit_files_check_header(&f, header, bytes_text("city,id"), NULL), 0);
-    commit_files_records(&f);
+    commit_files_on_records(&f);
     assert_int_equal(commit_files_check_header(&f, header, bytes_text("\"id\",city"), NULL), 0);
     assert_int_equal(
             commit_files_check_header(&f, header, bytes_text("city,id"), NULL), ERR_INVALID);

@@ -110,7 +110,7 @@ static void read_given(struct replay *r)
                 .cut_id = number_at(given, 3)};
 
         assert_true(r->files_count < FILES_MAX);
-        commit_files_name(&file, r->files[r->files_count].name);
+        commit_files_unfinished_name(&file, r->files[r->files_count].name);
         r->files[r->files_count++].is_busy = starts_with(given, "busy ");
     }
 }
@@ -156,7 +156,7 @@ static struct unfinished *visited_file(struct replay *r)
     char name[COMMIT_NAME_BYTES];
     size_t i = 0;
 
-    commit_files_name(&r->life.settle.file, name);
+    commit_files_unfinished_name(&r->life.settle.file, name);
     while (strcmp(r->files[i].name, name) != 0) {
         assert_true(++i < r->files_count);
     }
