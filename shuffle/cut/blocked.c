@@ -1,7 +1,7 @@
 /* Finds and reports the exactly-once stages that cannot be cut at present. See blocked.h. */
 #include "shuffle/cut/blocked.h"
 
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/modes.h"
 #include "shuffle/cut/pace.h"

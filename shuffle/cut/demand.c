@@ -1,7 +1,7 @@
 /* Decides when this node asks the leader for an epoch, and reports lost sinks. See demand.h. */
 #include "shuffle/cut/demand.h"
 
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/outstream.h"

@@ -1,7 +1,7 @@
 #include "shuffle/cut/own_mark.h"
 
 #include "base/hash.h"
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"

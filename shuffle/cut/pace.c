@@ -1,7 +1,7 @@
 /* The state machine that throttles slow exactly-once sinks. pace.h lists its states. */
 #include "shuffle/cut/pace.h"
 
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/own_mark.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/workers.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/open_send.h"

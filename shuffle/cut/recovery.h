@@ -1,7 +1,7 @@
 /* Recovery of exactly-once stages from lost sources, lost sinks and missed epochs.
  *
- * commit.h describes the rules, and declares the functions that the node and the delivery mode
- * call. This header declares the steps that commit.c runs. */
+ * commit_cut.h describes the rules, and declares the functions that the node and the delivery mode
+ * call. This header declares the steps that commit_cut.c runs. */
 #pragma once
 
 #include "shuffle/cut/cuts.h"

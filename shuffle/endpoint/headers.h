@@ -7,7 +7,7 @@
  * Records with other columns wait while the sink expects an outcome, which may commit the earlier
  * records. They cannot wait longer, because the next cut includes the records of both sources. So
  * the newer source is stopped, with a message that names both headers. It is then a lost source
- * like any other (shuffle/cut/commit.h): if the sink has received its records, it rolls back.
+ * like any other (shuffle/cut/commit_cut.h): if the sink has received its records, it rolls back.
  *
  * Each sink decides alone. It compares the epochs in which the streams were opened, and then the
  * ids of the sources, so that all sinks choose the same source. They can disagree only if both

@@ -151,7 +151,7 @@ struct shuffle_sink {
     /* Written by cuts.c. */
     struct shuffle_sink_cut cut;
 
-    /* Written by commit.c. */
+    /* Written by commit_cut.c. */
     struct shuffle_sink_commit commit;
 
     /* Written by pace.c. */

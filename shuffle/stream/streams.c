@@ -9,7 +9,7 @@
 
 #include "base/xmalloc.h"
 #include "shuffle/cut/barriers.h"
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/laminar_cut.h"
 #include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/laminar.h"

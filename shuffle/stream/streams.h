@@ -56,7 +56,7 @@
 #include "base/frames/block.h"
 #include "base/prng.h"
 #include "shuffle/cut/barriers.h"
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_accept.h"
 #include "shuffle/endpoint/sink.h"

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/named.h"

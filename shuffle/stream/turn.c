@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "shuffle/cut/barriers.h"
-#include "shuffle/cut/commit.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"

@@ -1,6 +1,6 @@
 /* The streams' part in committing an epoch: cutting the exactly-once stages and applying the
- * outcome. commit.h describes the protocol and its terms. */
-#include "shuffle/cut/commit.h"
+ * outcome. commit_cut.h describes the protocol and its terms. */
+#include "shuffle/cut/commit_cut.h"
 
 #include <assert.h>
 #include <stdlib.h>
