@@ -217,12 +217,6 @@ void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
     commit_tick(c, now_ms);
 }
 
-void commit_request_epoch(struct commit *c, uint64_t now_ms)
-{
-    commit_messenger_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
-    commit_tick(c, now_ms);
-}
-
 void commit_request_stage(
         struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms)
 {

@@ -132,12 +132,9 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage
 /* Completes COMMIT_STORE. `error` is NULL, or the system's description of the failure. */
 void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error);
 
-/* Asks the leader for an epoch. The request can get lost, so repeat it for as long as the epoch is
- * needed. */
-void commit_request_epoch(struct commit *c, uint64_t now_ms);
-
-/* Like commit_request_epoch, but for one stage, whose interval is 0 if it is the default. An empty
- * `stage` stands for all stages with the default interval. */
+/* Asks the leader for an epoch that cuts the stage, whose interval is 0 if it is the default. An
+ * empty `stage` stands for all stages with the default interval. The request can get lost, so
+ * repeat it for as long as the epoch is needed. */
 void commit_request_stage(
         struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms);
 

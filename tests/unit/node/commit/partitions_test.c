@@ -206,7 +206,7 @@ static const struct commit_placement *placement_of_orders(const struct node *n)
 static void cut(struct node *n, struct shuffle_partition written)
 {
     n->written = (struct shuffle_partitions){&written, 1};
-    commit_request_epoch(&n->commit, n->now_ms);
+    commit_request_stage(&n->commit, n->now_ms, bytes_text(""), 0);
     run(n, 50);
     n->written = (struct shuffle_partitions){.items = NULL};
 }

@@ -514,7 +514,7 @@ static void work(struct cluster *c)
 static void want(struct cluster *c, size_t at)
 {
     if (c->nodes[at].is_up) {
-        commit_request_epoch(&c->nodes[at].commit, c->now_ms);
+        commit_request_stage(&c->nodes[at].commit, c->now_ms, bytes_text(""), 0);
         settle(c, at);
     }
 }
