@@ -56,7 +56,8 @@ struct shuffle_commit {
     bool can_skip_stages; /* the leader can skip blocked stages; release 0.2 cannot */
     uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
-    bool supports_intervals; /* all nodes support commit intervals; otherwise every stage has the default */
+    /* All nodes support commit intervals. Otherwise every stage has the default. */
+    bool supports_intervals;
     bool has_resting_stage; /* the latest cut left out a stage only because it was not due */
     /* When the stages with the default interval were last requested or committed together. */
     uint64_t requested_at_ms;

@@ -1,5 +1,5 @@
-/* The exactly-once delivery mode. A record is confirmed when its epoch is committed (commit_cut.h). A
- * source survives the loss of a sink, and a sink rolls back after the loss of a source. */
+/* The exactly-once delivery mode. A record is confirmed when its epoch is committed (commit_cut.h).
+ * A source survives the loss of a sink, and a sink rolls back after the loss of a source. */
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/modes.h"

@@ -73,7 +73,7 @@ static bool parse_epoch(
     return bytes_to_u64(without_zeros(bytes_cut(rest, '-')), &file->epoch);
 }
 
-/* The name must end with NODE.CHECKPOINT or NODE.NUMBER.CHECKPOINT. It is accepted only if this
+/* The name must end with NODE.CUT_ID or NODE.NUMBER.CUT_ID. It is accepted only if this
  * program would have written it in exactly the same way. */
 bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name)
 {

@@ -5,10 +5,10 @@
  *                             ▲                     │
  *                             └────── aborted ──────┘
  *
- * Each record is written to the current file. At a checkpoint's MARK the file is synced
+ * Each record is written to the current file. At a cut's MARK the file is synced
  * and renamed to a marked segment, and only then is the MARK echoed: the sink has voted
  * for the commit. Later records go into a new current file. When the epoch has committed,
- * the segment gets its final name. If the checkpoint was aborted, the segment becomes the
+ * the segment gets its final name. If the cut was aborted, the segment becomes the
  * current file again, with the later records at its end, so that they belong to the next
  * epoch that commits.
  *
@@ -27,7 +27,7 @@
  * the files of each number.
  *
  *   final name:      STAGE-EPOCH-NODE                 epoch with at least 12 digits
- *   marked segment:  .STAGE-EPOCH-NODE.CHECKPOINT
+ *   marked segment:  .STAGE-EPOCH-NODE.CUT_ID
  *   current file:    .STAGE-000000000000-NODE.RUN     RUN differs in each run
  *
  * sink_dir_posix.h decides where these files are stored, and may add a suffix to final names.
@@ -66,7 +66,7 @@ enum commit_step_kind {
     FILE_STEP_LEAVE, /* unlock the segment `name`, which is settled later */
     FILE_STEP_REMOVE, /* remove the unfinished file `name` */
     FILE_STEP_SYNC_DIRECTORY,
-    FILE_STEP_ECHO, /* return the MARK to the node */
+    FILE_STEP_ECHO, /* the MARK may now be returned, which is left to the caller */
 };
 
 /* Partition `index` of `count`, counting from 0. `count` is 0 for a sink without a partition. */

@@ -19,6 +19,7 @@ enum {
     ATTRIBUTE_BYTES = sizeof(SINK_DIR_ATTRIBUTE) + SHUFFLE_STAGE_MAX,
 };
 
+/* True for the output of `weft recv`, whose unfinished files are kept in a subdirectory. */
 static inline bool is_output(const struct sink_dir *dir)
 {
     return dir->suffix != NULL;

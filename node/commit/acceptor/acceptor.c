@@ -27,6 +27,7 @@ void commit_acceptor_on_elect(
 {
     if (commit_compare_terms(elect->term, c->acceptor.promised) < 0 ||
             (c->roster.history != 0 && elect->history != c->roster.history)) {
+        /* The refusal is this node's state, whose term or history makes the leader yield. */
         commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }

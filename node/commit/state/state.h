@@ -219,7 +219,7 @@ struct commit_lead {
     /* The value to decide. During an election, it is the accepted value with the highest epoch and
      * term that any promise has reported. */
     struct commit_value value;
-    /* The latest cut was begun for COMMIT_DUE_STAGES alone. */
+    /* The latest cut covers only the stages that were requested by name (COMMIT_DUE_STAGES). */
     bool is_cut_selective;
     /* When the current phase began. */
     uint64_t phase_started_ms;
