@@ -269,11 +269,11 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
             .name = action->name,
             .node = n->options.id,
             .generation = n->streams.options.generation,
-            .number = action->count};
+            .number = action->number};
     struct shuffle_reason why;
 
     commit_request_source_name(&n->commit, n->now_ms, &wanted, &why);
-    shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->count, &why);
+    shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->number, &why);
 }
 
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)
@@ -350,10 +350,10 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         request_source_name(n, action);
         break;
     case SHUFFLE_STREAMS_COMMIT_WANTED:
-        commit_request_stage(&n->commit, n->now_ms, action->stage, action->count);
+        commit_request_stage(&n->commit, n->now_ms, action->stage, action->interval_ms);
         break;
     case SHUFFLE_STREAMS_COMMIT_DEFERRED:
-        commit_defer_stage(&n->commit, action->stage, action->count);
+        commit_defer_stage(&n->commit, action->stage, action->interval_ms);
         break;
     case SHUFFLE_STREAMS_SINK_LOST:
         report_lost_sink(n, action);

@@ -241,7 +241,7 @@ static void push_request(
 {
     const struct shuffle_streams_action action = {.type = type,
             .stage = bytes_text(d->stage->name),
-            .count = d->interval_ms == SHUFFLE_DEFAULT_INTERVAL_MS ? 0 : d->interval_ms};
+            .interval_ms = d->interval_ms == SHUFFLE_DEFAULT_INTERVAL_MS ? 0 : d->interval_ms};
 
     shuffle_actions_push(&st->actions, &action, action.stage);
 }

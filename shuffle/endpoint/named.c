@@ -32,7 +32,7 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
 {
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_NAME_WANTED,
             .stage = bytes_text(source->stage->name),
-            .count = source->number};
+            .number = source->number};
     char text[2 * (SHUFFLE_STAGE_MAX + 1)];
 
     if (source->name.text[0] == '\0' || source->name.is_granted) {

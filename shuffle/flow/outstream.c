@@ -231,7 +231,7 @@ bool shuffle_outstream_resume(
     for (; block != NULL; block = block->next_kept) {
         struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
                 .link = out->link,
-                .count = out->number,
+                .number = out->number,
                 .block = share_kept_block(st, block, block->frame_start, block->frame_size)};
 
         if (action.block == NULL) {
@@ -478,8 +478,10 @@ bool shuffle_outstream_has_credit(
 static void send_records(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
 {
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_BLOCK, .link = out->link, .count = out->number, .block = block};
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
+            .link = out->link,
+            .number = out->number,
+            .block = block};
     uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
     struct writer w = writer_of(head, sizeof(head));
     uint64_t first = out->sent_records;

@@ -77,7 +77,11 @@ struct shuffle_streams_action {
     uint32_t client;
     uint64_t peer;
     uint32_t vnode;
-    uint32_t count;
+    union {
+        uint32_t count; /* a number of sinks, partitions or records */
+        uint32_t number; /* the number of a source or of a stream */
+        uint32_t interval_ms; /* a stage's commit interval, or 0 for the default */
+    };
     uint8_t tag;
     union {
         bool is_used; /* LINK_USED */

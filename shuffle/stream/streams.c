@@ -258,7 +258,7 @@ static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_str
     st->is_unsettled = true;
     if (action->type == SHUFFLE_STREAMS_BLOCK) {
         struct shuffle_instream *in =
-                shuffle_instream_find(st, SHUFFLE_LINK_SELF_BACK, action->count);
+                shuffle_instream_find(st, SHUFFLE_LINK_SELF_BACK, action->number);
 
         if (in == NULL) {
             block_free(action->block);
