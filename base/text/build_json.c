@@ -8,6 +8,8 @@
 
 #include <json-c/json.h>
 
+#include "base/xmalloc.h"
+
 void json_add(struct json_object *object, const char *name, struct json_object *value)
 {
     (void)json_object_object_add(object, name, value);
@@ -124,9 +126,8 @@ char *json_finish(struct json_object *document)
     const char *text = json_object_to_json_string_ext(
             document, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE);
     size_t size = strlen(text) + 1;
-    char *copy = malloc(size);
+    char *copy = xmalloc(size);
 
-    assert(copy != NULL);
     memcpy(copy, text, size);
     (void)json_object_put(document);
     return copy;

@@ -4,6 +4,8 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "base/xmalloc.h"
+
 enum {
     LEVEL = 3, /* This is twice as fast as zlib's default, for 10% more output. */
     WINDOW_BITS = 13,
@@ -70,10 +72,8 @@ bool admin_gzip_is_accepted(const char *accept)
 
 struct admin_gzip *admin_gzip_open(void)
 {
-    struct admin_gzip *gzip = calloc(1, sizeof(*gzip));
+    struct admin_gzip *gzip = xcalloc(1, sizeof(*gzip));
     int code;
-
-    assert(gzip != NULL);
     code = deflateInit2(&gzip->stream, LEVEL, Z_DEFLATED, WINDOW_BITS + GZIP_HEADER, MEMORY_LEVEL,
             Z_DEFAULT_STRATEGY);
     assert(code == Z_OK);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/addr_posix.h"
+#include "base/xmalloc.h"
 #include "node/http/call_uv.h"
 
 enum {
@@ -104,9 +105,8 @@ static void keep_slot_free(struct admin_http *self)
 static void start_call(struct admin_http *self, struct MHD_Connection *connection, void **context)
 {
     const unsigned unacked_ms = ADMIN_ANSWER_MS;
-    struct admin_call *call = calloc(1, sizeof(*call));
+    struct admin_call *call = xcalloc(1, sizeof(*call));
 
-    assert(call != NULL);
     keep_slot_free(self);
     *call = (struct admin_call){.next = self->calls,
             .self = self,

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/xmalloc.h"
+
 /* Owned by libuv until the close callback. */
 struct admin_lingering {
     uv_tcp_t tcp;
@@ -52,8 +54,7 @@ void admin_linger_start(struct admin_linger *linger, uv_loop_t *loop, int fd)
     if (copy < 0) {
         return;
     }
-    connection = calloc(1, sizeof(*connection));
-    assert(connection != NULL);
+    connection = xcalloc(1, sizeof(*connection));
     connection->linger = linger;
     connection->slot = slot;
     connection->deadline_ms = uv_now(loop) + ADMIN_LINGER_MS;

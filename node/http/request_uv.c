@@ -8,6 +8,7 @@
 
 #include "base/addr_posix.h"
 #include "base/macros.h"
+#include "base/xmalloc.h"
 #include "node/core/report/report_json.h"
 #include "node/http/call_uv.h"
 
@@ -444,8 +445,7 @@ static void add_body(struct admin_call *call, const char *data, size_t size)
         call->is_too_large = true;
         return;
     }
-    call->body = realloc(call->body, call->body_bytes + size);
-    assert(call->body != NULL);
+    call->body = xrealloc(call->body, call->body_bytes + size);
     memcpy(call->body + call->body_bytes, data, size);
     call->body_bytes += size;
 }

@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "base/macros.h"
 #include "base/reader.h"
+#include "base/xmalloc.h"
 
 /* ---- what is allowed ---- */
 
@@ -382,8 +383,7 @@ static bool decrypt_more(struct shuffle_pool *pool, struct shuffle_link *link)
         return false;
     }
     if (pool->decrypted == NULL) {
-        pool->decrypted = malloc(SHUFFLE_SECURE_BUFFER_BYTES);
-        assert(pool->decrypted != NULL);
+        pool->decrypted = xmalloc(SHUFFLE_SECURE_BUFFER_BYTES);
     }
     switch (shuffle_secure_next(link->secure, &link->in, pool->decrypted, &pool->pieces)) {
     case SHUFFLE_SECURE_MORE:

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "base/xmalloc.h"
 #include "shuffle/link/internal.h"
 
 uint32_t shuffle_link_slot(uint32_t number)
@@ -67,8 +68,7 @@ struct shuffle_link *shuffle_link_open(
     if (slot == pool->options.links_max) {
         return NULL;
     }
-    link = calloc(1, sizeof(*link));
-    assert(link != NULL);
+    link = xcalloc(1, sizeof(*link));
     link->number = next_number(pool, slot);
     link->state = outgoing ? SHUFFLE_LINK_CONNECTING : SHUFFLE_LINK_HELLO;
     link->outgoing = outgoing;

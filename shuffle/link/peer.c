@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "base/sort.h"
+#include "base/xmalloc.h"
 
 void shuffle_peers_init(struct shuffle_peers *peers, size_t max)
 {
     *peers = (struct shuffle_peers){.max = max};
-    peers->items = calloc(max, sizeof(peers->items[0]));
-    assert(peers->items != NULL);
+    peers->items = xcalloc(max, sizeof(peers->items[0]));
 }
 
 void shuffle_peers_close(struct shuffle_peers *peers)
@@ -55,8 +55,7 @@ struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id)
     if (peers->count == peers->max) {
         return NULL;
     }
-    peer = calloc(1, sizeof(*peer));
-    assert(peer != NULL);
+    peer = xcalloc(1, sizeof(*peer));
     peer->id = id;
     memmove(peers->items + position + 1, peers->items + position,
             (peers->count - position) * sizeof(peers->items[0]));

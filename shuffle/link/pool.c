@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/deadline.h"
+#include "base/xmalloc.h"
 #include "shuffle/link/internal.h"
 
 enum {
@@ -53,9 +54,8 @@ void shuffle_pool_init(
     prng_init(&pool->prng, options->seed);
     actions_init(&pool->events, sizeof(struct shuffle_pool_event));
     shuffle_peers_init(&pool->peers, options->peers_max);
-    pool->links = calloc(options->links_max, sizeof(pool->links[0]));
-    pool->serials = calloc(options->links_max, sizeof(pool->serials[0]));
-    assert(pool->links != NULL && pool->serials != NULL);
+    pool->links = xcalloc(options->links_max, sizeof(pool->links[0]));
+    pool->serials = xcalloc(options->links_max, sizeof(pool->serials[0]));
 }
 
 void shuffle_pool_close(struct shuffle_pool *pool)

@@ -5,6 +5,7 @@
 #include "base/macros.h"
 #include "base/reader.h"
 #include "base/writer.h"
+#include "base/xmalloc.h"
 
 enum {
     VERSION = 1,
@@ -54,9 +55,8 @@ static void begin_noise(struct shuffle_secure *s, const struct keyring_key *key)
 
 static struct shuffle_secure *create_session(const struct keyring *ring, bool is_initiator)
 {
-    struct shuffle_secure *s = calloc(1, sizeof(*s));
+    struct shuffle_secure *s = xcalloc(1, sizeof(*s));
 
-    assert(s != NULL);
     s->ring = ring;
     s->is_initiator = is_initiator;
     return s;

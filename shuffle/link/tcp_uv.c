@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/addr_posix.h"
+#include "base/xmalloc.h"
 
 enum {
     PIECES_MAX = 64, /* the most buffers in one write */
@@ -442,9 +443,8 @@ static void on_after_poll(uv_check_t *check)
 
 static struct shuffle_tcp_conn *new_conn(struct shuffle_tcp *self)
 {
-    struct shuffle_tcp_conn *conn = calloc(1, sizeof(*conn));
+    struct shuffle_tcp_conn *conn = xcalloc(1, sizeof(*conn));
 
-    assert(conn != NULL);
     conn->self = self;
     (void)uv_tcp_init(self->loop, &conn->tcp);
     conn->tcp.data = conn;

@@ -7,6 +7,7 @@
 #include <json-c/json.h>
 
 #include "base/text/write_json.h"
+#include "base/xmalloc.h"
 #include "node/core/report/report_internal.h"
 
 enum {
@@ -120,9 +121,8 @@ static int by_node_id(const void *a, const void *b)
 static const struct gossip_member **current_members(const struct node *n, size_t *count)
 {
     size_t all = n->gossip.members.count;
-    const struct gossip_member **members = calloc(all, sizeof(*members));
+    const struct gossip_member **members = xcalloc(all, sizeof(*members));
 
-    assert(members != NULL);
     *count = 0;
     for (size_t i = 0; i < all; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
@@ -154,8 +154,7 @@ static void reserve_text(struct writer *w, size_t bytes)
 {
     if (bytes > w->capacity - w->size) {
         w->capacity = 2 * w->capacity + bytes;
-        w->data = realloc(w->data, w->capacity);
-        assert(w->data != NULL);
+        w->data = xrealloc(w->data, w->capacity);
     }
 }
 

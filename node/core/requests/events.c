@@ -34,9 +34,8 @@ static bool has_listener(const struct node *n)
 static void send_event(struct node *n, const char *kind, char *report)
 {
     size_t size = strlen(kind) + strlen(report) + sizeof("{\"\":}");
-    char *event = malloc(size);
+    char *event = xmalloc(size);
 
-    assert(event != NULL);
     (void)snprintf(event, size, "{\"%s\":%s}", kind, report);
     report_free(report);
     for (uint32_t i = 0; i < n->local.clients_count; i++) {

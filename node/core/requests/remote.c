@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "node/core/cluster/health.h"
 #include "node/core/pipeline/summary_json.h"
 #include "node/core/report/report_json.h"
@@ -64,8 +65,7 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
         info = report_error("the answer is too large to forward; query that node directly");
     }
     size = strlen(info) + sizeof("18446744073709551615 ");
-    text = malloc(size);
-    assert(text != NULL);
+    text = xmalloc(size);
     (void)snprintf(text, size, "%" PRIu64 " %s", number, info);
     (void)shuffle_pool_control(
             &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_INFO, bytes_text(text), NULL);
@@ -90,8 +90,7 @@ void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
         node_receive_summary(n, peer, number, text);
         return;
     }
-    json = calloc(1, text.size + 1);
-    assert(json != NULL);
+    json = xcalloc(1, text.size + 1);
     if (text.size > 0) {
         memcpy(json, text.data, text.size);
     }
