@@ -1,6 +1,7 @@
 /* Decides when this node asks the leader for an epoch, and reports lost sinks. See demand.h. */
 #include "shuffle/cut/demand.h"
 
+#include "base/macros.h"
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
@@ -233,7 +234,7 @@ static uint64_t back_off(uint64_t repeat_ms)
     if (repeat_ms == 0) {
         return REPEAT_INTERVAL_MIN_MS;
     }
-    return repeat_ms < SHUFFLE_DEFAULT_INTERVAL_MS ? 2 * repeat_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
+    return MIN(2 * repeat_ms, SHUFFLE_DEFAULT_INTERVAL_MS);
 }
 
 static void push_request(
