@@ -210,7 +210,9 @@ int sink_dir_open(struct sink_dir *dir, struct error *err)
     if (faccessat(dir->fd, ".", W_OK | X_OK, AT_EACCESS) != 0) {
         return sink_dir_fail(dir, "create files in", "", err);
     }
-    if (is_new && sync_parent(dir) != 0) {
+    /* The creator of an existing directory may have crashed before this sync. The parent of such a
+     * directory need not be readable, so a failure is ignored. */
+    if (sync_parent(dir) != 0 && is_new) {
         return sink_dir_fail(dir, "sync the parent of", "", err);
     }
     if (!is_output(dir)) {
