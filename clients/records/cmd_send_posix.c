@@ -199,18 +199,18 @@ static void fail_at_sinks(
 
 /* --- running --- */
 
-static int connect_and_send(const struct cli *cli, struct send_options *options)
+static int connect_and_send(const struct cli *cli, struct send_options options)
 {
     char socket[CONF_SOCKET_BYTES];
     struct client client;
-    int code = cmd_connect(cli, options->deadline_ms, &client);
+    int code = cmd_connect(cli, options.deadline_ms, &client);
 
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    options->socket = settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
-    options->stop_fd = cmd_catch_signals();
-    return cmd_finish(send_run(client_release(&client), options));
+    options.socket = settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
+    options.stop_fd = cmd_catch_signals();
+    return cmd_finish(send_run(client_release(&client), &options));
 }
 
 static int send_from_spool(const struct cli *cli, struct send_options options)
@@ -229,7 +229,7 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
     options.files.spool = &spool;
     options.files.name = spool.source;
-    code = connect_and_send(cli, &options);
+    code = connect_and_send(cli, options);
     if (code == CLI_EXIT_DONE) {
         spool_end_source(&spool);
         if (spool_check_all_sent(&spool, &err) != 0) {
@@ -259,5 +259,5 @@ int cmd_send(const struct cli *cli)
         fail_at_sinks(cli, options.files.stage, options.sinks, send_input_format(&options.files));
         return code;
     }
-    return connect_and_send(cli, &options);
+    return connect_and_send(cli, options);
 }

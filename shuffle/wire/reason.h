@@ -74,7 +74,7 @@ static inline bool shuffle_reason_is_refusal(uint8_t code)
 }
 
 /* True for the refusals that only an operator can lift, so that a sink should not retry. */
-static inline bool shuffle_reason_is_permanent(uint8_t code)
+static inline bool shuffle_reason_is_permanent(unsigned code)
 {
     return code == SHUFFLE_REFUSED_PARTITION_COUNT || code == SHUFFLE_REFUSED_PARTITIONS_FULL ||
            code == SHUFFLE_REFUSED_UNPARTITIONED_SINK;
