@@ -598,12 +598,21 @@ static void restart_idle_node(struct cluster *c)
     assert_true(world_within(c->w, world_agrees, 0, 20000));
 }
 
+static bool knows_latest_epoch(struct world *w, uint64_t node)
+{
+    return commit_log_head(&world_node(w, node)->commit.log) ==
+           commit_log_head(&world_node(w, LEADER)->commit.log);
+}
+
+/* An epoch that is decided just as the node joins does not reach it. A source that starts before
+ * the node has learned that epoch fails with an error, so the test waits for that. */
 FIXTURE_TEST(restarted_node_finds_a_busy_stage)
 {
     struct cluster *c = *state;
 
     begin(c);
     restart_idle_node(c);
+    assert_true(world_within(c->w, knows_latest_epoch, IDLE, 1500));
     check_new_source(c, IDLE);
     end(c);
 }
