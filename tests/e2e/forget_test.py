@@ -51,10 +51,11 @@ class Backlog(PartitionTest):
         self.assertIn(f"{self.path('p0')} on node 1 was left with 1 unprocessed", result.stderr)
 
         for index, node in enumerate((a, b)):
-            wait_until("the node logs the command",
-                       lambda node=node: "stage s was forgotten on request" in node.log())
-            self.assertIn("partition 1 of stage s was forgotten on request", node.log())
-            self.assertIn(f"1 unprocessed batch of stage s in {self.path(f'p{index}')}", node.log())
+            lines = ("partition 1 of stage s was forgotten on request",
+                     "  stage s was forgotten on request",
+                     f"1 unprocessed batch of stage s in {self.path(f'p{index}')}")
+            wait_until("the node logs both commands and its backlog",
+                       lambda: all(line in node.log() for line in lines))
 
 
 if __name__ == "__main__":
