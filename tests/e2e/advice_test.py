@@ -19,6 +19,7 @@ from http_test import ask
 from support import ROOT
 from support.cluster import WEFT, ClusterTest, agree, allow_files, wait_until
 from support.proxy import free_port
+from support.sources import read_source
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78
 RIGHT = "the configuration is valid"
@@ -800,21 +801,14 @@ class Collected(unittest.TestCase):
     def advises(self, text):
         return re.search(r"(: |; |, or |, and )(as root, )?(%s)\b" % "|".join(self.VERBS), text)
 
-    def expand(self, source):
-        """Replaces the names of the words that released peers look for by those words."""
-        return re.sub(r"\bSHUFFLE_RELEASED_\w+", lambda name: self.released[name[0]], source)
-
     def messages(self):
-        with open(f"{ROOT}/shuffle/wire/released_texts.h", encoding="utf-8") as f:
-            self.released = dict(re.findall(r'#define (\w+) (".*")', f.read()))
         for path in sorted(glob.glob(f"{ROOT}/**/*.[ch]", recursive=True)):
             if not path.startswith((f"{ROOT}/tests/", f"{ROOT}/build/", f"{ROOT}/docs/",
                                     f"{ROOT}/conf/manual/")):
-                with open(path, encoding="utf-8") as f:
-                    for literals in self.LITERALS.findall(self.expand(f.read())):
-                        text = re.sub(r'(?<!\\)"\s*(PRI\w+)?([A-Z_]*)\s*"', r"\2", literals)[1:-1]
-                        if self.advises(text) and not text[0].isupper():
-                            yield os.path.relpath(path, ROOT), text.replace('\\"', '"')
+                for literals in self.LITERALS.findall(read_source(path)):
+                    text = re.sub(r'(?<!\\)"\s*(PRI\w+)?([A-Z_]*)\s*"', r"\2", literals)[1:-1]
+                    if self.advises(text) and not text[0].isupper():
+                        yield os.path.relpath(path, ROOT), text.replace('\\"', '"')
 
     def test_each_is_followed_by_a_test(self):
         with open(__file__, encoding="utf-8") as f:

@@ -8,6 +8,7 @@ import unittest
 
 from support import ROOT
 from support.cluster import ClusterTest, agree, wait_until
+from support.sources import read_source
 
 PRODUCT = ("base", "clients", "conf", "gossip", "node", "shuffle")
 
@@ -115,8 +116,7 @@ class Troubleshooting(unittest.TestCase):
         """The text of the product, with adjacent string literals joined."""
         for folder in PRODUCT:
             for path in glob.glob(f"{ROOT}/{folder}/**/*.[ch]", recursive=True):
-                with open(path, encoding="utf-8") as f:
-                    yield re.sub(r'(?<!\\)"[\s\\]*"', "", f.read()).replace('\\"', '"')
+                yield re.sub(r'(?<!\\)"[\s\\]*"', "", read_source(path)).replace('\\"', '"')
 
     def test_quoted_messages_exist_in_the_sources(self):
         """Messages are in bold. Words in capitals and ellipses stand for values."""
