@@ -37,6 +37,7 @@ void rows_begin(struct rows *r, const char *name)
 {
     r->name = name;
     r->lines_to_skip = r->options->lines_to_skip;
+    r->leading_blanks = 0;
     r->input.start = r->input.end;
     input_begin(&r->input);
 }
@@ -450,6 +451,21 @@ static bool skip_leading_lines(struct rows *r)
     return r->lines_to_skip > 0;
 }
 
+static bool is_first_record(const struct rows *r)
+{
+    return r->input.count == r->leading_blanks + 1;
+}
+
+/* A blank line is never a header. An export without rows often consists of just such a line. */
+static bool skip_leading_blank(struct rows *r, const struct row *row)
+{
+    bool is_skipped = r->input.kind == INPUT_CSV && record_key_has_header(&r->keys) &&
+                      bytes_line(row->record.body).size == 0;
+
+    r->leading_blanks += is_skipped ? 1 : 0;
+    return is_skipped;
+}
+
 /* A byte-order mark belongs to the start of a file. Readers of CSV and JSON reject or misread one
  * in any other place, where it would end up among the records of other files. */
 static void drop_bom(const struct rows *r, struct bytes *record)
@@ -468,11 +484,13 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     if (r->lines_to_skip > 0 && skip_leading_lines(r)) {
         return ROWS_MORE;
     }
-    status = next_record(r, &row->record);
+    do {
+        status = next_record(r, &row->record);
+    } while (status == INPUT_RECORD && is_first_record(r) && skip_leading_blank(r, row));
     if (status != INPUT_RECORD) {
         return status == INPUT_MORE ? ROWS_MORE : refuse_input(r, status, err);
     }
-    if (r->input.count == 1) {
+    if (is_first_record(r)) {
         int rc = take_first(r, row, err);
 
         if (rc != ROWS_RECORD) {

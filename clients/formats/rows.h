@@ -41,6 +41,7 @@ struct rows {
     struct record_key_finder keys;
     const char *name; /* the file's name for messages; borrowed */
     uint64_t lines_to_skip; /* lines that remain to be skipped in this file */
+    uint64_t leading_blanks; /* The blank lines of this file that precede its CSV header. */
     struct rows_warning keyless; /* records without the key's field */
     uint64_t skipped; /* lines that were too long */
     /* The text in `input` may be invalid UTF-8 or contain combining accents, so its keys need

@@ -117,10 +117,11 @@ class Contents(Spooling):
     def test_file_with_content_but_no_record_is_reported_even_if_quiet(self):
         self.sink("--follow")
         flags = ("--csv", "--key-field", "k", "-q")
-        for name, content in (("a", b"k,v\n"), ("b", b"k,v\n1,2\n"), ("c", b"k,v"), ("d", b"")):
+        for name, content in (("a", b"k,v\n"), ("b", b"\r\nk,v\n1,2\n"), ("c", b"k,v"), ("d", b""),
+                              ("e", b"\xef\xbb\xbf\r\n"), ("f", b"\xef\xbb\xbf")):
             self.put(name, content)
         said = self.run_spool(DONE, *flags)
-        self.assertEqual(re.findall(r"/(\w) contains no records.*deleted", said), ["a", "c"])
+        self.assertEqual(re.findall(r"/(\w) contains no records.*deleted", said), list("acef"))
         self.arrives([b"k,v", b"1,2"])
         for content, more in ((b"k,v\n", ()), (b"title\n", ("--skip-lines", "2"))):
             sent = self.send(self.node, b"", self.put("t", content), *flags, *more)
