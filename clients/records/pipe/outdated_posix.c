@@ -45,7 +45,7 @@ static int check(const struct outdated *o, struct client *client, uint64_t deadl
     }
     return error_set(err, ERR_DENIED,
             "%.150s is an outdated copy: it would pass on epoch %" PRIu64
-            " again, but partition %" PRIu32 "/%" PRIu32 " has reached epoch %" PRIu64
+            " again, but partition %" PRIu32 "/%" PRIu32 " has already passed on epoch %" PRIu64
             "; use the current directory, or accept duplicates with: weft forget partition %s "
             "%" PRIu32,
             o->unsent.directory.path, unsent, o->partition.index, o->partition.count, passed,
