@@ -18,6 +18,8 @@ enum {
 /* Hive and FIX separate fields with ^A. */
 static const uint64_t COMMON =
         BIT('\t') | BIT('\n') | BIT('\f') | BIT('\r') | BIT(0x1B) | BIT(0x01);
+/* These are stray, but no marks: Hive nests values with them, and IRC marks up text. */
+static const uint64_t MARKUP = BIT(0x02) | BIT(0x03);
 /* These are marks, but not stray: terminal codes, the end of a DOS file, and ASCII's separators. */
 static const uint64_t OCCASIONAL = BIT('\a') | BIT('\b') | BIT('\v') | BIT(0x1A) | BIT(0x1C) |
                                    BIT(0x1D) | BIT(0x1E) | BIT(0x1F);
@@ -73,18 +75,21 @@ static bool has_binary_lines(const struct text *t)
 {
     bool has_open_line = t->line_begin < t->size;
     uint64_t stray_size = t->stray_lines_size + (t->is_line_stray ? t->size - t->line_begin : 0);
-    int marks = __builtin_popcountll(t->marks & ~COMMON) + (t->line_begin == 0 ? 1 : 0) +
+    int marks = __builtin_popcountll(t->marks & ~(COMMON | MARKUP)) + (t->line_begin == 0 ? 1 : 0) +
                 (has_open_line && t->size < TEXT_SAMPLE_BYTES ? 1 : 0);
 
-    return marks >= MARKS_MIN && 3 * stray_size >= t->size;
+    return marks >= MARKS_MIN &&
+           (3 * stray_size >= t->size || (stray_size > 0 && t->size < HEAD_BYTES));
 }
 
 static bool has_wide_characters(const struct text *t)
 {
     uint64_t units = t->size + t->nul_runs;
+    /* In UTF-16, every ASCII character is a lone byte, so a few of them in ASCII text are fields. */
+    uint64_t lone_share = (t->marks & BIT(HIGH_BIT)) == 0 && t->stray_controls == 0 ? 4 : 16;
 
     return (units >= DENSE_BYTES_MIN && 5 * (t->stray_controls + t->nul_runs) >= 2 * units) ||
-           (t->lone_bytes >= LONE_BYTES_MIN && 16 * t->lone_bytes >= t->size);
+           (t->lone_bytes >= LONE_BYTES_MIN && lone_share * t->lone_bytes >= t->size);
 }
 
 static bool is_binary(const struct text *t)

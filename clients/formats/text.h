@@ -5,12 +5,13 @@
  * A *stray* byte is DEL, a run of NULs, or a control character that is neither white space, nor a
  * usual delimiter or terminal code. A file is binary if one of these holds:
  *
- *   - A third of its bytes are in lines with a stray byte, and it has five marks of binary data.
- *     Each different control character is a mark, except for white space, ESC and the delimiter ^A.
- *     So are bytes above 127, the lack of a final line feed, and the lack of any line feed.
+ *   - It has five marks of binary data, and a third of its bytes are in lines with a stray byte. In
+ *     a file below 256 bytes, one such line is enough. Each different control character is a mark,
+ *     except for white space, ESC and the delimiters ^A to ^C. So are bytes above 127, the lack of a
+ *     final line feed, and the lack of any line feed.
  *   - Its first 256 bytes contain five different stray bytes, as the header of a container does.
  *   - Two in five of its bytes are stray, or one in 16 stands alone between NULs, as in UTF-16,
- *     UTF-32 and arrays of small numbers.
+ *     UTF-32 and arrays of small numbers. In plain ASCII, it takes one lone byte in four.
  *   - It consists of NUL bytes only.
  *
  * The sample is the first TEXT_SAMPLE_BYTES bytes other than NUL, so zeroed blocks hide nothing.

@@ -38,7 +38,9 @@ TEST(lines_in_other_encodings_or_with_control_characters_are_text)
             BYTES("caf\xE9 \xFC\xDF\r\n"), BYTES("\x93\xFA\x96\x7B\x8C\xEA\n"),
             BYTES("\x1B$)C\x0E\x30\x21\x0F ok\n"), BYTES("\x1B[31mred\x1B[0m\a\b\b\f\n"),
             BYTES("1\x01\x01\x01\x01k\x03v\x02l\x03\xE9\n"), BYTES("a\x1F\x1F\x1E\xE9\x1D\x1C"),
-            BYTES("caf\xE9\0\0\0\0 open\n\0")};
+            BYTES("caf\xE9\0\0\0\0 open\n\0"), BYTES("17\0alice\0M\0Paris\n"),
+            BYTES("1\001a\002b\001k\003v\004w\005x\001Jos\xC3\xA9\n"),
+            BYTES("<bob> \002hi\002 \00304red\017 \037u\037 caf\xC3\xA9\n")};
 
     for (size_t i = 0; i < COUNT_OF(lines); i++) {
         assert_int_equal(judge(BYTES(""), lines[i], 1), TEXT_IS_TEXT);
