@@ -1,7 +1,11 @@
 /* A leader's election, with promises that the test writes. Whole clusters are in paxos_test.c. */
 #include "node/commit/commit.h"
+#include "node/commit/leader/leader_events.h"
 #include "node/commit/policy/blocked.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
+#include "node/commit/state/placement_table.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -60,6 +64,13 @@ static void begin_election(struct leader *l)
     assert_int_not_equal(l->round, 0);
 }
 
+static void close_leader(struct leader *l)
+{
+    commit_close(&l->commit);
+    shuffle_members_close(&l->members);
+    control_memory_close(&l->memory);
+}
+
 /* The member has accepted an attempt at epoch 1 in a term of node `by`, or nothing if that is 0.
  * The attempt has the same number. */
 static void promise(struct leader *l, uint64_t from, uint64_t by)
@@ -94,9 +105,7 @@ TEST(leader_completes_the_value_of_the_highest_term)
             promise(&l, id, terms[i][id - 1]);
         }
         assert_int_equal(l.attempt, 3);
-        commit_close(&l.commit);
-        shuffle_members_close(&l.members);
-        control_memory_close(&l.memory);
+        close_leader(&l);
     }
 }
 
@@ -116,9 +125,7 @@ TEST(promise_with_an_unreadable_value_is_not_counted)
     }
     assert_int_equal(l.commit.lead.answers, 0);
     assert_int_equal(l.attempt, 0);
-    commit_close(&l.commit);
-    shuffle_members_close(&l.members);
-    control_memory_close(&l.memory);
+    close_leader(&l);
 }
 
 /* Begins a phase without the silent members, in which only the nodes up to `last` answer. */
@@ -142,7 +149,65 @@ TEST(leader_is_isolated_only_if_most_nodes_are_silent)
     assert_false(l.commit.blocked.is_isolated);
     hear_only_up_to(&l, 2);
     assert_true(l.commit.blocked.is_isolated);
-    commit_close(&l.commit);
-    shuffle_members_close(&l.members);
-    control_memory_close(&l.memory);
+    close_leader(&l);
+}
+
+TEST(only_later_epochs_of_the_same_history_overtake_a_leader)
+{
+    struct leader l;
+
+    begin_election(&l);
+    assert_true(commit_history_is_overtaken(&l.commit, &(struct epoch_state){.epoch = 1}));
+    assert_false(commit_history_is_overtaken(&l.commit, &(struct epoch_state){.epoch = 0}));
+    assert_false(commit_history_is_overtaken(
+            &l.commit, &(struct epoch_state){.epoch = 1, .roster.history = 7}));
+    close_leader(&l);
+}
+
+TEST(refusal_cancels_only_the_cut_that_it_answers)
+{
+    struct epoch_refuse refusal = {.attempt = 0};
+    struct leader l;
+
+    begin_election(&l);
+    for (uint64_t id = 1; id <= NODES && l.attempt == 0; id++) {
+        promise(&l, id, 0);
+    }
+    l.commit.lead.phase = COMMIT_PHASE_CUTTING;
+    refusal.attempt = l.attempt + 1;
+    commit_leader_events_on_refuse(&l.commit, 0, 2, &refusal);
+    assert_int_equal(l.commit.lead.phase, COMMIT_PHASE_CUTTING);
+    refusal.attempt = l.attempt;
+    commit_leader_events_on_refuse(&l.commit, 0, 2, &refusal);
+    assert_int_equal(l.commit.lead.phase, COMMIT_PHASE_IDLE);
+    close_leader(&l);
+}
+
+static void place_on(struct leader *l, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    uint8_t packed[SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(packed, sizeof(packed));
+
+    shuffle_wire_put_sink(&w, sink);
+    commit_placement_table_set(
+            &l->commit, &(struct shuffle_cut_placement){stage, {.packed = writer_bytes(&w)}}, 1);
+}
+
+TEST(lost_sink_is_remembered_until_it_has_been_replaced)
+{
+    const uint64_t hour_ms = 3600000;
+    const struct shuffle_sink_id lost = {2, 1, 1};
+    const struct bytes stage = bytes_text("words");
+    struct leader l;
+
+    begin_election(&l);
+    promise(&l, 2, 0);
+    place_on(&l, stage, &lost);
+    commit_lost_sinks_add(&l.commit, 0, stage, &lost);
+    commit_lost_sinks_expire(&l.commit, hour_ms);
+    assert_true(commit_lost_sinks_contain(&l.commit, stage, &lost));
+    place_on(&l, stage, &(struct shuffle_sink_id){1, 1, 1});
+    commit_lost_sinks_expire(&l.commit, hour_ms);
+    assert_false(commit_lost_sinks_contain(&l.commit, stage, &lost));
+    close_leader(&l);
 }
