@@ -19,7 +19,7 @@ import unittest
 
 from http_test import ask, served
 from support import ROOT
-from support.cluster import CALL, ClusterTest, agree, wait_until
+from support.cluster import CALL, ClusterTest, agree, freeze, wait_until
 from support.metrics import promtool
 from support.programs import Stories
 
@@ -148,7 +148,7 @@ class Alerts(ClusterTest, Stories):
         sink, source = self.recv(nodes[1], "--follow"), self.source(nodes[0])
         source.write([b"weft"])
         wait_until("the sink has a record", sink.out_bytes)
-        sink.process.send_signal(signal.SIGSTOP)
+        freeze(sink.process)
         source.write([b"weft"] * 1000)
         wait_until("the node has the others", lambda: any(
             peer["unconfirmed_records"] for peer in nodes[0].info()["shuffle"]["peers"]))

@@ -17,7 +17,7 @@ import time
 import unittest
 
 from support.checkpoints import ABORTED, ALIGN_S, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
-from support.cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
+from support.cluster import REPEAT, ClusterTest, agree, everything, freeze, seeded, wait_until
 from support.flow import (
     Flow,
     check_cut,
@@ -114,7 +114,7 @@ class Asking(Shared):
         stage = self.stage()
         slow = self.recv(self.nodes[1], "--marks")
         self.sinks_on(self.nodes[2], self.nodes[1:2])
-        slow.process.send_signal(signal.SIGSTOP)
+        freeze(slow.process)
         source = self.source(self.nodes[2], "-o", "json")
         lines = [b"%07d" % i + b"x" * 92 for i in range(5000)]
         source.write(lines)

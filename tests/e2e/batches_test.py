@@ -19,7 +19,7 @@ import time
 import unittest
 
 from support import ROOT
-from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
 
 SOURCES = os.path.join(ROOT, "clients", "python", "src")
 EXAMPLE = os.path.join(ROOT, "docs", "examples", "totals.py")
@@ -140,7 +140,7 @@ class RandomKills(Batches):
             what = chance.choice(["program", "program", "node", "both", "move", "stop"])
             print(f"    {what}", flush=True)
             if what == "stop":
-                program.send_signal(signal.SIGSTOP)
+                freeze(program)
                 time.sleep(chance.random() * 4)
                 program.send_signal(signal.SIGCONT)
                 continue

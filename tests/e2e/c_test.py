@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from support import ROOT
-from support.cluster import ClusterTest, SharedClusterTest, memory_kib, wait_until
+from support.cluster import ClusterTest, SharedClusterTest, freeze, memory_kib, wait_until
 
 CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 HEADER = os.path.join(ROOT, "clients", "c", "weft.h")
@@ -126,7 +126,7 @@ class CLibrary(SharedClusterTest):
     def test_full_sink_makes_the_source_wait(self):
         sink = Program(self, self.nodes[1], "sink", "full", 1)
         wait_until("the sink is there", lambda: self.nodes[0].get("weft:sinks", 2))
-        sink.process.send_signal(signal.SIGSTOP)
+        freeze(sink.process)
         source = Program(self, self.nodes[0], "full", "full", 1000)
         before_kib = memory_kib(source.process)
         wait_until("the source waits", lambda: len(source.lines()) == 2)

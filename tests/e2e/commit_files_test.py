@@ -8,7 +8,7 @@ import signal
 import time
 import unittest
 
-from support.cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
+from support.cluster import REPEAT, ClusterTest, agree, everything, freeze, seeded, wait_until
 from support.flow import Flow
 from support.programs import DONE, NO, Stories, joined
 from support.programs import FAST as QUICK
@@ -121,7 +121,7 @@ class Files(ClusterTest, Stories):
             what = chance.choice(["kill", "kill", "stop", "node"])
             print(f"    {what} {at + 1}", flush=True)
             if what == "stop":
-                sinks[at].process.send_signal(signal.SIGSTOP)
+                freeze(sinks[at].process)
                 time.sleep(chance.random() * 5)
                 sinks[at].process.send_signal(signal.SIGCONT)
                 continue
@@ -198,7 +198,7 @@ class CommittedFiles(Files):
         self.placed(1, 2)
         flow = self.flow(3)
         self.commits(self.dirs[1])
-        sinks[1].process.send_signal(signal.SIGSTOP)
+        freeze(sinks[1].process)
         count = len(final_names(self.dirs[0]))
         self.commits(self.dirs[0], count + 2)
         sinks[1].process.send_signal(signal.SIGCONT)
@@ -214,7 +214,7 @@ class CommittedFiles(Files):
         self.placed(1, 2)
         flow = self.flow(3)
         self.commits(self.dirs[1])
-        sinks[1].process.send_signal(signal.SIGSTOP)
+        freeze(sinks[1].process)
         time.sleep(1)
         wait_until("sink 1 has written its part", lambda: marked_names(self.dirs[0]))
         for sink in sinks:
@@ -233,7 +233,7 @@ class CommittedFiles(Files):
         self.placed(1, 2)
         flow = self.flow(3)
         self.commits(self.dirs[0])
-        sinks[1].process.send_signal(signal.SIGSTOP)
+        freeze(sinks[1].process)
         wait_until("sink 2 holds up an epoch", lambda: marked_names(self.dirs[0]))
         sinks[0].process.kill()
         sinks[0].wait()
@@ -373,7 +373,7 @@ class CsvFiles(Files):
         source = self.source(self.nodes[1], "--csv", "--key-field", "city")
         source.write([b"id,city", b"1,a"])
         self.commits(self.dirs[0])
-        sink.process.send_signal(signal.SIGSTOP)
+        freeze(sink.process)
         source.write([b"2,b"])
         wait_until("it is on its way", lambda: any(
             peer["unconfirmed_records"] for peer in self.nodes[1].info()["shuffle"]["peers"]))

@@ -14,7 +14,7 @@ import time
 import unittest
 
 from support.capture import Capture
-from support.cluster import CALL, REPEAT, ClusterTest, agree, wait_until
+from support.cluster import CALL, REPEAT, ClusterTest, agree, freeze, wait_until
 from support.flow import Flow, whole
 from support.frames import addr_of, frame, hello
 from support.programs import DONE, Stories
@@ -244,7 +244,7 @@ class Changing(Keys):
         (old,) = nodes[0].call("keys")[1]
         self.assertEqual(nodes[0].run("keys", "add", self.key_file("new.key")).returncode, DONE)
         new = nodes[0].call("keys")[1][1]["fingerprint"]
-        nodes[2].process.send_signal(signal.SIGSTOP)
+        freeze(nodes[2].process)
         agree(nodes[:2], [1, 2])
         for step in (("use", new), ("remove", old["fingerprint"])):
             self.assertEqual(nodes[0].run("keys", *step).returncode, DONE)

@@ -12,7 +12,7 @@ import time
 import unittest
 
 from commit_files_test import FAST, final_names, hidden_names, lines_in, marked_names
-from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.cluster import WEFT, ClusterTest, agree, freeze, wait_until
 from support.flow import Flow
 from support.programs import DONE, Stories
 from support.released import SECOND, THIRD, has_commit, released_weft
@@ -28,8 +28,7 @@ def highest_epoch(names):
 
 
 def stop(program):
-    program.process.send_signal(signal.SIGSTOP)
-    os.waitpid(program.process.pid, os.WUNTRACED)
+    freeze(program.process)
 
 
 def resume(program):

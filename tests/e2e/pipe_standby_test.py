@@ -8,7 +8,7 @@ import signal
 import unittest
 
 from pipe_test import OneNode
-from support.cluster import WEFT, wait_until
+from support.cluster import WEFT, freeze, wait_until
 from support.programs import NO, Program
 from support.released import FOURTH, has_commit, released_weft
 
@@ -58,7 +58,7 @@ class Locks(Standby):
         self.feed(b"once\n")
         wait_until("the program has run", lambda: os.path.exists(self.path("old.ran")))
         wait_until("its output is stored", lambda: b"once\n" in self.contents().values())
-        old.process.send_signal(signal.SIGSTOP)
+        freeze(old.process)
         self.take_over()
         before = self.contents()
         self.path("old.go", "")

@@ -8,7 +8,7 @@ import unittest
 
 from commit_files_test import Files, lines_in
 from continued_runs_test import CLIENT, Pipe
-from support.cluster import REPEAT, WEFT, ClusterTest, agree, seeded, wait_until
+from support.cluster import REPEAT, WEFT, ClusterTest, agree, freeze, seeded, wait_until
 from support.programs import DONE, NO, Program, joined
 from support.released import SECOND, has_commit, released_weft
 
@@ -215,7 +215,7 @@ class Programs(Piped):
         self.pipes_on(2)
         self.assertEqual(self.send(self.nodes[0], b"a\nb\n", "--name", "once").returncode, DONE)
         wait_until("it has begun", lambda: os.path.exists(started) and os.path.getsize(started))
-        pipe.process.send_signal(signal.SIGSTOP)
+        freeze(pipe.process)
         with open(started, encoding="ascii") as f:
             os.kill(int(f.read()), signal.SIGINT)
         time.sleep(0.2)

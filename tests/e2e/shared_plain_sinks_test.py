@@ -2,13 +2,12 @@
 
 import json
 import os
-import signal
 import subprocess
 import sys
 import unittest
 
 from support import ROOT
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
 from support.released import FIRST, SECOND, has_commit, released_weft
 
@@ -154,7 +153,7 @@ class PlainSinks(Shared, Shares):
     def test_a_killed_sink_with_records_fails_the_source(self):
         killed, other = (self.recv(self.nodes[1]) for _ in range(2))
         self.attached(self.nodes[1], 2)
-        killed.process.send_signal(signal.SIGSTOP)
+        freeze(killed.process)
         source = self.source(self.nodes[0])
         source.write(words(1000))
         wait_until("the other has records", other.lines)

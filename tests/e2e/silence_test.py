@@ -8,7 +8,7 @@ import socket
 import unittest
 
 from hostile_test import addr_of
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.programs import DONE
 
 STRANGERS = 20
@@ -24,7 +24,7 @@ class LongWaits(ClusterTest):
         self.addCleanup(sink.communicate)
         self.addCleanup(sink.kill)
         wait_until("the sink is known", lambda: a.get("weft:sinks", 2))
-        sink.send_signal(signal.SIGSTOP)
+        freeze(sink)
         lines = b"madder\n" * 1000  # less than anybody has credit for
         with open(f"{self.cluster.dir}/lines", "wb") as f:
             f.write(lines)

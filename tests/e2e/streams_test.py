@@ -19,7 +19,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import REPEAT, ClusterTest, memory_kib, seeded, wait_until
+from support.cluster import REPEAT, ClusterTest, freeze, memory_kib, seeded, wait_until
 from support.frames import frame
 from support.programs import (
     DONE,
@@ -521,7 +521,7 @@ class EndsOfPrograms(Shared):
     def test_a_slow_sink_slows_its_own_sources_alone(self):
         asleep = self.recv(self.nodes[1], stage="asleep")
         self.sinks_on(self.nodes[0], self.nodes[1:2], stage="asleep")
-        asleep.process.send_signal(signal.SIGSTOP)
+        freeze(asleep.process)
         blocked = self.source(self.nodes[0], stage="asleep")
         data = [b"%07d" % i + b"x" * 93 for i in range(100000)]
         threading.Thread(target=EveryLineOnce.feed, args=(blocked, data)).start()

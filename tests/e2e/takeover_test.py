@@ -11,7 +11,7 @@ import sys
 import unittest
 
 from support import ROOT
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.released import FOURTH, has_commit, released_weft
 
 SOURCES = os.path.join(ROOT, "clients", "python", "src")
@@ -195,7 +195,7 @@ class PythonWorkers(Workers):
     def test_replaced_worker_gets_no_batch_that_its_successor_has_processed(self):
         _, second, third = self.start_nodes(3)
         worker = self.start_behind(third)
-        worker.process.send_signal(signal.SIGSTOP)
+        freeze(worker.process)
         third.freeze()
         successor = self.start_successor(second)
         worker.finish(stores=False)

@@ -1,9 +1,8 @@
 """Checkpoints in end-to-end tests: asked for, and what has come of them."""
 
 import json
-import signal
 
-from support.cluster import everything, wait_until
+from support.cluster import everything, freeze, wait_until
 from support.flow import Flow
 from support.programs import FAST as QUICK
 from support.programs import Stories
@@ -79,7 +78,7 @@ class Barriers(Stories):
         sink = self.recv(node, "--marks", stage=f"hold-{self.stage()}"[:64])
         wait_until("it is attached", lambda: f"hold-{self.stage()}"[:64] in
                   (node.get("weft:sinks") or ""))
-        sink.process.send_signal(signal.SIGSTOP)
+        freeze(sink.process)
         return sink
 
     def flow(self, node, *args, **kwargs):

@@ -188,9 +188,7 @@ class Node:
         self.cluster.delivered["killed"] += 1
 
     def freeze(self):
-        """SIGSTOP, and it stands still."""
-        self.signal(signal.SIGSTOP)
-        wait_until(f"node {self.number} stands still", lambda: self.state() == "T", quiet=True)
+        freeze(self.process)
         self.cluster.delivered["frozen"] += 1
 
     def thaw(self):
@@ -288,6 +286,14 @@ def allow_files(test, count):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(count, hard)), hard))
     test.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
+
+
+def freeze(process):
+    """Sends SIGSTOP to a child process, and waits until all of its threads have stopped. They keep
+    running until one thread has handled the signal, which a busy processor or disk can delay."""
+    process.send_signal(signal.SIGSTOP)
+    if process.returncode is None:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
 def wait_until(what, condition, timeout=30.0, every=0.05, quiet=False):
