@@ -181,6 +181,7 @@ struct world_node {
     struct world_store store;
     bool disk_hangs;
     bool disk_fails;
+    uint64_t sync_us; /* The extra time that each sync takes on a slow disk. */
 
     enum world_phase phase;
     bool is_draining; /* The core may have actions. */

@@ -280,10 +280,10 @@ void world_step_clock(struct world *w, uint64_t node, int64_t ms)
 
 static void on_written(struct world *w, const struct world_event *event);
 
-static void begin_write(
-        struct world *w, const struct world_node *n, const struct world_write *write)
+static void begin_write(struct world *w, const struct world_node *n,
+        const struct world_write *write, uint64_t extra_us)
 {
-    uint64_t due_us = w->now_us + WRITE_US + world_random(w, w->options.store_us);
+    uint64_t due_us = w->now_us + extra_us + WRITE_US + world_random(w, w->options.store_us);
     bool is_good = !world_random_bool(w, w->options.store_fails) && !n->disk_fails;
     struct world_event *event = world_at(w, due_us, on_written);
 
@@ -304,7 +304,7 @@ void world_write_store(
 
         write.text = memcpy(xmalloc(size), action->text, size);
     }
-    begin_write(w, n, &write);
+    begin_write(w, n, &write, n->sync_us);
 }
 
 static void store(struct world_store *s, struct world_write *write)
@@ -335,7 +335,7 @@ static void on_written(struct world *w, const struct world_event *event)
     bool is_running = n->is_up && is_same_process;
 
     if (is_running && (n->is_paused || n->disk_hangs)) {
-        begin_write(w, n, &write);
+        begin_write(w, n, &write, 0);
         return;
     }
     /* If the process has died in the meantime, the write may or may not have completed. */

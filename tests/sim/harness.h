@@ -454,6 +454,14 @@ static inline void world_isolate(struct world *w, uint64_t node)
     }
 }
 
+/* The node receives nothing, but what it sends still arrives. */
+static inline void world_cut_inbound(struct world *w, uint64_t node)
+{
+    for (uint64_t other = 1; other <= w->options.nodes; other++) {
+        world_set_cut(w, other, node, true);
+    }
+}
+
 /* The node and all others reach each other by gossip alone. */
 static inline void world_isolate_tcp(struct world *w, uint64_t node)
 {
@@ -556,11 +564,22 @@ static inline void world_fail_disk(struct world *w, uint64_t node, bool fails)
     world_node_at(w, node)->disk_fails = fails && !world_skips(w, node);
 }
 
+/* Each sync that begins from now on takes this much longer, also after a restart. */
+static inline void world_slow_disk(struct world *w, uint64_t node, uint64_t sync_ms)
+{
+    struct world_node *n = world_node_at(w, node);
+
+    if (n->sync_us != sync_ms * 1000 && !world_skips(w, node)) {
+        world_trace(w, node, "needs %" PRIu64 " ms more for each sync", sync_ms);
+        n->sync_us = sync_ms * 1000;
+    }
+}
+
 static inline bool world_has_bad_disk(const struct world *w, uint64_t node)
 {
     const struct world_node *n = world_node_at(w, node);
 
-    return n->disk_hangs || n->disk_fails;
+    return n->disk_hangs || n->disk_fails || n->sync_us > 0;
 }
 
 /* Ends all faults except death. */
@@ -572,6 +591,7 @@ static inline void world_heal(struct world *w)
         w->nodes[i]->strike = NULL;
         world_hang_disk(w, i, false);
         world_fail_disk(w, i, false);
+        world_slow_disk(w, i, 0);
     }
     for (size_t i = 0; i < w->programs_count; i++) {
         w->programs[i]->hangs = false;

@@ -212,6 +212,7 @@ static inline void trouble_end_some(struct trouble *t)
         if (world_has_bad_disk(t->w, id) && trouble_is_over(t, &t->mend_ms[id])) {
             world_hang_disk(t->w, id, false);
             world_fail_disk(t->w, id, false);
+            world_slow_disk(t->w, id, 0);
         }
     }
 }

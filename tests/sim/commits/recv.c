@@ -118,7 +118,8 @@ static void perform(struct world *w, struct world_recv *r, const struct commit_s
     }
 }
 
-static bool step(struct world *w, struct world_recv *r, struct commit_files *files)
+/* Performs the next step, and returns its duration in microseconds, or 0 if there is none. */
+static uint64_t step(struct world *w, struct world_recv *r, struct commit_files *files)
 {
     static const char *const names[] = {[FILE_STEP_CREATE] = "create",
             [FILE_STEP_CHECK] = "check",
@@ -132,13 +133,15 @@ static bool step(struct world *w, struct world_recv *r, struct commit_files *fil
             [FILE_STEP_SYNC_DIRECTORY] = "sync the directory",
             [FILE_STEP_ECHO] = "return the mark"};
     struct commit_step next;
+    bool is_sync;
 
     if (!commit_files_next(files, &next)) {
-        return false;
+        return 0;
     }
     world_trace(w, r->node, "recv: %s %s %s", names[next.kind], next.name, next.to);
     perform(w, r, &next);
-    return true;
+    is_sync = next.kind == FILE_STEP_SYNC || next.kind == FILE_STEP_SYNC_DIRECTORY;
+    return STEP_US + (is_sync ? r->sync_us : 0);
 }
 
 /* --- the sink ------------------------------------------------------------------------ */
@@ -146,15 +149,17 @@ static bool step(struct world *w, struct world_recv *r, struct commit_files *fil
 static bool on_step(struct world *w, struct world_program *c)
 {
     struct world_recv *r = c->owner;
+    uint64_t step_us;
 
     if (r->life.step == LIFECYCLE_CHECK_PARTITION) {
         c->next_us = w->now_us + 10 * STEP_US; /* No frame is read until the check is over. */
         return true;
     }
-    if (!step(w, r, &r->files)) {
+    step_us = step(w, r, &r->files);
+    if (step_us == 0) {
         return false;
     }
-    c->next_us = w->now_us + STEP_US + world_random(w, w->options.store_us);
+    c->next_us = w->now_us + step_us + world_random(w, w->options.store_us);
     return true;
 }
 
@@ -329,11 +334,12 @@ static void finish_file(struct world *w, struct world_recv *r, enum shuffle_outc
 static bool run_pass(struct world *w, struct world_recv *r)
 {
     struct settle *s = &r->life.settle;
+    uint64_t step_us;
 
     if (s->step == SETTLE_IDLE) {
         settle_start(s, now_ms(w));
     }
-    while (!step(w, r, &r->earlier)) {
+    while ((step_us = step(w, r, &r->earlier)) == 0) {
         switch (s->step) {
         case SETTLE_IDLE:
             return true;
@@ -360,7 +366,7 @@ static bool run_pass(struct world *w, struct world_recv *r)
             break;
         }
     }
-    schedule(w, r, STEP_US + world_random(w, w->options.store_us));
+    schedule(w, r, step_us + world_random(w, w->options.store_us));
     return false;
 }
 

@@ -45,6 +45,7 @@ struct world_recv {
     bool hangs;
     uint64_t write_us; /* the extra time that syncing new records takes */
     uint64_t mark_us; /* the extra time that each mark takes, even without new records */
+    uint64_t sync_us; /* the extra time that each sync of a file or of the directory takes */
     bool has_records; /* Records have arrived since the latest mark. */
     /* The time of its next turn, or UINT64_MAX. The sink's steps are scheduled separately. */
     uint64_t at_us;
