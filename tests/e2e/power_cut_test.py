@@ -1,59 +1,289 @@
-"""The manual's SQLite example loses no order when its disks lose what was not synced."""
+"""Records that were confirmed or published survive when all disks lose what was not synced."""
 
+import collections
 import contextlib
-import fcntl
 import os
+import pathlib
 import sqlite3
-import struct
 import subprocess
 import sys
+import time
 import unittest
 
+from commit_files_test import lines_in
 from support import ROOT
-from support.cluster import ClusterTest
+from support.cluster import REPEAT, ClusterTest, seeded, wait_until
+from support.disks import Disk, needs_root
+from support.programs import Program, Stories
+from support.voters import Voters, commits_of
 
-NEEDS = ["e2fsprogs"]
-EXT4_IOC_SHUTDOWN, WITHOUT_FLUSHING = 0x8004587D, struct.pack("I", 2)
+LIBRARY = os.path.join(ROOT, "clients/python/src")
+sys.path.insert(0, LIBRARY)
+import weft  # noqa: E402
+
+NEEDS = ["strace"]
+TIMEOUT_S = 60
+FAST_COMMITS = ("--follow", "--commit-interval", "7ms")
+SKIP_SYNCS = ["strace", "-D", "-f", "--seccomp-bpf", "-o", "/dev/null",
+              "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:retval=0"]
+
+# The batch reader and the pipe's program both wait while the file `hold` exists. The reader's
+# database is a directory with a file for each batch.
+READER = """
+import os, sys, time, weft
+socket, directory, results, hold, *partition = sys.argv[1:]
+def last():
+    return max((int(name) for name in os.listdir(results) if name != ".new"), default=0)
+for batch in weft.connect(socket).batches("orders", directory, last, sources=0,
+                                          partition=tuple(map(int, partition)) or None):
+    while os.path.exists(hold):
+        time.sleep(0.02)
+    with open(f"{results}/.new", "wb") as f:
+        f.writelines(record + b"\\n" for record in batch)
+    os.rename(f"{results}/.new", f"{results}/{batch.number:012}")
+"""
+FILTER = 'while [ -e "$0" ]; do sleep 0.02; done; exec cat'
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can mount a file system")
+class BrokenPromise(AssertionError):
+    """The committed records are not those that the cluster has confirmed or published."""
+
+
+class Launched:
+    """Takes the place of a node in a `Program`, whose arguments are then a whole command."""
+
+    @staticmethod
+    def spawn(*command, **kwargs):
+        return subprocess.Popen(command, env={**os.environ, "PYTHONPATH": LIBRARY}, **kwargs)
+
+
+@needs_root
+class PowerCuts(ClusterTest, Stories, Voters):
+    """A named source sends to the stage `orders`, whose keys are shared by `weft recv`, a batch
+    reader and a pipe. Each of these sinks and each node has a disk that loses power. The reader's
+    database and the sink after the pipe are killed too, but keep their files.
+
+    Every record contains the number of its round, so a record that was lost cannot be hidden by
+    the one that the source sends in its place."""
+
+    nodes_count = 3
+    kinds = ("files", "batches", "pipe")
+    has_partitions = False
+    without_syncs = None  # "node", or a kind of sink
+
+    def setUp(self):
+        super().setUp()
+        self.chance = seeded()
+        self.numbers = range(1, self.nodes_count + 1)
+        self.disks = {name: Disk(self, self.path(f"disk-{name}"))
+                      for name in (*self.numbers, *self.kinds)}
+        self.outputs = {kind: self.path(f"from-{kind}") for kind in self.kinds}
+        if "files" in self.kinds:
+            self.outputs["files"] = f"{self.disks['files'].path}/dir"
+        if "batches" in self.kinds:
+            os.mkdir(self.outputs["batches"])
+        self.hold = pathlib.Path(self.path("hold"))
+        self.nodes, self.sinks = [], {}
+        self.addCleanup(self.kill_all)
+        self.round = 0
+        self.sent = []
+        self.promised = 0  # how many of the records in `sent` are known to be committed
+
+    def data_dir(self, number):
+        return f"{self.disks[number].path}/data"
+
+    def launcher(self, name):
+        return SKIP_SYNCS if name == self.without_syncs else []
+
+    def start_sink(self, kind):
+        index = self.kinds.index(kind)
+        node = self.nodes[index % self.nodes_count]
+        directory = f"{self.disks[kind].path}/dir"
+        partition = [str(index), str(len(self.kinds))] if self.has_partitions else []
+        flags = [*FAST_COMMITS, *(["--partition", "/".join(partition)] if partition else [])]
+        command = {
+            "files": node.command("recv", "orders", "--commit-to", directory, *flags),
+            "batches": [sys.executable, "-B", "-c", READER, node.socket, directory,
+                        self.outputs[kind], self.hold, *partition],
+            "pipe": node.command("pipe", "orders", "piped", "--dir", directory, *flags,
+                                 "--", "sh", "-c", FILTER, self.hold),
+        }[kind]
+        self.sinks[kind] = Program(self, Launched, *self.launcher(kind), *command)
+        if kind == "pipe":
+            self.sinks["after the pipe"] = self.recv(
+                self.nodes[0], "--commit-to", self.outputs[kind], *FAST_COMMITS, stage="piped")
+
+    def kill_all(self):
+        processes = [each.process for each in (*self.nodes, *self.sinks.values())]
+        for process in processes:
+            process.kill()
+        for process in processes:
+            process.wait(TIMEOUT_S)
+
+    def published(self):
+        """Returns the records that each kind of sink has published."""
+        return {kind: lines_in(path) if os.path.isdir(path) else []
+                for kind, path in self.outputs.items()}
+
+    def all_published(self):
+        return [record for records in self.published().values() for record in records]
+
+    def open_source(self):
+        source = weft.connect(self.nodes[-1].socket).source("orders", name="load",
+                                                            timeout=TIMEOUT_S)
+        source.timeout = TIMEOUT_S
+        del self.sent[source.committed:]
+        return source
+
+    def send_some(self, source):
+        records = [b"%d %d" % (len(self.sent) + i, self.round) for i in range(30)]
+        self.sent += records
+        source.send_many(records)
+        source.flush()
+
+    def send_confirmed(self):
+        with self.open_source() as source:
+            self.send_some(source)
+        self.promised = len(self.sent)
+
+    def check_nodes(self):
+        """A commit of another stage completes any epoch that the power cut has interrupted."""
+        self.commit_record(self.nodes[0], b"probe")
+        names = commits_of(self.nodes[0]).get("names", [])
+        committed = sum(int(name["records"]) for name in names if name["name"] == "load")
+        if committed < self.promised:
+            raise BrokenPromise(f"the nodes know {committed} of {self.promised} records")
+
+    def check_sinks(self):
+        """Sinks publish in order, so one that has a new record must have all of its old ones."""
+        def is_new(record):
+            return record.endswith(b" %d" % self.round)
+
+        def have_new_records():
+            for name, sink in self.sinks.items():
+                self.assertIsNone(sink.process.poll(), f"{name}: {sink.said()}")
+            self.send_some(source)
+            return all(any(map(is_new, records)) for records in self.published().values())
+
+        with self.open_source() as source:
+            expected = collections.Counter(self.sent)
+            wait_until("all sinks publish again", have_new_records, TIMEOUT_S)
+        self.promised = len(self.sent)
+        found = collections.Counter(record for record in self.all_published() if not is_new(record))
+        if found != expected:
+            raise BrokenPromise(f"the sinks lack {list(expected - found)[:5]}, "
+                                f"and should not have {list(found - expected)[:5]}")
+
+    def power_on(self):
+        self.round += 1
+        self.hold.unlink(missing_ok=True)
+        self.nodes = self.start_nodes(self.nodes_count, launcher=self.launcher("node"))
+        self.check_nodes()
+        for kind in self.kinds:
+            self.start_sink(kind)
+        self.check_sinks()
+
+    def cut_power(self):
+        self.kill_all()
+        for record in self.all_published():
+            self.promised = max(self.promised, int(record.split()[0]) + 1)
+        for disk in self.disks.values():
+            disk.cut_power()
+
+    def cut_under_load(self):
+        source = self.open_source()
+        for _ in range(self.chance.randrange(10, 100)):
+            self.send_some(source)
+            time.sleep(0.002)
+        self.cut_power()
+        self.assertRaises(weft.WeftError, source.close)
+
+    def cut_after_confirmation(self):
+        self.send_confirmed()
+        self.cut_power()
+
+    def cut_with_waiting_batches(self):
+        self.hold.touch()
+        self.cut_after_confirmation()
+
+    def cut_with_waiting_output(self):
+        """The pipe has deleted its input, and its output exists only in its directory."""
+        self.sinks["after the pipe"].end()
+        self.send_confirmed()
+        wait_until("the pipe has processed its input", lambda: all(
+            name.startswith(".") for name in os.listdir(f"{self.disks['pipe'].path}/dir/in")))
+        self.cut_power()
+
+    def survive(self, *cuts):
+        self.power_on()
+        for cut in cuts:
+            print(f"    {cut.__name__}", flush=True)
+            cut()
+            self.power_on()
+
+
+class ThreeNodes(PowerCuts):
+    def test_records_stay_committed_exactly_once(self):
+        self.survive(*REPEAT * [self.cut_under_load, self.cut_with_waiting_batches])
+
+
+class OneNodeWithPartitions(PowerCuts):
+    """No other voter can make up for a write that the node has not synced."""
+
+    nodes_count = 1
+    has_partitions = True
+
+    def test_records_stay_committed_exactly_once(self):
+        self.survive(*REPEAT * [self.cut_under_load, self.cut_after_confirmation,
+                                self.cut_with_waiting_batches, self.cut_with_waiting_output])
+
+
+class WithoutSyncs(PowerCuts):
+    """The checks fail for a program whose syncs do nothing."""
+
+    nodes_count = 1
+
+    def setUp(self):
+        self.without_syncs = self.id().rpartition("_")[2]
+        self.kinds = ("files" if self.without_syncs == "node" else self.without_syncs,)
+        super().setUp()
+
+    def assert_fails(self, message):
+        """The kernel may write the data by chance, so the power is cut up to five times."""
+        with self.assertRaisesRegex(BrokenPromise, message):
+            self.survive(*5 * [self.cut_with_waiting_batches])
+
+    def test_node(self):
+        self.assert_fails("the nodes know")
+
+    def test_files(self):
+        self.assert_fails("the sinks lack .b")
+
+    def test_batches(self):
+        self.assert_fails("the sinks lack .b")
+
+    def test_pipe(self):
+        self.assert_fails("the sinks lack .b")
+
+
+@needs_root
 class SqliteExample(ClusterTest):
-    def mount(self, path):
-        if subprocess.run(["mount", "-o", "loop,commit=600", f"{path}.img", path]).returncode != 0:
-            self.skipTest("loop devices are unavailable")
-
-    def new_disk(self, name):
-        path = self.path(name)
-        os.mkdir(path)
-        subprocess.run(["mkfs.ext4", "-q", f"{path}.img", "16M"], check=True, capture_output=True)
-        self.mount(path)
-        self.addCleanup(subprocess.run, ["umount", path])
-        return path
-
-    def cut_power(self, path):
-        fd = os.open(path, os.O_RDONLY)
-        fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, WITHOUT_FLUSHING)
-        os.close(fd)
-        subprocess.run(["umount", path], check=True)
-        self.mount(path)
-
     def test_transaction_is_on_disk_when_its_batch_is_deleted(self):
         (node,) = self.cluster.start(1, **{"node.data_dir": self.path("data")})
-        home = self.new_disk("home")
+        disk = Disk(self, self.path("home"))
         os.mkdir(self.path("batches"))
-        os.symlink(self.path("batches"), f"{home}/orders.batches")
+        os.symlink(self.path("batches"), f"{disk.path}/orders.batches")
         worker = subprocess.Popen(
-            [sys.executable, "-B", os.path.join(ROOT, "docs/examples/totals.py")], cwd=home,
-            env={**os.environ, "WEFT_NODE_SOCKET": node.socket,
-                 "PYTHONPATH": os.path.join(ROOT, "clients/python/src")})
+            [sys.executable, "-B", os.path.join(ROOT, "docs/examples/totals.py")], cwd=disk.path,
+            env={**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": LIBRARY})
         self.addCleanup(worker.wait)
         self.addCleanup(worker.kill)
         node.run("send", "orders", "--csv", "--key-field", "customer", "--name", "first",
                  input=b"customer,cents\nada,7\n").check_returncode()
         self.assertEqual(worker.wait(60), 0)
 
-        self.cut_power(home)
-        with contextlib.closing(sqlite3.connect(f"{home}/totals.db")) as db:
+        disk.cut_power()
+        with contextlib.closing(sqlite3.connect(f"{disk.path}/totals.db")) as db:
             self.assertEqual(db.execute("SELECT * FROM totals").fetchall(), [("ada", 7)])
 
 
