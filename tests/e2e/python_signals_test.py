@@ -32,6 +32,7 @@ sys.path.insert(0, SOURCES)
 import weft  # noqa: E402
 import weft.aio  # noqa: E402
 from weft import _protocol as wire  # noqa: E402
+from weft._shared import Shared  # noqa: E402
 
 WAIT_S = 60
 LARGE = b"L" * 250_000  # A socket accepts only a part of this record at a time.
@@ -470,6 +471,38 @@ class InterruptedSink(Sweep):
 
     def test_handler_closes_watch(self):
         self.sweep(self.interrupt_watch, weft, True)
+
+
+class InterruptedLease(unittest.TestCase):
+    def test_sink_withdraws_the_directory_without_waiting_for_a_handler(self):
+        """A handler that waits for a commit needs the sink's thread to keep running."""
+        def admit(interruption):
+            with interruption:
+                return self.shared.admit(0)
+
+        def withdraw():
+            self.shared.revoke_lease()
+            self.shared.withdraw_directory()
+
+        def wait_for_sink():
+            sink = threading.Thread(target=withdraw, daemon=True)
+            sink.start()
+            sink.join(WAIT_S)
+            self.assertFalse(sink.is_alive())
+
+        def take_lease():
+            self.shared = Shared(0)
+            self.shared.directory, self.shared.lease_until = object(), float("inf")
+
+        take_lease()
+        counted, outcomes = Signal(), set()
+        admit(counted)
+        for place in counted.counts:
+            take_lease()
+            is_admitted = admit(Signal(place, 1, wait_for_sink))
+            self.assertFalse(is_admitted and self.shared.directory is None, place)
+            outcomes.add(is_admitted)
+        self.assertEqual(outcomes, {False, True})
 
 
 class RealSignals(ClusterTest):

@@ -13,7 +13,7 @@ from typing import Callable, NamedTuple, Optional
 
 from ._files import Directory
 from ._steps import SinkSteps
-from ._threads import Lock, Wakeup
+from ._threads import Wakeup
 
 PAUSE_S = 0.1  # The pause before an operation is retried.
 POLL_S = 0.002  # The shortest pause between two checks whether the other thread has progressed.
@@ -37,15 +37,15 @@ class Result(NamedTuple):
 
 
 class Shared:
-    """Most fields are written by only one thread, and either thread reads them without the lock.
-    The lock makes the admission of a batch exclusive with revoking the lease and with withdrawing
-    the directory.
+    """Each field is written by only one thread, and there is no lock. A signal handler may wait for
+    a commit at any point of the program, for example by closing a source, so the sink must never
+    wait for the program.
 
-    A signal handler may wait for a commit while the program holds the lock, for example by closing
-    a source. An attached sink therefore never takes the lock."""
+    The order of the accesses keeps the sink from withdrawing the directory during a batch. The
+    program sets `is_busy` before it checks the lease, and the sink revokes the lease before it
+    checks `is_busy`. At least one of them therefore sees what the other has done."""
 
     def __init__(self, taken: int) -> None:
-        self._lock = Lock()
         self._wakeup = Wakeup()
 
         # Written by the program.
@@ -55,23 +55,24 @@ class Shared:
         self.read_gaps = 0  # The value of `gaps` when the program last read its stored number.
         self.is_busy = False  # The program is processing a batch under the lease.
         self.wants_lease = False  # The program was refused a batch that is ready.
+        self._admitted = 0  # The number of batches that the program has taken under a lease.
 
         # Written by the sink's thread.
         self.directory: Optional[Directory] = None  # None until the program may use it.
         self.ready = 0  # The program may read the batches up to this epoch.
         self.gaps = 0  # Counts the periods in which another worker may have processed batches.
         self.lease_until = -math.inf
+        self._admitted_max = math.inf  # The lease is used up when `_admitted` reaches this number.
         self.steps: Optional[SinkSteps] = None  # The sink's connection, if it has one.
         self.waits_for = "reading the batch directory"
         self.lost: list[str] = []
         self.result: Optional[Result] = None  # Once this is set, there will be no more batches.
 
-        # Written by both threads, with the lock held.
-        self._lease_batches = math.inf  # The lease is valid for this many more batches.
-
     @property
     def _has_lease(self) -> bool:
-        return lease_clock() < self.lease_until and self._lease_batches > 0
+        """Reads the two limits in the opposite order to `revoke_lease`, so that a lease that is
+        used up does not look valid while it is being revoked."""
+        return self._admitted < self._admitted_max and lease_clock() < self.lease_until
 
     @property
     def needs_probe(self) -> bool:
@@ -93,13 +94,11 @@ class Shared:
     def admit(self, gaps: int) -> bool:
         """Returns whether the lease lets the program take a batch. The program has read its stored
         number after `gaps` gaps."""
-        return self._lock.call(self._admit, gaps)
-
-    def _admit(self, gaps: int) -> bool:
+        self.is_busy = True
         is_admitted = self._has_lease and gaps == self.gaps
-        self.is_busy, self.wants_lease = is_admitted, not is_admitted
         if is_admitted:
-            self._lease_batches -= 1
+            self._admitted += 1
+        self.is_busy, self.wants_lease = is_admitted, not is_admitted
         return is_admitted
 
     def stop_sink(self) -> None:
@@ -111,9 +110,9 @@ class Shared:
             steps.shut()
 
     def wait_for_result(self) -> None:
-        """Also works in a signal handler that has interrupted `admit`."""
+        """Polls, so that it also works in a signal handler."""
         while self.result is None:
-            self._lock.sleep_unlocked(POLL_S)
+            time.sleep(POLL_S)
 
     # --- for the sink's thread ---
 
@@ -130,23 +129,24 @@ class Shared:
 
     def lease_one_batch(self) -> None:
         """Records that nobody holds the partition now, which any worker may change at once."""
-        with self._lock:
-            if self._lease_batches != 1:  # Otherwise this only renews an unused lease.
-                self.gaps += 1
-            self._lease_batches = 1
-            self.extend_lease(lease_clock())
+        admitted_max = self._admitted + 1
+        if admitted_max != self._admitted_max:  # Otherwise this only renews an unused lease.
+            self.gaps += 1
+        self._admitted_max = admitted_max
+        self.extend_lease(lease_clock())
 
     def revoke_lease(self) -> None:
-        with self._lock:
-            self.lease_until, self._lease_batches = -math.inf, math.inf
+        self.lease_until = -math.inf
+        self._admitted_max = math.inf
 
     def withdraw_directory(self) -> bool:
-        """Takes the directory away from the program, unless the program is processing a batch."""
-        with self._lock:
-            if self.directory is None or self.is_busy:
-                return False
-            self.directory = None
-            return True
+        """Takes the directory away from the program, unless the program is processing a batch.
+        The lease must have been revoked."""
+        assert self.lease_until == -math.inf
+        if self.directory is None or self.is_busy:
+            return False
+        self.directory = None
+        return True
 
     def finish(self, result: Result) -> None:
         self.result = result

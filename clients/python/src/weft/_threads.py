@@ -61,21 +61,6 @@ class Lock:
             raise
         return result
 
-    def sleep_unlocked(self, seconds: float) -> None:
-        """Sleeps. If a signal handler has interrupted the holder of the lock and calls this method,
-        other threads may take the lock in the meantime."""
-        if self._lock._is_owned():
-            threading.Condition(self._lock).wait(seconds)
-        else:
-            time.sleep(seconds)
-
-    def __enter__(self) -> None:
-        """Only for background threads, which run no signal handlers."""
-        self._lock.acquire()
-
-    def __exit__(self, *_: object) -> None:
-        self._lock.release()
-
 
 class Locked(Exception):
     """Another thread holds the lock."""
