@@ -272,7 +272,7 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
     commit_name_table_list_changes(c, names);
     shuffle_partitions_copy(&c->local_cut.written_partitions, partitions);
     if (c->local_cut.has_sinks && !commit_is_durable(c)) {
-        commit_disk_answer_when_stored(c, now_ms, c->local_cut.leader, EPOCH_WRITTEN);
+        commit_disk_answer_when_stored(c, c->local_cut.leader, EPOCH_WRITTEN);
     } else {
         commit_local_cut_send_written(c);
     }

@@ -20,6 +20,12 @@ static bool may_take_part(const struct commit *c, const struct epoch_value *valu
            commit_acceptor_is_next(c, value);
 }
 
+static void store_and_answer(struct commit *c, uint64_t now_ms, uint64_t to, enum epoch_kind answer)
+{
+    commit_disk_mark_dirty(c, now_ms);
+    commit_disk_answer_when_stored(c, to, answer);
+}
+
 /* A node with a history promises only to leaders of that history. Leaders of earlier releases send
  * no history, and learn from the refusal that they can no longer decide. */
 void commit_acceptor_on_elect(
@@ -31,8 +37,13 @@ void commit_acceptor_on_elect(
         commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
+    if (commit_compare_terms(elect->term, c->acceptor.promised) == 0 &&
+            commit_disk_waiting_answer(c).to == from) {
+        /* Either the promise is waiting, or an answer of a later phase that it must not replace. */
+        return;
+    }
     c->acceptor.promised = elect->term;
-    commit_disk_answer_when_stored(c, now_ms, from, EPOCH_PROMISE);
+    store_and_answer(c, now_ms, from, EPOCH_PROMISE);
 }
 
 void commit_acceptor_on_prepare(
@@ -56,15 +67,30 @@ void commit_acceptor_on_prepare(
     commit_local_cut_begin(c, now_ms, from, prepare);
 }
 
+/* Returns whether this node has accepted the value, and its answer waits for the disk. A leader
+ * proposes only one value for each epoch of its term. */
+static bool is_being_stored(const struct commit *c, uint64_t from, const struct epoch_value *value)
+{
+    const struct epoch_value *accepted = &c->acceptor.accepted.decoded;
+    const struct commit_answer waiting = commit_disk_waiting_answer(c);
+
+    return waiting.to == from && waiting.kind == EPOCH_ACCEPTED &&
+           commit_compare_terms(accepted->term, value->term) == 0 &&
+           accepted->epoch == value->epoch;
+}
+
 void commit_acceptor_on_accept(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_value *value)
 {
+    if (may_take_part(c, value) && is_being_stored(c, from, value)) {
+        return;
+    }
     if (!may_take_part(c, value) || !commit_kept_value_set(c, &c->acceptor.accepted, value)) {
         commit_messenger_refuse(c, from, value->attempt, "");
         return;
     }
     c->acceptor.promised = value->term;
-    commit_disk_answer_when_stored(c, now_ms, from, EPOCH_ACCEPTED);
+    store_and_answer(c, now_ms, from, EPOCH_ACCEPTED);
 }
 
 void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *cancel)

@@ -1,5 +1,9 @@
 /* The Paxos acceptor. A promise or an acceptance must be on disk before the leader learns of it,
- * so those answers wait in disk.c until the write has succeeded. */
+ * so those answers wait in disk.c until the write has succeeded.
+ *
+ * The leader repeats its request every second. A repetition joins the write that the first request
+ * has caused. If it caused another write, a disk that needs more than a second would never catch
+ * up. */
 #pragma once
 
 #include "node/commit/state/state.h"

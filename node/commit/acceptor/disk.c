@@ -40,12 +40,18 @@ void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms)
     commit_disk_begin_write(c, now_ms);
 }
 
-void commit_disk_answer_when_stored(
-        struct commit *c, uint64_t now_ms, uint64_t to, enum epoch_kind answer)
+void commit_disk_answer_when_stored(struct commit *c, uint64_t to, enum epoch_kind answer)
 {
+    struct commit_answer *slot = c->disk.is_dirty ? &c->disk.next_answer : &c->disk.running_answer;
+
+    assert(!commit_is_durable(c));
     assert(answer == EPOCH_PROMISE || answer == EPOCH_WRITTEN || answer == EPOCH_ACCEPTED);
-    c->disk.next_answer = (struct commit_answer){.to = to, .kind = answer};
-    commit_disk_mark_dirty(c, now_ms);
+    *slot = (struct commit_answer){.to = to, .kind = answer};
+}
+
+struct commit_answer commit_disk_waiting_answer(const struct commit *c)
+{
+    return c->disk.next_answer.to != 0 ? c->disk.next_answer : c->disk.running_answer;
 }
 
 struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, const char *error)

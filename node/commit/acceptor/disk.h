@@ -22,10 +22,13 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms);
 /* Notes that the state has changed, and stores it as soon as possible. */
 void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms);
 
-/* Sends PROMISE, WRITTEN or ACCEPTED once the current state is on disk. The answer replaces any
- * that is still waiting, which belongs to a lower term or an earlier phase. */
-void commit_disk_answer_when_stored(
-        struct commit *c, uint64_t now_ms, uint64_t to, enum epoch_kind answer);
+/* Sends PROMISE, WRITTEN or ACCEPTED once the current state, which must not be durable yet, is on
+ * disk. The answer causes no write of its own, and replaces any answer that is still waiting, which
+ * belongs to a lower term or an earlier phase. */
+void commit_disk_answer_when_stored(struct commit *c, uint64_t to, enum epoch_kind answer);
+
+/* Returns the answer that waits for the disk. Its `to` is 0 if there is none. */
+struct commit_answer commit_disk_waiting_answer(const struct commit *c);
 
 /* Completes the running write. Returns the answer that may now be sent, whose `to` is 0 if there is
  * none. */
