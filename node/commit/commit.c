@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "node/commit/acceptor/acceptor.h"
 #include "node/commit/acceptor/disk.h"
+#include "node/commit/acceptor/disk_speed.h"
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/diagnosis/waiting.h"
@@ -88,6 +89,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                                  .supports_intervals = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = DEADLINE_NEVER;
+    c->disk_speed.begun_ms = DEADLINE_NEVER;
     c->local_cut.keepalive_ms = DEADLINE_NEVER;
     c->blocked.next_check_ms = DEADLINE_NEVER;
     c->histories.request_ms = DEADLINE_NEVER;
@@ -351,6 +353,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     }
     own->partitions_epoch = c->partitions.changed_epoch;
     own->is_disk_failing = c->disk.is_failing;
+    own->has_slow_disk = c->disk_speed.is_slow;
     own->can_lead = !c->disk.is_failing && !c->blocked.is_isolated;
     own->is_waiting =
             c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS;
@@ -362,6 +365,9 @@ void commit_tick(struct commit *c, uint64_t now_ms)
         return;
     }
     commit_disk_tick(c, now_ms);
+    if (commit_disk_speed_tick(c, now_ms)) {
+        commit_disk_mark_dirty(c, now_ms);
+    }
     update_published_facts(c, now_ms);
     commit_local_cut_report_disk(c, now_ms);
     commit_catch_up_tick(c, now_ms);
@@ -376,11 +382,13 @@ void commit_tick(struct commit *c, uint64_t now_ms)
 
 uint64_t commit_deadline_ms(const struct commit *c)
 {
+    uint64_t disk_ms =
+            deadline_earlier(commit_disk_deadline_ms(c), commit_disk_speed_deadline_ms(c));
+
     if (!c->options.has_disk) {
         return DEADLINE_NEVER;
     }
-    return deadline_earlier(
-            deadline_earlier(commit_leader_events_deadline_ms(c), commit_disk_deadline_ms(c)),
+    return deadline_earlier(deadline_earlier(commit_leader_events_deadline_ms(c), disk_ms),
             deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms));
 }
 

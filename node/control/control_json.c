@@ -82,6 +82,7 @@ static const struct field EPOCHS_FIELDS[] = {
         {"can_partition", BOOLEAN, M(can_partition), 0, OPTIONAL},
         {"can_pace", BOOLEAN, M(supports_intervals), 0, OPTIONAL},
         {"is_disk_failing", BOOLEAN, M(is_disk_failing), 0, OPTIONAL},
+        {"has_slow_disk", BOOLEAN, M(has_slow_disk), 0, OPTIONAL},
         {"disk", DIGITS, M(disk), 0, OPTIONAL},
         {"history", DIGITS, M(history), 0, OPTIONAL},
         {"partitions_epoch", DIGITS, M(partitions_epoch), 0, OPTIONAL},

@@ -136,6 +136,7 @@ static void publish_epochs_if_changed(struct node *n)
                     own->history != last->history ||
                     own->partitions_epoch != last->partitions_epoch ||
                     own->is_disk_failing != last->is_disk_failing ||
+                    own->has_slow_disk != last->has_slow_disk ||
                     own->can_lead != last->can_lead || own->is_waiting != last->is_waiting)) {
         node_publish_epochs(n);
     }

@@ -3,13 +3,12 @@
 #include <assert.h>
 
 #include "base/deadline.h"
+#include "node/commit/acceptor/disk_speed.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/state/action_queue.h"
 
 enum {
     STORE_RETRY_MS = 1000,
-    /* A disk that needs longer than this for a write is considered to be failing. */
-    STORE_MAX_MS = 2000,
 };
 
 void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
@@ -31,6 +30,7 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
     c->disk.is_dirty = false;
     c->disk.running_answer = c->disk.next_answer;
     c->disk.next_answer.to = 0;
+    commit_disk_speed_on_write_begun(c, now_ms);
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
 }
 
@@ -63,6 +63,7 @@ struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, co
     c->disk.is_storing = false;
     c->disk.is_failing = error != NULL;
     c->disk.running_answer = none;
+    commit_disk_speed_on_write_ended(c, now_ms);
     if (error == NULL) {
         /* If another answer is waiting for the next write, this answer is dropped. It would be
          * built from the current state, which is not on disk yet. */
@@ -80,7 +81,7 @@ struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, co
 void commit_disk_tick(struct commit *c, uint64_t now_ms)
 {
     commit_disk_begin_write(c, now_ms);
-    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + STORE_MAX_MS) {
+    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + COMMIT_DISK_OVERDUE_MS) {
         c->disk.is_failing = true;
     }
 }
@@ -88,7 +89,7 @@ void commit_disk_tick(struct commit *c, uint64_t now_ms)
 uint64_t commit_disk_deadline_ms(const struct commit *c)
 {
     if (c->disk.is_storing) {
-        return c->disk.is_failing ? DEADLINE_NEVER : c->disk.begun_ms + STORE_MAX_MS;
+        return c->disk.is_failing ? DEADLINE_NEVER : c->disk.begun_ms + COMMIT_DISK_OVERDUE_MS;
     }
     return c->disk.is_dirty ? c->disk.retry_ms : DEADLINE_NEVER;
 }

@@ -318,6 +318,21 @@ struct commit_disk {
     struct commit_answer next_answer;
 };
 
+/* How long the writes of the state take (disk_speed.c). */
+struct commit_disk_speed {
+    bool is_slow;
+    /* When the running write began, or DEADLINE_NEVER if no write is running. */
+    uint64_t begun_ms;
+    /* When the latest write ended, and how long it took. */
+    uint64_t ended_ms;
+    uint64_t latest_ms;
+    /* A slow disk counts as fast again if its writes are fast until this time. */
+    uint64_t recovery_ms;
+    /* The number of writes that have ended, and their total duration. */
+    uint64_t writes;
+    uint64_t total_ms;
+};
+
 /* This node's part in the latest cut (local_cut.c). */
 struct commit_local_cut {
     /* The id of the cut, or 0 if no cut is running here. */
@@ -447,6 +462,7 @@ struct commit {
 
     struct commit_acceptor acceptor;
     struct commit_disk disk;
+    struct commit_disk_speed disk_speed;
     struct commit_local_cut local_cut;
     struct commit_startup startup;
     struct commit_histories histories;

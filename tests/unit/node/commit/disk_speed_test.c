@@ -1,6 +1,7 @@
 /* One member whose writes end when the test says so. Whole clusters with slow disks are in
  * tests/sim/commits. */
 #include "node/commit/commit.h"
+#include "node/commit/acceptor/disk_speed.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -130,4 +131,74 @@ TEST_WITH(elect_of_a_higher_term_needs_a_write_of_its_own, set_up, tear_down)
     assert_int_equal(m->promises, 0);
     end_write(m);
     assert_int_equal(m->promises, 1);
+}
+
+/* --- the slow flag --- */
+
+static bool is_slow(const struct member *m)
+{
+    return commit_self(&m->commit)->epochs.has_slow_disk;
+}
+
+static void write_for(struct member *m, uint64_t duration_ms)
+{
+    receive(m, &ELECT);
+    m->now_ms += duration_ms;
+    end_write(m);
+}
+
+static void run_to_deadline(struct member *m)
+{
+    m->now_ms = commit_deadline_ms(&m->commit);
+    commit_tick(&m->commit, m->now_ms);
+    take_actions(m);
+}
+
+TEST_WITH(disk_is_slow_after_two_long_writes_but_not_after_one, set_up, tear_down)
+{
+    struct member *m = *state;
+
+    write_for(m, 1200);
+    write_for(m, 10);
+    write_for(m, 1200);
+    assert_false(is_slow(m));
+    write_for(m, 1200);
+    assert_true(is_slow(m));
+}
+
+TEST_WITH(disk_is_slow_while_a_write_hangs, set_up, tear_down)
+{
+    struct member *m = *state;
+
+    receive(m, &ELECT);
+    while (!is_slow(m)) {
+        run_to_deadline(m);
+        assert_in_range(m->now_ms, 0, COMMIT_DISK_SLOW_MS);
+    }
+}
+
+TEST_WITH(disk_stays_slow_while_some_writes_are_not_fast, set_up, tear_down)
+{
+    struct member *m = *state;
+
+    write_for(m, COMMIT_DISK_SLOW_MS);
+    for (size_t i = 1; i <= 100; i++) {
+        m->now_ms += 1000;
+        write_for(m, i % 20 == 0 ? COMMIT_DISK_FAST_MS : 1);
+        assert_true(is_slow(m));
+    }
+}
+
+TEST_WITH(idle_node_finds_out_that_its_disk_has_recovered, set_up, tear_down)
+{
+    struct member *m = *state;
+
+    write_for(m, COMMIT_DISK_SLOW_MS);
+    for (size_t i = 0; i < 10 && is_slow(m); i++) {
+        run_to_deadline(m);
+        end_write(m);
+    }
+    assert_false(is_slow(m));
+    assert_int_equal(m->now_ms, COMMIT_DISK_SLOW_MS + COMMIT_DISK_RECOVERY_MS);
+    assert_true(commit_deadline_ms(&m->commit) == UINT64_MAX);
 }
