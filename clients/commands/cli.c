@@ -673,12 +673,17 @@ uint32_t cli_commit_interval_ms(const struct cli *cli)
     return interval->given ? (uint32_t)interval->number : 0;
 }
 
+bool cli_waits_for_cluster(const struct cli *cli)
+{
+    return cli->flag[CLI_WAIT].given || cli->flag[CLI_WAIT_VOTERS].given;
+}
+
 uint64_t cli_timeout_ms(const struct cli *cli)
 {
     if (cli->flag[CLI_TIMEOUT].given) {
         return cli->flag[CLI_TIMEOUT].number;
     }
-    return cli->flag[CLI_WAIT].given ? CLI_NO_TIMEOUT : cli_verbs[cli->verb].timeout_ms;
+    return cli_waits_for_cluster(cli) ? CLI_NO_TIMEOUT : cli_verbs[cli->verb].timeout_ms;
 }
 
 bool cli_is_json(const struct cli *cli)

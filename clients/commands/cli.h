@@ -70,6 +70,7 @@ enum cli_flag_id {
     CLI_HELP,
     CLI_PROGRAM_VERSION,
     CLI_WAIT,
+    CLI_WAIT_VOTERS,
     CLI_NODE,
     CLI_TTL,
     CLI_KEEP,
@@ -189,6 +190,9 @@ bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t
 
 /* True if this exit code of a pipe's program means success: it is 0, or listed in --ok-exit. */
 bool cli_is_ok_exit(const struct cli *cli, uint8_t code);
+
+/* Returns true if the command has --wait or --wait-voters. */
+bool cli_waits_for_cluster(const struct cli *cli);
 
 /* Returns the value of --timeout, or the verb's default. */
 uint64_t cli_timeout_ms(const struct cli *cli);

@@ -124,7 +124,10 @@ static const char *missing_event(const struct cli *cli)
     case CLI_RECV:
         return "the sink was not attached";
     default:
-        return cli->flag[CLI_WAIT].given ? "too few members are live and active" : NULL;
+        if (cli->flag[CLI_WAIT].given) {
+            return "too few members are live and active";
+        }
+        return cli->flag[CLI_WAIT_VOTERS].given ? "too few voters are present" : NULL;
     }
 }
 
@@ -152,7 +155,7 @@ static uint64_t retry_until_ms(
     if (rc == CLIENT_BUSY || (has_timeout && rc == ERR_NOT_FOUND)) {
         return deadline_ms;
     }
-    if (has_timeout || cli->flag[CLI_WAIT].given) {
+    if (has_timeout || cli_waits_for_cluster(cli)) {
         until_ms += CMD_GRACE_MS;
     }
     return until_ms < deadline_ms ? until_ms : deadline_ms;

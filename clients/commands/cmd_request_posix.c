@@ -249,46 +249,85 @@ bool cmd_wait(
     return client_now_ms() < deadline_ms;
 }
 
-/* Returns true if fewer members are live and active than --wait requires, and describes them in
- * `text`. */
-static bool are_missing(
-        const struct cli *cli, const struct client_answer *answer, char text[MISSING_BYTES])
+/* A number of nodes that `weft members` can wait for. */
+struct goal {
+    enum cli_flag_id flag; /* The flag whose value is that number. */
+    enum cli_verb_id verb; /* The command whose answer shows whether it has been reached. */
+    bool (*show_missing)(struct bytes json, uint64_t wanted, FILE *out);
+};
+
+/* Returns true if the answer falls short of the goal, and describes the shortfall in `text`. */
+static bool are_missing(const struct cli *cli, const struct goal *goal,
+        const struct client_answer *answer, char text[MISSING_BYTES])
 {
     FILE *out = fmemopen(text, MISSING_BYTES, "w");
     bool are_missing = false;
 
     if (out != NULL) {
-        are_missing = show_missing(answer->json, cli->flag[CLI_WAIT].number, out);
+        are_missing = goal->show_missing(answer->json, cli->flag[goal->flag].number, out);
         (void)fclose(out);
     }
     return are_missing;
 }
 
-/* After a timeout, the known members are printed so that the user can see which one is missing. */
-int cmd_members(const struct cli *cli)
+/* Shows the known members or voters, so that the user can see which one is missing. */
+static int fail_goal(const struct cli *cli, const struct goal *goal,
+        const struct client_answer *answer, const char *missing)
 {
-    const struct request request = {.command = REQUEST_MEMBERS};
     struct columns_style style = cmd_style(stderr);
-    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    int code;
+
+    if (goal->flag == CLI_WAIT_VOTERS) {
+        return cmd_fail(CLI_EXIT_TIMED_OUT, "%s (timed out after %s)", missing,
+                cli->flag[CLI_TIMEOUT].text);
+    }
+    code = cmd_timed_out(cli);
+    show_answer(show_members, answer->json, &style, stderr);
+    return code;
+}
+
+/* Works like cmd_ask, but repeats the request until the goal is reached. */
+static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t deadline_ms,
+        struct client *client, struct client_answer *answer)
+{
+    const struct kind *kind = &kinds[goal->verb];
+    const struct request request = {.command = kind->command};
     uint64_t began_ms = client_now_ms();
     char missing[MISSING_BYTES];
     struct progress progress;
+    int code = CLI_EXIT_DONE;
+
+    progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
+    while (code == CLI_EXIT_DONE) {
+        code = cmd_ask(cli, &request, kind->field, deadline_ms, client, answer);
+        if (code != CLI_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {
+            break;
+        }
+        if (!cmd_wait(&progress, began_ms, deadline_ms, missing)) {
+            code = fail_goal(cli, goal, answer, missing);
+        }
+        client_close(client);
+    }
+    return code;
+}
+
+int cmd_members(const struct cli *cli)
+{
+    static const struct goal voters = {CLI_WAIT_VOTERS, CLI_INFO, show_missing_voters};
+    static const struct goal members = {CLI_WAIT, CLI_MEMBERS, show_missing};
+    uint64_t deadline_ms = cmd_deadline_ms(cli);
     struct client client;
     struct client_answer answer;
     int code;
 
-    progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
-    while ((code = cmd_ask(cli, &request, kind_of(cli)->field, deadline_ms, &client, &answer)) ==
-                    CLI_EXIT_DONE &&
-            are_missing(cli, &answer, missing)) {
-        if (!cmd_wait(&progress, began_ms, deadline_ms, missing)) {
-            code = cmd_timed_out(cli);
-            show_answer(show_members, answer.json, &style, stderr);
-            client_close(&client);
+    if (cli->flag[CLI_WAIT_VOTERS].given) {
+        code = ask_until(cli, &voters, deadline_ms, &client, &answer);
+        if (code != CLI_EXIT_DONE) {
             return code;
         }
         client_close(&client);
     }
+    code = ask_until(cli, &members, deadline_ms, &client, &answer);
     if (code == CLI_EXIT_DONE) {
         code = print_answer(cli, &answer);
         client_close(&client);

@@ -333,6 +333,30 @@ static void put_voters(struct json_object *voters, FILE *out)
     }
 }
 
+bool show_missing_voters(struct bytes json, uint64_t wanted, FILE *out)
+{
+    struct json_object *info = json_parse(json);
+    struct json_object *commits = json_field(info, "commits");
+    struct json_object *voters = json_field(commits, "voters");
+    uint64_t present = 0;
+
+    for (size_t i = 0; i < json_count(voters); i++) {
+        present += json_flag(json_item(voters, i), "present");
+    }
+    if (json_count(voters) > 0) {
+        (void)fprintf(out, "%" PRIu64 " of %" PRIu64 " voters %s present; the voters are ", present,
+                wanted, present == 1 ? "is" : "are");
+        put_voters(voters, out);
+    } else if (has_value(commits, "voters_obstacle")) {
+        print_template(out, commits, "the cluster has no voters yet: {voters_obstacle}");
+    } else {
+        (void)fputs(
+                "this node knows of no voters; a cluster chooses them with its first commit", out);
+    }
+    json_close(info);
+    return present < wanted;
+}
+
 void show_forgotten(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     struct json_object *not_voters = json_field(answer, "not_voters");

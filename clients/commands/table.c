@@ -15,6 +15,7 @@ enum {
     MANY = 1 << 20, /* no limit other than the system's */
     /* The highest value of gossip.members_max, plus the node itself. */
     MEMBERS_MAX = 65535 + 1,
+    VOTERS_MAX = 5, /* The highest value of checkpoint.voters_max. */
     LINE_COLUMNS = 80, /* width of the help */
     VERB_COLUMN = 16, /* width of a command's name in the help */
     FLAG_COLUMN = 28, /* width of a flag and its value */
@@ -37,6 +38,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_HELP] = {'h', "help", NULL, CLI_NOTHING, 0, 0, "show help for Weft or for a command"},
     [CLI_PROGRAM_VERSION] = {'v', "version", NULL, CLI_NOTHING, 0, 0, "print the version of Weft"},
     [CLI_WAIT] = {0, "wait", "N", CLI_NUMBER, 1, MEMBERS_MAX, "wait until N members are live and active"},
+    [CLI_WAIT_VOTERS] = {0, "wait-voters", "N", CLI_NUMBER, 1, VOTERS_MAX,
+        "wait until N voters are live and have their data"},
     [CLI_NODE] = {0, "node", "ID", CLI_NUMBER, 1, UINT64_MAX, "show the data of the node with this id"},
     [CLI_TTL] = {0, "ttl", NULL, CLI_NOTHING, 0, 0,
         "let the entry expire after the time in the setting gossip.tombstone_grace"},
@@ -126,14 +129,16 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "On SIGTERM or Ctrl-C, the node finishes its pending work and leaves the cluster within "
         "8 seconds. A second signal makes it exit immediately.",
         "weft run -s node.data_dir=weft-data"},
-    [CLI_MEMBERS] = {"members", "", 0, 0, 5000, BIT(CLI_WAIT),
+    [CLI_MEMBERS] = {"members", "", 0, 0, 5000, BIT(CLI_WAIT) | BIT(CLI_WAIT_VOTERS),
         "list the members of the cluster",
         "LIVE shows whether a member is considered reachable, and HEARD how long ago its last "
         "heartbeat arrived. PHI rises while a member is silent; above the setting gossip.phi, "
         "the member is declared dead. SYN is the gossip protocol version that this node uses "
         "with the member, and KEYS is its number of KV entries.\n\n"
         "With --wait, the command waits indefinitely unless you also give --timeout. After a "
-        "timeout, it prints the members that it knows and exits with code 5.",
+        "timeout, it prints the members that it knows and exits with code 5.\n\n"
+        "--wait-voters waits in the same way for the nodes that decide commits. A cluster of "
+        "three or four nodes has three voters, and a larger cluster has five.",
         "weft members --wait 3 --timeout 30s"},
     [CLI_STAGES] = {"stages", "[STAGE]", 0, 1, 10000, 0,
         "show the rate, backlog and faults of all stages",

@@ -8,7 +8,7 @@ import unittest
 from commit_files_test import Files, final_names, lines_in
 from http_test import ask, served
 from support.cluster import ClusterTest, agree, wait_until
-from support.programs import DONE, NO, Stories
+from support.programs import DONE, NO, TIMED_OUT, Stories
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 USAGE = 2
@@ -126,6 +126,49 @@ class Forget(VotersTest):
         os.unlink(os.path.join(self.data_dir(1), "commits"))
         voters_are([returned.start(), other], 2)
         wait_until("the fault has ended", lambda: not trouble_of(other))
+
+
+class WaitVoters(VotersTest):
+    def assert_times_out(self, node, count, message):
+        """A loaded node may not answer in time at all, which gives another message."""
+        def is_reported():
+            result = node.run("members", "--wait-voters", str(count), "--timeout", "300ms",
+                              text=True)
+            self.assertEqual((result.returncode, result.stdout), (TIMED_OUT, ""), result.stderr)
+            return message in result.stderr
+
+        wait_until("the missing voter is reported", is_reported)
+
+    def assert_returns(self, node, count):
+        result = node.run("members", "--wait-voters", str(count), timeout=60, text=True)
+        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.assertRegex(result.stdout, "^ *ID ")
+
+    def test_new_cluster_has_no_voters_until_its_first_commit(self):
+        node = self.start_node(1)
+        self.assert_times_out(node, 1, "chooses them with its first commit")
+        self.commit_record(node, b"first")
+        self.assert_returns(node, 1)
+        for count in ("0", "6"):
+            self.assertEqual(node.run("members", "--wait-voters", count).returncode, USAGE)
+
+    def test_replacement_counts_only_once_it_votes_and_a_fourth_node_need_not_vote(self):
+        nodes = self.start_voters()
+        for node in nodes[1:]:
+            node.kill()
+        shutil.rmtree(self.data_dir(3))
+        new = self.start_node(3)
+        agree([nodes[0], new], (1, 3))
+        self.assert_times_out(
+            nodes[0], 2, "1 of 2 voters is present; the voters are 1, 2 (absent), 3 (absent)")
+
+        self.start_node(2)
+        self.assert_returns(new, 3)
+        nodes[0].kill()
+        self.commit_record(new, b"second")
+
+        voters_are([self.start_node(1), new], 1, 2, 3)
+        self.assert_returns(self.start_node(4), 3)
 
 
 class Faults(VotersTest):
