@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import unittest
 
@@ -169,6 +170,63 @@ class WaitVoters(VotersTest):
 
         voters_are([self.start_node(1), new], 1, 2, 3)
         self.assert_returns(self.start_node(4), 3)
+
+
+class LostCommits(VotersTest):
+    """The advice of docs/procedures.md for partitions and spool directories."""
+
+    def worker(self, node, name):
+        return self.recv(node, "--commit-to", self.path(name), "--partition", "0/1", "--follow",
+                         "--commit-interval", "7ms")
+
+    def deliver(self, name):
+        os.rename(self.path(name, f"{name}\n"), self.path(f"spool/{name}"))
+
+    def assert_refused_worker(self, node, name, message):
+        worker = self.worker(node, name)
+        self.assertEqual(worker.wait(), NO)
+        self.assertIn(message, worker.said())
+
+    def test_partition_and_spool_resume_after_a_forced_recovery(self):
+        voter, other = self.start_nodes(2)
+        spool = self.path("spool")
+        os.mkdir(spool)
+        worker = self.worker(voter, "old")
+        source = self.source(voter, "--from", spool, "--follow")
+
+        def commit(name):
+            self.deliver(name)
+            wait_until(f"{name} is committed", lambda: os.path.isdir(self.path("old")) and
+                       name.encode() in lines_in(self.path("old")))
+
+        commit("kept")
+        voters_are([voter, other], 1)
+        wait_until("node 2 knows the commit", lambda: any(
+            int(row["records"]) == 1 for row in commits_of(other).get("names", [])))
+        self.assertEqual(other.stop(), DONE)
+        commit("lost")
+        worker.end()
+        self.deliver("waiting")
+        wait_until("only the waiting file is left", lambda: ["waiting"] == [
+            name.rpartition("-")[2] for name in os.listdir(spool) if name.startswith(".sent-")])
+        source.end()
+        voter.kill()
+
+        other = self.start_node(2)
+        wait_until("it waits", lambda: "the only voter" in trouble_of(other))
+        self.assertEqual(self.forget(other, "1", "--force")[0], DONE)
+        self.assert_refused_worker(other, "old", "lost its commit history")
+        self.assert_refused_worker(other, "new", "weft forget partition")
+        other.run("forget", "partition", self.stage(), "0").check_returncode()
+        self.worker(other, "new")
+
+        refusal = self.send(other, b"", "--from", spool)
+        self.assertEqual(refusal.returncode, NO)
+        names = re.search(rb"(?s)weft: (\S+) follows .* rename it to (\S+)", refusal.stderr)
+        os.rename(*names.groups())
+        self.send(other, b"", "--from", spool).check_returncode()
+        wait_until("the file is published", lambda: lines_in(self.path("new")) == [b"waiting"])
+        self.assertEqual(lines_in(self.path("old")), [b"kept", b"lost"])
 
 
 class Faults(VotersTest):
