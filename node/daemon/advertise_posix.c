@@ -132,6 +132,19 @@ bool advertise_has_other_seeds(const struct addr *bind, const struct addr *adver
     return ours == 0;
 }
 
+/* The machine's other addresses are kept, because they can move to another machine. */
+size_t advertise_remove_own_seeds(const struct addr *bind, struct addr *seeds, size_t seed_count)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < seed_count; i++) {
+        if (!addr_is_loopback(&seeds[i]) || !is_own_seed(&seeds[i], bind)) {
+            seeds[kept++] = seeds[i];
+        }
+    }
+    return kept;
+}
+
 /* Considers the local address of the route to each target, with the rank `source_rank`. */
 static void consider_targets(struct advertise_choice *best, const struct addr *bind,
         const struct addr *targets, size_t count, enum advertise_rank source_rank)

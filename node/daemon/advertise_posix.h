@@ -57,6 +57,11 @@ struct advertise_choice advertise_auto(
 bool advertise_has_other_seeds(const struct addr *bind, const struct addr *advertised,
         const struct addr *seeds, size_t seed_count);
 
+/* Removes the seeds that lead back to this node through loopback, and returns how many remain.
+ * Debian resolves a machine's own name to 127.0.1.1, and a node would otherwise wait for that seed
+ * to answer. */
+size_t advertise_remove_own_seeds(const struct addr *bind, struct addr *seeds, size_t seed_count);
+
 /* Sets `best` to the address to advertise, judging by the routes to at most GOSSIP_REACH_PEERS
  * peers that have answered. `advertised` is kept unless more than twice as many peers are
  * reached from another address. Returns false if no peer is on another machine, because the

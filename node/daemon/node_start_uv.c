@@ -180,6 +180,15 @@ static bool has_other_seeds(const struct process *p)
                            &p->advertised.host, seeds, count));
 }
 
+static void pass_seeds_to_node(struct process *p)
+{
+    struct addr seeds[SEEDS_ADDRS_MAX];
+    size_t count = seeds_uv_addrs(&p->seeds, seeds);
+
+    count = advertise_remove_own_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv), seeds, count);
+    node_seeds(&p->node, seeds, count);
+}
+
 /* --- node and sockets --- */
 
 static void fill_options(struct process *p, struct node_options *o, const struct addr *gossip_addr)
@@ -487,7 +496,6 @@ static void on_check_address(uv_timer_t *timer)
 static int start_node(struct process *p, const struct advertise_choice *choice, struct error *err)
 {
     struct node_options options;
-    struct addr seeds[SEEDS_ADDRS_MAX];
     char *commits;
     char *values = NULL;
     int code;
@@ -519,7 +527,7 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
         p->has_local = true;
         p->http.node = &p->node;
         register_peers(p);
-        node_seeds(&p->node, seeds, seeds_uv_addrs(&p->seeds, seeds));
+        pass_seeds_to_node(p);
         log_start(p);
         log_address(p);
         log_alone(p);
@@ -613,14 +621,13 @@ static void try_to_start(struct process *p)
 static void on_seeds_resolved(void *owner, const char *failure)
 {
     struct process *p = owner;
-    struct addr addrs[SEEDS_ADDRS_MAX];
 
     if (failure != NULL) {
         log_line(&p->log, LOG_WARN, "%s", failure);
     }
     if (p->phase == RUNNING) {
         node_set_has_seeds(&p->node, has_other_seeds(p), !seeds_uv_all_resolved(&p->seeds));
-        node_seeds(&p->node, addrs, seeds_uv_addrs(&p->seeds, addrs));
+        pass_seeds_to_node(p);
         process_drain(p);
     } else {
         try_to_start(p); /* This may have been the last name that the start waited for. */

@@ -129,6 +129,18 @@ TEST(only_a_node_that_is_its_own_seed_has_nobody_to_ask)
     }
 }
 
+TEST(loopback_seed_with_the_own_port_is_removed)
+{
+    const struct addr everywhere = addr_ipv4(0, 0, 0, 0, 7741);
+    const struct addr loopback = addr_ipv4(127, 0, 0, 1, 7741);
+    const struct addr neighbour = addr_ipv4(127, 0, 1, 1, 7751);
+    struct addr seeds[] = {addr_ipv4(127, 0, 1, 1, 7741), neighbour};
+
+    assert_int_equal(advertise_remove_own_seeds(&loopback, seeds, 2), 2);
+    assert_int_equal(advertise_remove_own_seeds(&everywhere, seeds, 2), 1);
+    assert_true(addr_equal(&seeds[0], &neighbour));
+}
+
 TEST(an_address_of_this_machine_is_here)
 {
     struct addr ours = addr_ipv4(127, 0, 0, 1, 7741);
