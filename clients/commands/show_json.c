@@ -437,7 +437,9 @@ static void put_commits(struct json_object *commits, FILE *out)
     }
     print_template(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
     if (has_value(commits, "history")) {
-        print_template(out, commits, "           history  {history}\n           voters   ");
+        print_template(out, commits,
+                "           history  {history}[ (latest epoch from node {proposer}, generation "
+                "{proposer_generation})]\n           voters   ");
         put_voters(json_field(commits, "voters"), out);
         (void)fputc('\n', out);
     }

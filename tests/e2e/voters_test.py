@@ -71,7 +71,8 @@ class Forget(VotersTest):
         history = commits_of(nodes[1])["history"]
         nodes[2].kill()
         agree(nodes[:2], (1, 2))
-        self.assertIn(f"history  {history}\n           voters   1, 2, 3 (absent)\n",
+        self.assertIn(f"history  {history} (latest epoch from node 1, generation "
+                      f"{nodes[0].info()['generation']})\n           voters   1, 2, 3 (absent)\n",
                       nodes[1].run("info", text=True).stdout)
         self.assertEqual(self.forget(nodes[1], "3"),
                          (DONE, "removed node 3 from the voters\nvoters: 1\n", ""))

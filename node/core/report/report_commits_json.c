@@ -5,6 +5,16 @@
 
 #include "node/core/report/report_internal.h"
 
+/* Two sides that have diverged under one history id have different leaders. */
+static void add_proposer(struct json_object *object, const struct commit_log *log)
+{
+    const struct commit_range none = {.leader = 0};
+    const struct commit_range *latest = log->count > 0 ? &log->ranges[log->count - 1] : &none;
+
+    json_add_digits_or_null(object, "proposer", latest->leader);
+    json_add_digits_or_null(object, "proposer_generation", latest->generation);
+}
+
 void report_add_voters(struct json_object *object, const struct node *n)
 {
     const struct commit_roster *roster = &n->commit.roster;
@@ -12,6 +22,7 @@ void report_add_voters(struct json_object *object, const struct node *n)
     struct error why;
 
     json_add_digits_or_null(object, "history", roster->history);
+    add_proposer(object, &n->commit.log);
     rows = json_add_array(object, "voters");
     for (size_t i = 0; i < roster->voters_count; i++) {
         struct json_object *row = json_append_object(rows);

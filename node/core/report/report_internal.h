@@ -8,7 +8,7 @@ struct node;
 /* Adds the result of the health check: `healthy`, `alone`, `reason` and `commit_trouble`. */
 void report_add_health(struct json_object *object, const struct node *n);
 
-/* Adds the fields `history`, `voters` and `voters_obstacle`. */
+/* Adds the fields `history`, `proposer`, `proposer_generation`, `voters` and `voters_obstacle`. */
 void report_add_voters(struct json_object *object, const struct node *n);
 
 /* Adds the fields that `weft info` shows about checkpoints. */

@@ -453,6 +453,16 @@ TEST(info_shows_the_history_and_the_voters)
                           "           voters   1, 2 (absent)\n");
 }
 
+TEST(history_line_shows_who_proposed_the_latest_epoch)
+{
+    char text[TEXT_BYTES];
+
+    show(show_info,
+            "{\"commits\":{\"history\":\"12\",\"proposer\":\"2\",\"proposer_generation\":\"34\"}}",
+            &plain, text);
+    assert_contains(text, "history  12 (latest epoch from node 2, generation 34)\n");
+}
+
 TEST(the_keyring_shows_how_many_nodes_hold_each_key)
 {
     char text[TEXT_BYTES];
