@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 42, /* The number of rows in conf_table. */
+    CONF_SETTINGS = 43, /* The number of rows in conf_table. */
     /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
      * file. */
     CONF_NAME_BYTES = 129,
@@ -108,6 +108,7 @@ struct conf {
     struct {
         char name[CONF_NAME_BYTES];
         struct conf_list seed;
+        enum conf_yesno is_new;
     } cluster;
     struct {
         struct addr bind;

@@ -35,6 +35,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The name of the cluster. Nodes with different cluster names do not communicate."},
     {"cluster", "seed", CONF_SEEDS, AT(cluster.seed), 0, CONF_SEEDS_MAX, "", "other-host:7741",
      "The gossip address (host:port) of a node to contact in order to join the cluster. The list may include this node's own address, so all nodes can use the same list. Host names are resolved again while the node runs."},
+    {"cluster", "new", CONF_YESNO, AT(cluster.is_new), 0, 0, "no", "",
+     "Whether you are sure that no node of this cluster has ever committed. With no, a node that knows of no commits listens for other nodes for six gossip intervals before it makes a cluster's first commit. With yes, it skips this wait if it has no seed but itself, or has met checkpoint.expect nodes. Use yes only for clusters that you throw away, such as in tests: a node that is later replaced with an empty data_dir could commit finished jobs again."},
 
     {"gossip", "bind", CONF_BIND, AT(gossip.bind), 0, 0, "127.0.0.1:7741", "",
      "The UDP address on which the node listens for gossip, the protocol by which nodes discover and monitor each other. If this machine does not have the address yet, the node waits up to 10 seconds for it."},
@@ -99,7 +101,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"checkpoint", "patience", CONF_COUNT, AT(checkpoint.patience), 0, 1000, "2", "",
      "The number of checkpoints in a row that one member may cause to fail. The leader then suspends the member, and checkpoints exclude it until it is readmitted. With 0, members are never suspended."},
     {"checkpoint", "expect", CONF_COUNT, AT(checkpoint.expect), 0, 4096, "0", "",
-     "The number of nodes in the cluster. A checkpoint requires more than half of this number, and so does the first exactly-once commit of a new cluster; later commits require a majority of the voters. With 0, nodes that start without a connection to each other may begin to commit separately, and a new cluster waits six gossip intervals before its first commit."},
+     "The number of nodes in the cluster. A checkpoint requires more than half of this number, and so does the first exactly-once commit of a new cluster; later commits require a majority of the voters. With 0, nodes that start without a connection to each other may begin to commit separately."},
     {"checkpoint", "voters_max", CONF_COUNT, AT(checkpoint.voters_max), 1, 5, "5", "",
      "The greatest number of nodes that vote on exactly-once commits: 1, 3 or 5. An even number is rounded down. A commit is stored by a majority of the voters, so three survive the loss of one machine, and five the loss of two at once. With 1, the leader decides alone and keeps committing without the others, but commits stop while it is down."},
 

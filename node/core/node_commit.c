@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/control/compat.h"
 #include "node/core/cluster/joining.h"
@@ -17,12 +16,6 @@
 #include "node/core/state/output.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named.h"
-
-/* A node that has become active may not know all members yet. For this many gossip intervals, the
- * commit core is therefore told that the node is not active. */
-enum {
-    SETTLE_INTERVALS = 3
-};
 
 static_assert((int)SHUFFLE_CLAIMS_MAX <= (int)CONTROL_PARTITIONS_MAX, "all claims can be listed");
 
@@ -86,27 +79,10 @@ void node_publish_committing_sinks(struct node *n)
     }
 }
 
-/* Returns the time by which a node that has become active can be assumed to know the other
- * members. Having met the cluster is not enough for a node that could start a history, unless
- * `checkpoint.expect` says how many nodes there are: all seeds may have been replaced by empty
- * nodes, and the nodes that hold the history need a few gossip rounds to find them. */
-static uint64_t settled_ms(const struct node *n)
-{
-    uint64_t interval_ms = n->options.gossip.interval_ms;
-    uint64_t listened_ms = n->life.started_ms + NODE_LISTEN_INTERVALS * interval_ms;
-
-    if (!n->options.has_seeds ||
-            (n->life.has_met_cluster &&
-                    (n->options.checkpoint.expect > 0 || commit_knows_history(&n->commit)))) {
-        return n->life.active_ms;
-    }
-    return MAX(n->life.active_ms, listened_ms) + SETTLE_INTERVALS * interval_ms;
-}
-
 void node_update_commit_eligibility(struct node *n)
 {
     bool is_active =
-            n->state == NODE_ACTIVE && !n->checkpoint.is_fenced && n->now_ms >= settled_ms(n);
+            n->state == NODE_ACTIVE && !n->checkpoint.is_fenced && n->now_ms >= node_settled_ms(n);
     bool is_draining = n->state == NODE_DRAINING;
 
     if (n->options.checkpoint.has_disk &&
@@ -145,7 +121,7 @@ static void publish_epochs_if_changed(struct node *n)
 uint64_t node_commit_deadline_ms(const struct node *n)
 {
     uint64_t due_ms = commit_deadline_ms(&n->commit);
-    uint64_t settles_ms = settled_ms(n);
+    uint64_t settles_ms = node_settled_ms(n);
 
     if (n->forget_ms < due_ms) {
         due_ms = n->forget_ms;

@@ -241,7 +241,7 @@ static void print_settings(const struct dev_cluster *c, unsigned node, const cha
     (void)fprintf(out,
             "# weft dev writes this file each time it starts, so changes are lost.\n\n"
             "[node]\nid = %u\nname = node%u\ndata_dir = %s\nsocket = %s\n\n"
-            "[cluster]\nname = %s\n",
+            "[cluster]\nname = %s\nnew = yes\n",
             node, node, data_dir, socket, c->name);
     for (unsigned seed = 1; seed <= c->nodes_count; seed++) {
         (void)fprintf(out, "seed = 127.0.0.1:%u\n", port_of(c, seed, GOSSIP_PORT));

@@ -81,8 +81,8 @@ static inline const struct keyring *harness_keys(void)
     return &keys;
 }
 
-/* The defaults with this gossip interval, changed by `tune` unless it is NULL; valid
- * until the next call. */
+/* The defaults with this gossip interval and with `cluster.new`, changed by `tune` unless it is
+ * NULL; valid until the next call. */
 static inline const struct node_options *harness_settings(
         uint64_t interval_ms, void (*tune)(struct node_options *options))
 {
@@ -92,6 +92,7 @@ static inline const struct node_options *harness_settings(
             .pool = shuffle_pool_defaults(),
             .streams = shuffle_streams_defaults(),
             .checkpoint = checkpoint_defaults(),
+            .is_cluster_new = true,
             .memory_budget_bytes = 128 * 1024 * 1024,
             .keys = getenv("WEFT_KEY") != NULL ? harness_keys() : NULL};
     if (tune != NULL) {

@@ -1,10 +1,12 @@
 #include "node/core/cluster/joining.h"
 
+#include "base/macros.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/member_view.h"
 
 enum {
     UNANSWERED_INTERVALS = 2, /* The node advertises itself if no seed answers for this long. */
+    SETTLE_INTERVALS = 3, /* The wait for commits, in addition to NODE_LISTEN_INTERVALS. */
 };
 
 /* Returns true if the member is not expected to answer. Members with this node's id are left to
@@ -94,4 +96,27 @@ bool node_has_met_cluster(const struct node *n)
             holds_for_all_seeds(n, gossip_early_has_confirmed) ? count_confirmed_nodes(n) : 0;
 
     return count > 1 && count >= n->options.checkpoint.expect && are_all_voters_live(n);
+}
+
+/* Without `checkpoint.expect`, the nodes of a new cluster cannot tell that all have started. */
+static bool may_commit_at_once(const struct node *n)
+{
+    const struct node_options *o = &n->options;
+
+    if (o->has_seeds && !n->life.has_met_cluster) {
+        return false;
+    }
+    return (o->is_cluster_new && (!o->has_seeds || o->checkpoint.expect > 0)) ||
+           commit_knows_history(&n->commit);
+}
+
+uint64_t node_settled_ms(const struct node *n)
+{
+    uint64_t interval_ms = n->options.gossip.interval_ms;
+    uint64_t listened_ms = n->life.started_ms + NODE_LISTEN_INTERVALS * interval_ms;
+
+    if (may_commit_at_once(n)) {
+        return n->life.active_ms;
+    }
+    return MAX(n->life.active_ms, listened_ms) + SETTLE_INTERVALS * interval_ms;
 }

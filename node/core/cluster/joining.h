@@ -16,7 +16,13 @@
  *
  * Seeds that have just restarted may know nobody but each other, although other members are still
  * running. Only `checkpoint.expect` can reveal that. Without it, a node therefore confirms nothing
- * until it has itself listened for NODE_LISTEN_INTERVALS. */
+ * until it has itself listened for NODE_LISTEN_INTERVALS.
+ *
+ * None of this proves that a cluster is new. An empty node may be a replacement for the only seed,
+ * or `checkpoint.expect` may be too low, and the nodes that hold the commit history need a few
+ * gossip rounds to find it. A second history would commit finished sources again. A node that knows
+ * of no history therefore always listens for six intervals before it may found one, unless the
+ * operator has set `cluster.new`. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -33,3 +39,7 @@ bool node_may_announce(const struct node *n);
 
 /* Returns true if the node has met the cluster, as defined above. */
 bool node_has_met_cluster(const struct node *n);
+
+/* Returns the time from which an active node may lead commits, and start its exactly-once sources.
+ * The time can become earlier when the node hears of a history. */
+uint64_t node_settled_ms(const struct node *n);

@@ -62,7 +62,9 @@ class Node:
 
     def start(self, wait=True):
         args = [*self.launcher, self.weft, "run"]
-        for key, value in self.settings.items():
+        # Most tests need no wait before the first commit. Earlier releases lack the setting.
+        defaults = {"cluster.new": "yes"} if self.weft == WEFT else {}
+        for key, value in {**defaults, **self.settings}.items():
             args += ["-s", f"{key}={value}"]
         for seed in self.seeds:
             args += ["-s", f"cluster.seed={seed}"]

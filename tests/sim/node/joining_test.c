@@ -17,6 +17,7 @@ static struct world *open_cluster(size_t nodes, uint32_t expect, uint64_t seed, 
     struct world *w;
 
     settings.checkpoint.expect = expect;
+    settings.is_cluster_new = false;
     story = open_memstream(&story_text, &story_bytes);
     assert_non_null(story);
     w = world_open(&(struct world_options){.nodes = nodes,
@@ -223,10 +224,29 @@ TEST(node_waits_for_a_member_that_cannot_confirm)
 
 /* --- commit histories --- */
 
-TEST(expected_nodes_start_a_history_at_once)
+static void declare_new(struct world *w, uint64_t nodes)
+{
+    for (uint64_t node = 1; node <= nodes; node++) {
+        world_node_at(w, node)->settings.is_cluster_new = true;
+    }
+}
+
+/* Starts the nodes, and expects that they found a history only after they have listened. */
+static void expect_late_history(struct world *w, uint64_t nodes)
+{
+    story_start(w, 1, nodes);
+    attach_committing_sink(w, nodes);
+    world_run(w, 2 * LISTEN_MS - 10);
+    assert_false(has_history(w, 1));
+    assert_true(world_within(w, has_history, 1, PROMPT_MS));
+    story_end(w);
+}
+
+TEST(expected_nodes_of_a_new_cluster_start_a_history_at_once)
 {
     struct world *w = open_cluster(3, 3, 1, 0);
 
+    declare_new(w, 3);
     story_start(w, 1, 3);
     attach_committing_sink(w, 2);
     world_run(w, 2 * PROMPT_MS);
@@ -234,38 +254,95 @@ TEST(expected_nodes_start_a_history_at_once)
     story_end(w);
 }
 
-TEST(without_expect_the_first_history_waits_for_six_intervals)
+TEST(only_node_of_a_new_cluster_starts_a_history_at_once)
 {
-    struct world *w = open_cluster(3, 0, 1, 0);
+    struct world *w = open_cluster(1, 0, 1, 0);
 
-    story_start(w, 1, 3);
-    attach_committing_sink(w, 2);
-    world_run(w, 2 * LISTEN_MS - 10);
-    assert_false(has_history(w, 1));
-    assert_true(world_within(w, has_history, 1, INTERVAL_MS));
+    declare_new(w, 1);
+    world_node_at(w, 1)->seeds_count = 0;
+    story_start(w, 1, 1);
+    attach_committing_sink(w, 1);
+    assert_true(world_within(w, has_history, 1, PROMPT_MS));
     story_end(w);
 }
 
-/* The new seeds meet each other before the nodes with the history have found them. */
+TEST(first_history_waits_for_six_intervals)
+{
+    expect_late_history(open_cluster(3, 0, 1, 0), 3);
+    expect_late_history(open_cluster(3, 3, 1, 0), 3);
+}
+
+TEST(first_history_waits_even_without_seeds)
+{
+    struct world *w = open_cluster(1, 1, 1, 0);
+
+    world_node_at(w, 1)->seeds_count = 0;
+    expect_late_history(w, 1);
+}
+
+TEST(new_cluster_without_expect_waits_for_nodes_that_start_later)
+{
+    struct world *w = open_cluster(3, 0, 1, 0);
+
+    declare_new(w, 3);
+    expect_late_history(w, 3);
+}
+
+TEST(only_node_resumes_its_history_at_once)
+{
+    struct world *w = open_cluster(1, 0, 1, 0);
+
+    world_node_at(w, 1)->seeds_count = 0;
+    story_start(w, 1, 1);
+    attach_committing_sink(w, 1);
+    world_run(w, 3 * LISTEN_MS);
+    world_apply(w, 1, WORLD_KILL);
+    world_restart(w, 1, true);
+    assert_true(world_within(w, takes_part_in_commits, 1, PROMPT_MS));
+    story_end(w);
+}
+
+/* Replaces the first `replaced` of five nodes with empty ones, which must join the history of the
+ * others. Node 1 has no seeds if it is replaced alone. */
+static void replace_seeds(uint64_t replaced, uint32_t expect, uint64_t seed)
+{
+    struct world *w = open_cluster(5, expect, seed, 0);
+    uint64_t history;
+
+    for (uint64_t node = 1; node <= 5; node++) {
+        world_node_at(w, node)->seeds_count = node <= replaced ? replaced - 1 : replaced;
+    }
+    story_start(w, 1, 5);
+    attach_committing_sink(w, 4);
+    assert_true(world_within(w, has_history, 4, 10 * INTERVAL_MS));
+    history = history_of(w, 4);
+    world_run(w, 2 * INTERVAL_MS + prng_below(world_rng(w), INTERVAL_MS));
+    for (uint64_t node = 1; node <= replaced; node++) {
+        world_apply(w, node, WORLD_KILL);
+    }
+    world_run(w, seed % 4 < 2 ? 0 : 20 * INTERVAL_MS);
+    story_start(w, 1, replaced);
+    attach_committing_sink(w, 1);
+    assert_true(world_within(w, has_history, 1, 20 * INTERVAL_MS));
+    assert_int_equal(history_of(w, 1), history);
+    story_end(w);
+}
+
+TEST(emptied_only_seed_does_not_start_a_second_history)
+{
+    for (uint64_t run = 0; run < RUNS / 2; run++) {
+        replace_seeds(1, 0, run);
+    }
+}
+
+/* The new seeds meet each other before the nodes with the history have found them. An `expect` of
+ * 3 was not raised when the cluster grew. */
 TEST(emptied_seeds_do_not_start_a_second_history)
 {
-    for (uint64_t run = 0; run < RUNS; run++) {
-        struct world *w = open_cluster(5, run % 2 == 0 ? 0 : 5, run, 0);
-        uint64_t history;
+    const uint32_t expects[] = {0, 3, 5};
 
-        story_start(w, 1, 5);
-        attach_committing_sink(w, 4);
-        assert_true(world_within(w, has_history, 4, 10 * INTERVAL_MS));
-        history = history_of(w, 4);
-        world_run(w, 2 * INTERVAL_MS + prng_below(world_rng(w), INTERVAL_MS));
-        for (uint64_t node = 1; node <= SEEDS; node++) {
-            world_apply(w, node, WORLD_KILL);
-        }
-        story_start(w, 1, SEEDS);
-        attach_committing_sink(w, 1);
-        assert_true(world_within(w, has_history, 1, 20 * INTERVAL_MS));
-        assert_int_equal(history_of(w, 1), history);
-        story_end(w);
+    for (uint64_t run = 0; run < RUNS; run++) {
+        replace_seeds(SEEDS, expects[run % COUNT_OF(expects)], run);
     }
 }
 
@@ -288,6 +365,7 @@ TEST(source_starts_soon_after_its_sink_learns_of_the_placement)
     struct world *w = open_cluster(3, 3, 1, 0);
     size_t source;
 
+    declare_new(w, 3);
     story_start(w, 1, 3);
     world_set_link(w, 1, 3, &(struct world_link){.delay_us = 10000});
     source = world_source(w,

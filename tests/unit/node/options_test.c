@@ -33,12 +33,14 @@ TEST(settings_reach_their_core)
             "shuffle.window=1MiB", "shuffle.memory_budget=99MiB", "shuffle.connect_timeout=216ms",
             "shuffle.peer_timeout=217s", "shuffle.reconnect_min=21ms",
             "shuffle.reconnect_max=219ms", "checkpoint.interval=220s",
-            "checkpoint.align_timeout=221ms", "checkpoint.patience=3", "checkpoint.expect=5"};
+            "checkpoint.align_timeout=221ms", "checkpoint.patience=3", "checkpoint.expect=5",
+            "cluster.new=yes"};
     static struct conf conf;
     struct node_options o = options_after(&conf, SETTINGS, COUNT_OF(SETTINGS));
 
     assert_string_equal(o.cluster, "loom");
     assert_true(o.has_seeds);
+    assert_true(o.is_cluster_new);
     assert_int_equal(o.gossip.interval_ms, 211);
     assert_int_equal(o.gossip.protocol, GOSSIP_PROTOCOL_V1);
     assert_int_equal(o.gossip.fanout, 4);
@@ -78,6 +80,7 @@ TEST(derived_settings_follow_their_source)
 
     assert_int_equal(o.gossip.phi.min_mean_ms, 300);
     assert_false(o.has_seeds);
+    assert_false(o.is_cluster_new);
 }
 
 /* A node of those options starts, and goes through a round of gossip. */
