@@ -13,6 +13,7 @@
 #include "node/commit/policy/keeper.h"
 #include "node/commit/policy/partition_plan.h"
 #include "node/commit/state/action_queue.h"
+#include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/partition_holders.h"
@@ -108,7 +109,7 @@ static void explain_delay(struct commit *c, uint64_t now_ms, const struct commit
     if (now_ms < claim->since_ms + QUIET_MS) {
         return;
     }
-    if (!commit_self(c)->active) {
+    if (!commit_self(c)->active && !commit_history_is_listening(c)) {
         (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NODE_NOT_READY, 0,
                 "waiting for this node, which is still joining the cluster or is leaving it");
     } else if (!commit_waiting_explain(c, now_ms, &why)) {

@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "node/commit/diagnosis/trouble.h"
 #include "node/commit/policy/quorum.h"
+#include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
@@ -75,6 +76,11 @@ bool commit_waiting_explain(const struct commit *c, uint64_t now_ms, struct shuf
 {
     struct commit_wait wait = find_obstacle(c, now_ms);
 
+    if (commit_history_is_listening(c)) {
+        return shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, 0,
+                "waiting for this node to listen for an existing commit history, which takes six "
+                "gossip intervals");
+    }
     if (c->startup.has_joined && !commit_quorum_is_possible(c)) {
         explain_quorum(c, why);
         return true;

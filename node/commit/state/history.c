@@ -78,6 +78,12 @@ uint64_t commit_history_find_holder(const struct commit *c)
     return 0;
 }
 
+bool commit_history_is_listening(const struct commit *c)
+{
+    return c->options.has_disk && !c->startup.has_joined && !commit_self(c)->draining &&
+           c->roster.history == 0 && commit_history_find_holder(c) == 0;
+}
+
 uint64_t commit_history_of_proposer(const struct epoch_value *value)
 {
     bool is_founding = value->roster.history ==

@@ -57,6 +57,10 @@ void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
  * returns 0. */
 uint64_t commit_history_find_holder(const struct commit *c);
 
+/* Returns whether this node knows of no history, and may not found one yet because it is still
+ * listening for nodes that have one (node/core/cluster/joining.h). */
+bool commit_history_is_listening(const struct commit *c);
+
 /* Returns the history to which the proposer belonged when it proposed the value. This differs from
  * `value->roster.history` only if the value starts a new history. */
 uint64_t commit_history_of_proposer(const struct epoch_value *value);

@@ -288,6 +288,27 @@ TEST(new_cluster_without_expect_waits_for_nodes_that_start_later)
     expect_late_history(w, 3);
 }
 
+TEST(programs_are_told_that_their_node_listens_for_a_history)
+{
+    struct world *w = open_cluster(3, 3, 1, 0);
+    size_t programs[3];
+
+    story_start(w, 1, 3);
+    attach_committing_sink(w, 3);
+    programs[0] =
+            world_source(w, &(struct world_source_options){.node = 1, .stage = "s", .sinks = 1});
+    programs[1] = world_source(
+            w, &(struct world_source_options){.node = 2, .stage = "s", .sinks = 1, .name = "job"});
+    programs[2] = world_sink(w, &(struct world_sink_options){
+                                        .node = 2, .stage = "p", .commits = true, .partitions = 1});
+    world_run(w, 2 * LISTEN_MS - 100);
+    for (size_t i = 0; i < COUNT_OF(programs); i++) {
+        assert_contains(world_program(w, programs[i])->state_text, "an existing commit history");
+    }
+    expect_health(w, 1, true, "active with 3 live members");
+    story_end(w);
+}
+
 TEST(only_node_resumes_its_history_at_once)
 {
     struct world *w = open_cluster(1, 0, 1, 0);
