@@ -142,6 +142,7 @@ ELSEWHERE = (
     "runs an older version of Weft; upgrade it",  # commit_upgrade_test.py
     "which knows the latest commits; start it with its data",  # commit_upgrade_test.py
     "has dropped; start them, or if they are lost",  # commit_upgrade_test.py
+    "if the cluster has grown, raise that setting on every node",  # joining_test.c
     "stop the sinks of another stage",  # commit_limits_test.c
     "another cluster may have written; choose another directory",  # cmd_recv_test.c
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path

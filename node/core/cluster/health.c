@@ -334,6 +334,27 @@ static void explain_alone(const struct node *n, const char *more, struct error *
     }
 }
 
+/* --- more nodes than expected --- */
+
+static bool exceeds_expect(const struct node *n)
+{
+    return n->options.checkpoint.expect > 0 && node_active_count(n) > n->options.checkpoint.expect;
+}
+
+/* This is not a fault. But a majority of too few expected nodes is no majority of the cluster. */
+static void log_excess(struct node *n)
+{
+    bool was_exceeded = n->health.exceeds_expect;
+
+    n->health.exceeds_expect = exceeds_expect(n);
+    if (n->health.exceeds_expect && !was_exceeded) {
+        node_log(n, NODE_NOTICE,
+                "%zu nodes are active, but checkpoint.expect is %" PRIu32
+                "; if the cluster has grown, raise that setting on every node",
+                node_active_count(n), n->options.checkpoint.expect);
+    }
+}
+
 /* --- the verdict --- */
 
 /* Returns false, and sets the reason, if the node is not active. */
@@ -402,6 +423,10 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     }
     if (node_is_alone(n)) {
         explain_alone(n, more, reason);
+    } else if (exceeds_expect(n)) {
+        (void)error_set(reason, 0,
+                "active with %zu live members, although checkpoint.expect is %" PRIu32 "%s",
+                node_live_count(n) + 1, n->options.checkpoint.expect, more);
     } else {
         (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
     }
@@ -418,6 +443,7 @@ void node_check_health(struct node *n)
         return;
     }
     send_probe(n);
+    log_excess(n);
     if ((gossip_is_unreachable(&n->gossip) || are_probes_failing(n)) &&
             !node_is_healthy(n, &reason) && node_may_log_again(n, &n->health.unreached_logged_ms)) {
         node_log(n, NODE_WARNING, "%s", reason.text);

@@ -32,5 +32,6 @@ void node_reset_probes(struct node *n);
 void node_note_connected(struct node *n);
 
 /* Asks another member to connect if none has done so recently. Logs a warning if other nodes
- * cannot reach this node, or if it has lost contact with all of them. */
+ * cannot reach this node, or if it has lost contact with all of them, and a notice if more nodes
+ * are active than `checkpoint.expect`. */
 void node_check_health(struct node *n);

@@ -137,6 +137,7 @@ struct node_health {
     uint64_t unknown_key; /* The fingerprint of the latest unknown cluster key. */
     uint64_t unknown_key_ms; /* When gossip with an unknown key last arrived, or 0. */
     bool has_others; /* Another member was live at the latest check. */
+    bool exceeds_expect; /* More nodes than `checkpoint.expect` were active at that check. */
     /* A probe asks a member to connect to this node. */
     unsigned probes_unanswered;
     uint64_t probe_ms; /* When to send the next probe. */

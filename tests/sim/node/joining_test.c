@@ -398,6 +398,20 @@ TEST(source_starts_soon_after_its_sink_learns_of_the_placement)
     story_end(w);
 }
 
+TEST(more_nodes_than_expected_are_mentioned_but_healthy)
+{
+    struct world *w = open_cluster(4, 3, 1, 0);
+
+    story_start(w, 1, 3);
+    world_run(w, 4 * INTERVAL_MS);
+    assert_int_equal(logged(1, "checkpoint.expect"), 0);
+    story_start(w, 4, 4);
+    world_run(w, 10 * INTERVAL_MS);
+    expect_health(w, 1, true, "active with 4 live members, although checkpoint.expect is 3");
+    assert_int_equal(logged(1, "4 nodes are active, but checkpoint.expect is 3"), 1);
+    story_end(w);
+}
+
 /* --- duplicate ids --- */
 
 /* A load balancer among the seeds can lead back to the node, which then answers its own Syn. */
