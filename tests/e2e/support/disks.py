@@ -1,6 +1,8 @@
 """File systems that lose everything that was not synced, as a disk does in a power cut."""
 
+import ctypes
 import fcntl
+import functools
 import os
 import struct
 import subprocess
@@ -10,30 +12,53 @@ from support.cluster import wait_until
 
 NEEDS = ["e2fsprogs"]
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSHING = 0x8004587D, struct.pack("I", 2)
+CLONE_NEWNS = 0x20000
 # The journal is committed only for a sync, and a rename does not write the file's data.
-OPTIONS = "loop,commit=600,noauto_da_alloc"
+OPTIONS = "commit=600,noauto_da_alloc"
 
 needs_root = unittest.skipUnless(os.geteuid() == 0, "only root can mount a file system")
+
+
+@functools.cache
+def hide_mounts():
+    """Moves the test into a mount namespace of its own, and returns whether that is permitted. A
+    namespace that another test creates would otherwise copy our mounts, and keep a file system
+    alive after its power was cut."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
+        return False
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    return True
 
 
 class Disk:
     """An ext4 file system on a loop device, which is mounted at `path` until the test ends.
 
     A sync of any file commits the whole journal of ext4, so each program needs its own disk.
-    Otherwise, the syncs of one program would hide a missing sync of another."""
+    Otherwise, the syncs of one program would hide a missing sync of another.
 
-    def __init__(self, test, path):
+    A loop device has no cache that it could lose, so a direct write survives without a sync. With
+    sectors of 4096 bytes, a node has to write its log through the page cache instead."""
+
+    def __init__(self, test, path, sector_bytes=4096):
         self.path = path
+        self.sector_bytes = sector_bytes
         os.mkdir(path)
         subprocess.run(["mkfs.ext4", "-q", "-b", "4096", f"{path}.img", "64M"], check=True,
                        capture_output=True)
-        if not self.mount():
+        if not hide_mounts() or not self.mount():
             test.skipTest("loop devices are unavailable")
         test.addCleanup(self.unmount)
 
     def mount(self):
-        command = ["mount", "-o", OPTIONS, f"{self.path}.img", self.path]
-        return subprocess.run(command, check=False).returncode == 0
+        command = ["losetup", "--find", "--show", "--sector-size", str(self.sector_bytes)]
+        device = subprocess.run([*command, f"{self.path}.img"], stdout=subprocess.PIPE, text=True,
+                                check=False).stdout.strip()
+        if not device:
+            return False
+        result = subprocess.run(["mount", "-o", OPTIONS, device, self.path], check=False)
+        # The kernel defers this until the file system is unmounted.
+        subprocess.run(["losetup", "--detach", device], check=True)
+        return result.returncode == 0
 
     def unmount(self):
         """The children of a killed program may keep their files open a little longer."""
