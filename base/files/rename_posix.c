@@ -22,8 +22,3 @@ bool rename_exclusive(int from_directory, const char *from, int to_directory, co
     }
     return errno == ENOENT && renameat(from_directory, from, to_directory, to) == 0;
 }
-
-bool rename_exchange(int directory, const char *a, const char *b)
-{
-    return renameat2(directory, a, directory, b, RENAME_EXCHANGE) == 0;
-}

@@ -7,7 +7,3 @@
  * On file systems without RENAME_NOREPLACE, such as NFS, the check and the rename are separate
  * steps, so the caller must be the only process that creates `to`. */
 bool rename_exclusive(int from_directory, const char *from, int to_directory, const char *to);
-
-/* Atomically exchanges the names of two files in a directory. Returns false and sets errno if
- * either file is missing, or if the file system cannot do this. */
-bool rename_exchange(int directory, const char *a, const char *b);

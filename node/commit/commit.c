@@ -16,6 +16,7 @@
 #include "node/commit/leader/leader_events.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
+#include "node/commit/learner/recovery.h"
 #include "node/commit/partition_claims.h"
 #include "node/commit/policy/blocked.h"
 #include "node/commit/policy/keeper.h"
@@ -41,36 +42,6 @@ enum {
 
 /* --- the node --- */
 
-/* Restores the state of an earlier run. Its placements stay unconfirmed, because other nodes may
- * have decided later epochs. */
-static bool restore(struct commit *c, const char *stored)
-{
-    struct control_memory memory;
-    struct epoch_message msg;
-    const struct epoch_state *state = &msg.state;
-    bool ok;
-
-    control_memory_init(&memory);
-    ok = epoch_message_read(&memory, bytes_text(stored), &msg) && msg.kind == EPOCH_STATE &&
-         commit_log_merge(&c->log, state->log) &&
-         (state->accepted.size == 0 ||
-                 commit_kept_value_parse(&c->acceptor.accepted, state->accepted));
-    if (ok) {
-        c->acceptor.promised = state->promised;
-        commit_roster_read(&c->roster, &state->roster);
-        commit_self(c)->epochs.history = state->roster.history;
-        commit_self(c)->epochs.disk = state->disk;
-        c->keeper = state->keeper;
-        c->keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch;
-        commit_placement_table_replace(c, state);
-        commit_name_table_replace(c, state, 0);
-        commit_partition_table_read(&c->partitions, state);
-        c->startup.may_be_stale = c->placements_count > 0 || c->partitions.changed_epoch != 0;
-    }
-    control_memory_close(&memory);
-    return ok;
-}
-
 int commit_init(struct commit *c, const struct commit_options *options,
         const struct shuffle_members *members, struct error *err)
 {
@@ -88,6 +59,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                                  .can_partition = true,
                                                  .supports_intervals = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
+    c->disk.deferred_ms = DEADLINE_NEVER;
     c->startup.request_ms = DEADLINE_NEVER;
     c->disk_speed.begun_ms = DEADLINE_NEVER;
     c->local_cut.keepalive_ms = DEADLINE_NEVER;
@@ -100,7 +72,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     if (c->text == NULL || c->log_text == NULL) {
         return error_set(err, ERR_FULL, "not enough memory for the commit state");
     }
-    if (options->stored != NULL && !restore(c, options->stored)) {
+    if (options->stored.data != NULL && !commit_recovery_restore(c, options->stored)) {
         return error_set(err, ERR_INVALID,
                 "the file \"commits\" in node.data_dir is damaged; move it away to start without "
                 "it, but the node will forget what was committed");
@@ -129,6 +101,7 @@ void commit_close(struct commit *c)
     free(c->claims.items);
     stage_set_clear(&c->diagnosis.source_stages);
     commit_kept_value_clear(&c->acceptor.accepted);
+    commit_journal_close(&c->disk.journal);
     free(c->text);
     free(c->log_text);
     actions_close(&c->actions);
@@ -259,9 +232,16 @@ void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error)
     commit_tick(c, now_ms);
 }
 
-/* A node with a sink in the cut sends WRITTEN only after its log is on disk. If it restarted
- * without the latest epochs, it would not know which nodes to ask whether its sinks' files were
- * committed. */
+bool commit_last_write(struct commit *c, struct commit_write *write)
+{
+    if (!c->disk.has_journal || !commit_messenger_encode_state(c)) {
+        return false;
+    }
+    *write = (struct commit_write){.data = bytes_text(c->text), .file_bytes = strlen(c->text)};
+    return true;
+}
+
+/* A node with a sink in the cut sends WRITTEN only after its disk is up to date (disk.h). */
 void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
         uint64_t stream_checksum, const struct shuffle_names *names,
         const struct shuffle_partitions *partitions)

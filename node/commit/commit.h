@@ -57,12 +57,12 @@
  *
  * Layers, from the bottom. A layer calls only the layers that are listed before it.
  *
- *   tables/      the log, the roster and the partition table, as plain data structures
+ *   tables/      the log, the roster, the partition table and the journal, as plain data
  *   state/       struct commit, the decided state, the participants, and the queue of actions
  *   policy/      quorums, and what to propose; a policy returns its result and sends nothing
  *   diagnosis/   why stages wait, and what an operator can do
  *   acceptor/    promises and acceptances, the disk, this node's part in a cut, and sending
- *   learner/     applying decided epochs, and catching up
+ *   learner/     applying decided epochs, catching up, and recovery after a restart
  *   leader/      the phases of a term, and the requests of members
  *   this folder  the entry points, which alone call commit_tick, and this node's own requests
  *
@@ -131,6 +131,11 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage
 
 /* Completes COMMIT_STORE. `error` is NULL, or the system's description of the failure. */
 void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error);
+
+/* Returns the write that replaces the journal with the state alone, which is the format of earlier
+ * releases. Perform it when the node has stopped, after any running write. Its bytes are valid
+ * until the next call of the core. Returns false if there is nothing to replace. */
+bool commit_last_write(struct commit *c, struct commit_write *write);
 
 /* Asks the leader for an epoch that cuts the stage, whose interval is 0 if it is the default. An
  * empty `stage` stands for all stages with the default interval. The request can get lost, so

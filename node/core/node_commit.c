@@ -28,15 +28,23 @@ int node_commit_init(struct node *n, struct error *err)
             .voters_max = n->options.voters_max != 0 ? n->options.voters_max : CONTROL_VOTERS_MAX,
             .seed = n->options.seed + NODE_SEED_OFFSET_COMMIT,
             .has_disk = n->options.checkpoint.has_disk,
+            .journal_room_bytes = n->options.journal_room_bytes,
             .stored = n->options.commits};
     int code;
 
-    n->options.commits = NULL;
+    n->options.commits = bytes_of(NULL, 0);
     n->forget_ms = UINT64_MAX;
     n->published_epochs = (struct shuffle_member_epochs){.is_known = false};
     control_memory_init(&n->parse.commit);
     code = commit_init(&n->commit, &options, &n->streams.members, err);
     n->commit_watch.roster = n->commit.roster;
+    if (code == 0 && n->commit.startup.has_lost_entries) {
+        node_log(n, NODE_WARNING,
+                "the file \"commits\" in node.data_dir is incomplete after epoch %" PRIu64
+                "; this node may have forgotten a vote, so it does not vote until the other voters "
+                "have admitted it again",
+                commit_log_head(&n->commit.log));
+    }
     return code;
 }
 
@@ -112,8 +120,8 @@ static void publish_epochs_if_changed(struct node *n)
                     own->history != last->history ||
                     own->partitions_epoch != last->partitions_epoch ||
                     own->is_disk_failing != last->is_disk_failing ||
-                    own->has_slow_disk != last->has_slow_disk ||
-                    own->can_lead != last->can_lead || own->is_waiting != last->is_waiting)) {
+                    own->has_slow_disk != last->has_slow_disk || own->can_lead != last->can_lead ||
+                    own->is_waiting != last->is_waiting)) {
         node_publish_epochs(n);
     }
 }
@@ -236,7 +244,7 @@ bool node_perform_commit_action(
         break;
     case COMMIT_STORE:
         for_process->type = NODE_STORE_COMMITS;
-        for_process->text = action->text;
+        for_process->write = action->write;
         return true;
     case COMMIT_CUT:
         begin_cut(n, action);

@@ -498,15 +498,16 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
     struct node_options options;
     char *commits;
     char *values = NULL;
+    size_t size;
     int code;
 
     p->advertised = *choice;
     fill_options(p, &options, &choice->host);
-    commits = store_read_text(&p->store, STORE_COMMITS, err);
+    commits = store_read_file(&p->store, STORE_COMMITS, &size, err);
+    options.commits = bytes_of(commits, size);
     if (err->text[0] == '\0') {
-        values = store_read_text(&p->store, STORE_VALUES, err);
+        values = store_read_file(&p->store, STORE_VALUES, &size, err);
     }
-    options.commits = commits;
     options.values = values;
     code = err->text[0] != '\0' ? ERR_IO : node_init(&p->node, &options, uv_now(&p->loop), err);
     free(commits);

@@ -10,6 +10,8 @@
 enum {
     /* Time allowed for handles and threads to finish, after which the process exits anyway. */
     CLOSE_MS = 150,
+    /* The time allowed if the file `commits` is rewritten, which may have to wait for four syncs. */
+    LAST_WRITE_MS = 25000,
 };
 
 void process_fail(struct process *p, int exit_code, const struct error *err)
@@ -104,10 +106,10 @@ static void perform_action(struct process *p, const struct node_action *action)
         store_writer_reservation(&p->store_writer, action->epoch);
         break;
     case NODE_STORE_COMMITS:
-        store_writer_text(&p->store_writer, STORE_WRITER_COMMITS, action->text);
+        store_writer_commits(&p->store_writer, &action->write);
         break;
     case NODE_STORE_VALUES:
-        store_writer_text(&p->store_writer, STORE_WRITER_VALUES, action->text);
+        store_writer_values(&p->store_writer, action->text);
         break;
     case NODE_STORE_KEYS:
         store_cluster_keys(p);
@@ -121,6 +123,7 @@ static void perform_action(struct process *p, const struct node_action *action)
         notify("STOPPING=1");
         break;
     case NODE_STOPPED:
+        p->has_stopped = true;
         stop_process(p, action->exit_code);
         break;
     }
@@ -398,6 +401,29 @@ static void close_handles(struct process *p)
     }
 }
 
+/* Leaves the file `commits` in the format that earlier releases read. A failure loses nothing. */
+static void finish_commits(struct process *p)
+{
+    const struct store_writer *writer = &p->store_writer;
+    struct commit_write write;
+
+    if (!p->has_stopped || !commit_last_write(&p->node.commit, &write)) {
+        return;
+    }
+    store_writer_commits(&p->store_writer, &write);
+    uv_update_time(&p->loop);
+    uv_timer_start(&p->retry, on_close_timeout, LAST_WRITE_MS, 0);
+    while (writer->count > 0 && uv_is_active((uv_handle_t *)&p->retry)) {
+        (void)uv_run(&p->loop, UV_RUN_ONCE);
+    }
+    if (writer->count > 0 || writer->code != 0) {
+        log_line(&p->log, LOG_WARN,
+                "the file \"commits\" in node.data_dir stays in a format that releases before 0.5 "
+                "cannot read: %s",
+                writer->count > 0 ? "the disk does not respond" : writer->err.text);
+    }
+}
+
 /* Closes all handles and runs the loop until they are closed. Returns false if a thread is still
  * resolving a name or writing to disk, in which case the process's memory must not be freed. */
 static bool close_loop(struct process *p)
@@ -405,6 +431,7 @@ static bool close_loop(struct process *p)
     /* This clears a uv_stop that was called before the loop ran. */
     (void)uv_run(&p->loop, UV_RUN_NOWAIT);
     close_handles(p);
+    finish_commits(p);
     uv_timer_start(&p->retry, on_close_timeout, CLOSE_MS, 0);
     uv_unref((uv_handle_t *)&p->retry);
     (void)uv_run(&p->loop, UV_RUN_DEFAULT);

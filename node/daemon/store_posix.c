@@ -11,9 +11,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "base/files/descriptor_posix.h"
 #include "base/files/owner_posix.h"
-#include "base/files/rename_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "conf/key_file_posix.h"
@@ -26,8 +24,6 @@ enum {
     RESERVATION_BYTES_MAX = 32, /* Room for twenty digits, a line feed and a NUL. */
     STAMP_BYTES = 2 * 20 + 2 + 1, /* Two numbers of twenty digits, their separators and a NUL. */
 };
-
-#define SPARE_COMMITS STORE_COMMITS ".new"
 
 /* --- opening --- */
 
@@ -424,30 +420,33 @@ int store_write_reservation(struct store *s, uint64_t epoch, struct error *err)
     return code;
 }
 
-char *store_read_text(const struct store *s, const char *name, struct error *err)
+/* The previous process may have died between a write and its sync, so the file is synced first. */
+char *store_read_file(const struct store *s, const char *name, size_t *size, struct error *err)
 {
     int fd = s->dir_fd < 0 ? -1 : openat(s->dir_fd, name, O_RDONLY | O_CLOEXEC);
     struct stat about = {.st_size = 0};
     char *text = NULL;
-    ssize_t size = -1;
+    ssize_t count = -1;
 
     err->text[0] = '\0';
-    if (fd >= 0 && fstat(fd, &about) == 0 && about.st_size <= STORE_TEXT_MAX) {
-        text = malloc((size_t)about.st_size + 1);
-        size = text == NULL ? -1 : read(fd, text, (size_t)about.st_size);
+    if (fd >= 0 && fstat(fd, &about) == 0 && fdatasync(fd) == 0) {
+        errno = EFBIG;
+        text = about.st_size <= STORE_TEXT_MAX ? malloc((size_t)about.st_size + 1) : NULL;
+        count = text == NULL ? -1 : read(fd, text, (size_t)about.st_size);
     }
-    if (size < 0) {
+    if (count < 0) {
         if (s->dir_fd >= 0 && errno != ENOENT) {
             (void)error_set(err, ERR_IO, "cannot read node.data_dir/%s: %s", name, strerror(errno));
         }
         free(text);
         text = NULL;
     } else {
-        text[size] = '\0';
+        text[count] = '\0';
     }
     if (fd >= 0) {
         (void)close(fd);
     }
+    *size = text == NULL ? 0 : (size_t)count;
     return text;
 }
 
@@ -458,32 +457,11 @@ int store_write_values(const struct store *s, const char *text, struct error *er
     return replace(s, STORE_VALUES, text, STORE_VALUES " in node.data_dir", &is_replaced, err);
 }
 
-/* Opens the spare file for overwriting, or creates a new one. An existing file is not reused unless
- * the previous write has succeeded, because it could otherwise still be STORE_COMMITS on disk. Nor
- * is it reused if it has a second link, which may belong to a backup. */
-static int open_spare(const struct store *s)
+int store_write_commits(struct store *s, const struct commit_write *write, struct error *err)
 {
-    int fd = s->may_reuse_spare ? open_own(s, SPARE_COMMITS, O_WRONLY) : -1;
-    struct stat file;
-
-    if (fd >= 0 && fstat(fd, &file) == 0 && file.st_nlink == 1) {
-        return fd;
-    }
-    descriptor_close(&fd);
-    return unlinkat(s->dir_fd, SPARE_COMMITS, 0) == 0 || errno == ENOENT
-                   ? open_own(s, SPARE_COMMITS, O_WRONLY | O_EXCL)
-                   : -1;
-}
-
-int store_write_commits(struct store *s, const char *text, struct error *err)
-{
-    bool ok = fill_and_close(open_spare(s), text) &&
-              (rename_exchange(s->dir_fd, SPARE_COMMITS, STORE_COMMITS) ||
-                      renameat(s->dir_fd, SPARE_COMMITS, s->dir_fd, STORE_COMMITS) == 0) &&
-              fsync(s->dir_fd) == 0;
-
-    s->may_reuse_spare = ok;
-    return ok ? 0 : fail_to_save(STORE_COMMITS " in node.data_dir", err);
+    return store_journal_write(&s->journal, s->dir_fd, write)
+                   ? 0
+                   : fail_to_save(STORE_COMMITS " in node.data_dir", err);
 }
 
 int store_read_keys(const struct store *s, struct keyring *ring, struct error *err)
@@ -512,9 +490,7 @@ int store_write_keys(const struct store *s, const struct keyring *ring, struct e
 
 void store_close(struct store *s)
 {
-    if (s->may_reuse_spare) {
-        (void)unlinkat(s->dir_fd, SPARE_COMMITS, 0);
-    }
+    store_journal_close(&s->journal);
     if (s->lock_fd >= 0) {
         (void)close(s->lock_fd);
     }

@@ -5,10 +5,8 @@
  * directory is locked while the node runs, since two nodes with the same data would have the same
  * identity.
  *
- * The file `commits` is replaced twice for each epoch, which can be hundreds of times a second.
- * Allocating and freeing a file costs as much as both syncs, so its previous version is kept as
- * the spare file `commits.new`. The next write overwrites the spare and exchanges the two names.
- * The spare is never read.
+ * The file `commits` changes with each epoch, which can be hundreds of times a second, so its
+ * changes are appended to it (store_journal_posix.h).
  *
  * The files are given to the directory's owner, so that this user's node can still start after
  * root has run a node in the directory.
@@ -33,13 +31,13 @@
 #include "base/error.h"
 #include "base/keyring.h"
 #include "node/checkpoint/checkpoint.h"
+#include "node/daemon/store_journal_posix.h"
 
 enum {
     STORE_DECISIONS_MAX = 64, /* Older decisions are dropped. */
     STORE_TEXT_MAX = 16 << 20, /* The size limit of STORE_COMMITS and STORE_VALUES. */
 };
 
-#define STORE_COMMITS "commits"
 #define STORE_VALUES "values"
 
 struct store {
@@ -56,7 +54,7 @@ struct store {
     size_t decisions_count;
     uint64_t reserved_epoch; /* 0 if no reservation is stored yet. */
     bool in_doubt; /* A decision may or may not be on disk (see store_write_decision). */
-    bool may_reuse_spare; /* The latest call of store_write_commits has succeeded. */
+    struct store_journal journal;
 };
 
 /* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files. If `dir` is empty,
@@ -82,14 +80,14 @@ int store_write_decision(
  * ERR_IO the new value may survive a crash, which does no harm. */
 int store_write_reservation(struct store *s, uint64_t epoch, struct error *err);
 
-/* Returns the contents of the file STORE_COMMITS or STORE_VALUES, which the caller frees.
- * Returns NULL if the file does not exist or cannot be read. `err` has a message only in the
- * latter case. */
-char *store_read_text(const struct store *s, const char *name, struct error *err);
+/* Returns the contents of the file STORE_COMMITS or STORE_VALUES, followed by a NUL that `size`
+ * does not count. The caller frees them. Returns NULL if the file does not exist or cannot be read.
+ * `err` has a message only in the latter case. */
+char *store_read_file(const struct store *s, const char *name, size_t *size, struct error *err);
 
-/* These two replace the files STORE_COMMITS and STORE_VALUES. After ERR_IO, either version may
- * survive a crash. That is harmless, because no reply has relied on the new text. */
-int store_write_commits(struct store *s, const char *text, struct error *err);
+/* These two change the files STORE_COMMITS and STORE_VALUES. After ERR_IO, the change may or may
+ * not survive a crash. That is harmless, because no reply has relied on it. */
+int store_write_commits(struct store *s, const struct commit_write *write, struct error *err);
 int store_write_values(const struct store *s, const char *text, struct error *err);
 
 /* Adds the stored cluster keys to the ring. Returns ERR_NOT_FOUND if there are none. */

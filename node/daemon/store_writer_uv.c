@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
+
 void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store *store)
 {
     assert(self->on_stored != NULL);
@@ -30,7 +32,7 @@ static void on_work(uv_work_t *work)
         self->code = store_write_reservation(self->store, job->epoch, &self->err);
         break;
     case STORE_WRITER_COMMITS:
-        self->code = store_write_commits(self->store, job->text, &self->err);
+        self->code = store_write_commits(self->store, &job->write, &self->err);
         break;
     case STORE_WRITER_VALUES:
         self->code = store_write_values(self->store, job->text, &self->err);
@@ -59,20 +61,20 @@ static void on_work_done(uv_work_t *work, int status)
     free(self->waiting[self->first].text);
     self->first = (self->first + 1) % STORE_WRITER_JOBS_MAX;
     self->count--;
+    if (self->count > 0) {
+        start_next_write(self);
+    }
     if (self->closing) {
         return;
     }
     assert(status == 0); /* Only store_writer_close cancels a job. */
     (void)status;
-    if (self->count > 0) {
-        start_next_write(self);
-    }
     self->on_stored(self->owner, kind, code == 0 ? NULL : err.text);
 }
 
 static void queue_write(struct store_writer *self, const struct store_writer_job *job)
 {
-    assert(!self->closing && self->count < STORE_WRITER_JOBS_MAX);
+    assert(self->count < STORE_WRITER_JOBS_MAX);
     self->waiting[(self->first + self->count) % STORE_WRITER_JOBS_MAX] = *job;
     self->count++;
     if (self->count == 1) {
@@ -90,14 +92,19 @@ void store_writer_reservation(struct store_writer *self, uint64_t epoch)
     queue_write(self, &(struct store_writer_job){.kind = STORE_WRITER_RESERVATION, .epoch = epoch});
 }
 
-void store_writer_text(struct store_writer *self, enum store_writer_kind kind, const char *text)
+void store_writer_commits(struct store_writer *self, const struct commit_write *write)
 {
-    char *copy = malloc(strlen(text) + 1);
+    struct store_writer_job job = {
+            .kind = STORE_WRITER_COMMITS, .write = *write, .text = xmalloc(write->data.size)};
 
-    if (copy == NULL) {
-        abort(); /* The write cannot be dropped, because a reply waits for it. */
-    }
-    queue_write(self, &(struct store_writer_job){.kind = kind, .text = strcpy(copy, text)});
+    job.write.data.data = memcpy(job.text, write->data.data, write->data.size);
+    queue_write(self, &job);
+}
+
+void store_writer_values(struct store_writer *self, const char *text)
+{
+    queue_write(self, &(struct store_writer_job){.kind = STORE_WRITER_VALUES,
+                              .text = strcpy(xmalloc(strlen(text) + 1), text)});
 }
 
 void store_writer_close(struct store_writer *self)

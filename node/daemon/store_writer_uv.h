@@ -24,7 +24,7 @@ enum {
 enum store_writer_kind {
     STORE_WRITER_DECISION,
     STORE_WRITER_RESERVATION, /* Stores `epoch` as the reservation. */
-    STORE_WRITER_COMMITS, /* Stores `text` in the file STORE_COMMITS. */
+    STORE_WRITER_COMMITS, /* Performs `write` on the file STORE_COMMITS. */
     STORE_WRITER_VALUES, /* Stores `text` in the file STORE_VALUES. */
 };
 
@@ -32,7 +32,8 @@ struct store_writer_job {
     enum store_writer_kind kind;
     uint64_t epoch;
     struct checkpoint_decision decision;
-    char *text;
+    struct commit_write write;
+    char *text; /* The job owns this memory, which also holds the data of `write`. */
 };
 
 struct store_writer {
@@ -59,8 +60,10 @@ void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store 
 
 void store_writer_decision(struct store_writer *self, const struct checkpoint_decision *decision);
 void store_writer_reservation(struct store_writer *self, uint64_t epoch);
-void store_writer_text(struct store_writer *self, enum store_writer_kind kind, const char *text);
+void store_writer_commits(struct store_writer *self, const struct commit_write *write);
+void store_writer_values(struct store_writer *self, const char *text);
 
 /* Drops the waiting jobs. The loop ends once the running job has finished. It may be called
- * twice. */
+ * twice. A job that is queued afterwards still runs. Its result is not reported, but is in `code`
+ * and `err` once `count` is 0. */
 void store_writer_close(struct store_writer *self);

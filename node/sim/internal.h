@@ -61,7 +61,8 @@ struct world_write {
     enum node_action_type type;
     struct checkpoint_decision decision;
     uint64_t epoch; /* The epoch to reserve. */
-    char *text; /* The write owns this text. */
+    struct commit_write commits;
+    char *text; /* The write owns this memory, which also holds the data of `commits`. */
 };
 
 struct world_event;
@@ -142,7 +143,12 @@ struct world_store {
     struct checkpoint_decision decisions[WORLD_DECISIONS_MAX]; /* A ring buffer. */
     size_t decisions_written;
     uint64_t reserved_epoch;
-    char *commits;
+    uint8_t *commits;
+    size_t commits_size;
+    /* How often `commits` has changed, and how often a new file has replaced it. */
+    uint64_t commits_writes;
+    uint64_t commits_files;
+    uint64_t closed_life; /* The latest process that has made its last write to `commits`. */
     char *values;
     bool was_lost; /* The contents have been lost at least once. */
 };
@@ -340,6 +346,7 @@ struct world {
     uint64_t next_number;
 
     struct world_pair *pairs;
+    size_t torn_entries; /* The journal entries that crashes and failed writes have torn. */
     bool was_split; /* A node was cut off or paused. */
 
     struct world_conn *conns;
@@ -467,6 +474,16 @@ void world_count_effect(struct world *w, struct world_node *n);
 /* Begins to write the action's data to the node's data_dir. */
 void world_write_store(
         struct world *w, const struct world_node *n, const struct node_action *action);
+
+/* --- commit_file.c --- */
+
+/* Completes a write to the file `commits`. */
+void world_write_commits(struct world_store *s, const struct commit_write *write);
+/* Ends a write that was not synced. It is lost, torn or complete. */
+void world_interrupt_commits(
+        struct world *w, struct world_node *n, const struct commit_write *write);
+/* Checks the file of a process that ends, and makes the last write if it stops cleanly. */
+void world_close_commits(struct world *w, struct world_node *n, enum world_fault why);
 
 /* --- loop.c --- */
 

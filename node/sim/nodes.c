@@ -4,6 +4,7 @@
 
 enum {
     WRITE_US = 200, /* The minimum duration of a write to a disk. */
+    JOURNAL_ROOM_BYTES = 16 * 1024, /* It is small, so that journals often fill up. */
 };
 
 /* The time that the wall clocks show when the simulation starts. */
@@ -88,7 +89,8 @@ void world_start_process(struct world *w, struct world_node *n)
                                  : WORLD_DECISIONS_MAX;
     o->checkpoint.first_generation = n->store.first_generation;
     o->checkpoint.epoch_floor = n->store.reserved_epoch;
-    o->commits = n->store.commits;
+    o->commits = bytes_of(n->store.commits, n->store.commits_size);
+    o->journal_room_bytes = JOURNAL_ROOM_BYTES;
     o->values = n->store.values;
     o->seed = prng_u64(&w->rng);
     if (node_init(&n->core, o, world_clock_ms(n), &err) != 0) {
@@ -140,7 +142,8 @@ void world_restart(struct world *w, uint64_t node, bool with_data)
     if (!with_data) {
         free(n->store.commits);
         free(n->store.values);
-        n->store = (struct world_store){.was_lost = true};
+        n->store =
+                (struct world_store){.was_lost = true, .commits_files = n->store.commits_files + 1};
         n->acked = (struct world_acked){.epoch = 0};
     }
     start_node(w, n);
@@ -173,6 +176,7 @@ static void drop_programs(struct world *w, struct world_node *n)
 
 void world_end_process(struct world *w, struct world_node *n, enum world_fault why)
 {
+    world_close_commits(w, n, why);
     node_close(&n->core);
     n->is_up = false;
     n->is_paused = false;
@@ -298,26 +302,35 @@ void world_write_store(
 {
     struct world_write write = {
             .type = action->type, .decision = action->decision, .epoch = action->epoch};
+    /* A new journal needs a second sync for its name. */
+    uint64_t syncs = action->type == NODE_STORE_COMMITS && action->write.offset == 0 ? 2 : 1;
 
-    if (action->type == NODE_STORE_COMMITS || action->type == NODE_STORE_VALUES) {
+    if (action->type == NODE_STORE_COMMITS) {
+        struct bytes data = action->write.data;
+
+        write.text = memcpy(xmalloc(data.size), data.data, data.size);
+        write.commits = action->write;
+        write.commits.data = bytes_of(write.text, data.size);
+    } else if (action->type == NODE_STORE_VALUES) {
         size_t size = strlen(action->text) + 1;
 
         write.text = memcpy(xmalloc(size), action->text, size);
     }
-    begin_write(w, n, &write, n->sync_us);
+    begin_write(w, n, &write, syncs * n->sync_us);
 }
 
 static void store(struct world_store *s, struct world_write *write)
 {
-    char **text = write->type == NODE_STORE_VALUES ? &s->values : &s->commits;
-    char *former = *text;
+    char *former = s->values;
 
     if (write->type == NODE_STORE_DECISION) {
         s->decisions[s->decisions_written++ % WORLD_DECISIONS_MAX] = write->decision;
     } else if (write->type == NODE_STORE_RESERVATION) {
         s->reserved_epoch = write->epoch;
+    } else if (write->type == NODE_STORE_COMMITS) {
+        world_write_commits(s, &write->commits);
     } else {
-        *text = write->text;
+        s->values = write->text;
         write->text = former;
     }
 }
@@ -339,8 +352,12 @@ static void on_written(struct world *w, const struct world_event *event)
         return;
     }
     /* If the process has died in the meantime, the write may or may not have completed. */
-    if (event->is_good && w->options.has_disk && is_same_process &&
-            (n->is_up || world_random(w, 1) == 0)) {
+    if (write.type == NODE_STORE_COMMITS && !(event->is_good && is_running)) {
+        if (is_same_process && n->store.closed_life != n->life) {
+            world_interrupt_commits(w, n, &write.commits);
+        }
+    } else if (event->is_good && w->options.has_disk && is_same_process &&
+               (n->is_up || world_random(w, 1) == 0)) {
         store(&n->store, &write);
     }
     free(write.text);

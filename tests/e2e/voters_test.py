@@ -235,7 +235,7 @@ class Faults(VotersTest):
         data_dir = self.data_dir(1)
         os.mkdir(data_dir)
         small_disk = ["unshare", "--map-root-user", "--mount", "sh", "-c",
-                      f'mount -t tmpfs -o size=256k,mode=700 none {data_dir} && exec "$@"', "sh"]
+                      f'mount -t tmpfs -o size=1m,mode=700 none {data_dir} && exec "$@"', "sh"]
         node = self.start_node(1, launcher=small_disk, **served(self.cluster))
         self.commit_record(node, b"first")
         files = self.path("files")
@@ -244,12 +244,12 @@ class Faults(VotersTest):
         filler = f"{mounted}/filler"
 
         def is_failing():
-            """The node needs no room while it has its spare file. Each write of the node may also
-            free a page, so the disk is filled repeatedly."""
+            """The node needs room only for a new journal, which it begins when the current one is
+            deleted. That also frees space, so the disk is filled repeatedly."""
             with contextlib.suppress(FileNotFoundError):
-                os.unlink(f"{mounted}/commits.new")
+                os.unlink(f"{mounted}/commits")
             with contextlib.suppress(OSError), open(filler, "ab") as f:
-                f.write(bytes(256 << 10))
+                f.write(bytes(1 << 20))
             source.write([b"%d" % len(sent)])
             sent.append(b"%d" % len(sent))
             return "cannot store commit decisions" in node.log()

@@ -65,6 +65,7 @@ void commit_acceptor_on_prepare(
     }
     c->acceptor.promised = value->term;
     commit_local_cut_begin(c, now_ms, from, prepare);
+    commit_disk_prepare_for_written(c, now_ms);
 }
 
 /* Returns whether this node has accepted the value, and its answer waits for the disk. A leader

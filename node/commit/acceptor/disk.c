@@ -1,22 +1,55 @@
 #include "node/commit/acceptor/disk.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "base/deadline.h"
+#include "base/hash.h"
 #include "node/commit/acceptor/disk_speed.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/state/action_queue.h"
 
 enum {
     STORE_RETRY_MS = 1000,
+    /* How long a decision may wait for a write that it can share. */
+    DEFER_MS = 100,
 };
+
+static_assert((int)COMMIT_TEXT_BYTES <= (int)COMMIT_JOURNAL_VALUE_BYTES, "every value fits");
+
+static bool encode_entry(struct commit *c, struct commit_write *write)
+{
+    const char *accepted = c->acceptor.accepted.text;
+    const struct commit_journal_acceptor acceptor = {.promised = c->acceptor.promised,
+            .keeper = c->keeper,
+            .keeper_epoch = c->keeper_epoch,
+            .accepted = bytes_text(accepted == NULL ? "" : accepted)};
+
+    return commit_journal_append(&c->disk.journal, &acceptor, write);
+}
+
+static bool encode_snapshot(struct commit *c, struct commit_write *write)
+{
+    const uint64_t parts[] = {c->options.seed, c->options.generation, c->disk.journal.file_id};
+    size_t room_bytes = c->options.journal_room_bytes;
+
+    if (!commit_messenger_encode_state(c)) {
+        return false;
+    }
+    *write = commit_journal_snapshot(&c->disk.journal, hash_words(parts, 3) | 1,
+            bytes_text(c->text), room_bytes != 0 ? room_bytes : COMMIT_JOURNAL_ROOM_BYTES);
+    c->disk.has_journal = true;
+    return true;
+}
 
 void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
 {
+    struct commit_write write;
+
     if (c->disk.is_storing || !c->disk.is_dirty || now_ms < c->disk.retry_ms) {
         return;
     }
-    if (!commit_messenger_encode_state(c)) {
+    if (!encode_entry(c, &write) && !encode_snapshot(c, &write)) {
         commit_action_queue_push(
                 c, (struct commit_action){.type = COMMIT_STORE_FAILED,
                            .text = "the placements of all stages and the names of their "
@@ -28,16 +61,57 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
     c->disk.is_storing = true;
     c->disk.begun_ms = now_ms;
     c->disk.is_dirty = false;
+    c->disk.deferred_ms = DEADLINE_NEVER;
+    c->disk.lacks_deferred_value = false;
     c->disk.running_answer = c->disk.next_answer;
     c->disk.next_answer.to = 0;
     commit_disk_speed_on_write_begun(c, now_ms);
-    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE, .write = write});
 }
 
 void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms)
 {
     c->disk.is_dirty = true;
     commit_disk_begin_write(c, now_ms);
+}
+
+void commit_disk_store_snapshot(struct commit *c, uint64_t now_ms)
+{
+    commit_journal_abandon_file(&c->disk.journal);
+    commit_disk_mark_dirty(c, now_ms);
+}
+
+/* Returns whether the same nodes decide the epoch after this value. A cut never changes the
+ * roster. */
+static bool keeps_deciders(const struct commit *c, const struct epoch_value *value)
+{
+    return value->has_cut && c->roster.history != 0 && value->keeper == c->keeper;
+}
+
+void commit_disk_add_decision(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
+{
+    const struct epoch_message msg = {EPOCH_ACCEPT, .accept = *value};
+    const char *accepted = c->acceptor.accepted.text;
+
+    if (epoch_message_write(&msg, c->text, COMMIT_TEXT_BYTES) != 0) {
+        commit_journal_abandon_file(&c->disk.journal);
+        c->disk.is_dirty = true;
+        return;
+    }
+    commit_journal_add_decided(&c->disk.journal, bytes_text(c->text));
+    if (!keeps_deciders(c, value)) {
+        c->disk.is_dirty = true;
+        return;
+    }
+    c->disk.deferred_ms = deadline_earlier(c->disk.deferred_ms, now_ms + DEFER_MS);
+    c->disk.lacks_deferred_value |= accepted == NULL || strcmp(accepted, c->text) != 0;
+}
+
+void commit_disk_prepare_for_written(struct commit *c, uint64_t now_ms)
+{
+    if (c->local_cut.has_sinks && c->disk.lacks_deferred_value) {
+        commit_disk_mark_dirty(c, now_ms);
+    }
 }
 
 void commit_disk_answer_when_stored(struct commit *c, uint64_t to, enum epoch_kind answer)
@@ -70,6 +144,7 @@ struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, co
         return c->disk.next_answer.to == 0 ? answer : none;
     }
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
+    commit_journal_abandon_file(&c->disk.journal);
     c->disk.retry_ms = now_ms + STORE_RETRY_MS;
     c->disk.is_dirty = true;
     if (c->disk.next_answer.to == 0) {
@@ -80,6 +155,7 @@ struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, co
 
 void commit_disk_tick(struct commit *c, uint64_t now_ms)
 {
+    c->disk.is_dirty |= now_ms >= c->disk.deferred_ms;
     commit_disk_begin_write(c, now_ms);
     if (c->disk.is_storing && now_ms >= c->disk.begun_ms + COMMIT_DISK_OVERDUE_MS) {
         c->disk.is_failing = true;
@@ -91,5 +167,5 @@ uint64_t commit_disk_deadline_ms(const struct commit *c)
     if (c->disk.is_storing) {
         return c->disk.is_failing ? DEADLINE_NEVER : c->disk.begun_ms + COMMIT_DISK_OVERDUE_MS;
     }
-    return c->disk.is_dirty ? c->disk.retry_ms : DEADLINE_NEVER;
+    return c->disk.is_dirty ? c->disk.retry_ms : c->disk.deferred_ms;
 }

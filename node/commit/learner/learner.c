@@ -34,7 +34,7 @@ static void adopt_roster_and_keeper(
     }
 }
 
-void commit_learner_finish(
+static void conclude(
         struct commit *c, uint64_t now_ms, const struct epoch_roster *roster, uint64_t keeper)
 {
     if (roster->former_history != 0 && roster->former_history == c->roster.history) {
@@ -48,12 +48,24 @@ void commit_learner_finish(
         /* The first claims have been waiting for a history. */
         c->claims.review_ms = now_ms;
     }
-    commit_disk_mark_dirty(c, now_ms);
 }
 
-/* Records the value's epoch as the latest cut of every stage that the cut did not skip. */
-static void note_cut(struct commit *c, const struct epoch_value *value)
+void commit_learner_finish(
+        struct commit *c, uint64_t now_ms, const struct epoch_roster *roster, uint64_t keeper)
 {
+    conclude(c, now_ms, roster, keeper);
+    commit_disk_store_snapshot(c, now_ms);
+}
+
+/* Adds the value's epoch to the log, and records it as the latest cut of every stage that its cut
+ * did not skip. */
+static void add_epoch(struct commit *c, const struct epoch_value *value)
+{
+    assert(value->epoch == commit_log_head(&c->log) + 1);
+    commit_log_add(&c->log, value->epoch, value->proposer, value->generation, value->attempt);
+    if (!value->has_cut) {
+        return;
+    }
     for (size_t i = 0; i < c->placements_count; i++) {
         if (!commit_skips_stage(value, bytes_text(c->placements[i].stage))) {
             c->placements[i].cut_epoch = value->epoch;
@@ -88,12 +100,9 @@ void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_
     struct commit_action action = commit_local_cut_end(
             c, c->local_cut.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
-    assert(value->epoch == commit_log_head(&c->log) + 1);
+    commit_disk_add_decision(c, now_ms, value);
     commit_learner_confirm_placements(c);
-    commit_log_add(&c->log, value->epoch, value->proposer, value->generation, value->attempt);
-    if (value->has_cut) {
-        note_cut(c, value);
-    }
+    add_epoch(c, value);
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
         /* A cut with this node's part was decided, which proves that it is not isolated. */
         c->blocked.is_isolated = false;
@@ -103,5 +112,15 @@ void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_
     action.value = value;
     commit_action_queue_push(c, action);
     commit_name_table_apply(c, value);
-    commit_learner_finish(c, now_ms, &value->roster, value->keeper);
+    conclude(c, now_ms, &value->roster, value->keeper);
+    commit_disk_begin_write(c, now_ms);
+}
+
+void commit_learner_replay(struct commit *c, const struct epoch_value *value)
+{
+    add_epoch(c, value);
+    commit_partition_table_apply(&c->partitions, value);
+    commit_placement_table_set(c, value->placements, value->placements_count);
+    commit_name_table_apply(c, value);
+    adopt_roster_and_keeper(c, &value->roster, value->keeper);
 }

@@ -4,8 +4,8 @@
 
 #include "node/commit/state/state.h"
 
-/* The last step after a value was applied or a state was adopted. It updates the roster, drops an
- * accepted value that is now obsolete, and begins to store the new state. */
+/* The last step after a state was adopted. It updates the roster, drops an accepted value that is
+ * now obsolete, and begins to store the new state. */
 void commit_learner_finish(
         struct commit *c, uint64_t now_ms, const struct epoch_roster *roster, uint64_t keeper);
 
@@ -14,3 +14,7 @@ void commit_learner_confirm_placements(struct commit *c);
 
 /* Applies a decided value, which must be for the epoch after the latest one in the log. */
 void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_value *value);
+
+/* Makes the same changes to the stored part of the state as commit_learner_apply, for a value from
+ * the journal. The caller discards the actions that this queues. */
+void commit_learner_replay(struct commit *c, const struct epoch_value *value);

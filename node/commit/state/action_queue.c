@@ -91,6 +91,9 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
     if (action.text != NULL) {
         action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);
     }
+    if (action.write.data.size > 0) {
+        action.write.data = copy_bytes(c, action.write.data);
+    }
     *(struct commit_action *)actions_push(&c->actions) = action;
 }
 

@@ -16,7 +16,7 @@ enum commit_removal {
 enum commit_action_type {
     /* Send `text` as a CONTROL frame to `peer`, which may be this node. */
     COMMIT_SEND,
-    /* Replace the stored state with `text`, and then call commit_on_stored. */
+    /* Perform `write` on the file `commits`, and then call commit_on_stored. */
     COMMIT_STORE,
     /* Begin the cut of `value` among `members`, and give the sinks `sink_timeout_ms`. Report the
      * result with commit_on_cut_written or commit_on_cut_failed. */
@@ -62,6 +62,7 @@ struct commit_action {
     enum shuffle_outcome_code outcome;
     enum commit_removal removal;
     const char *text;
+    struct commit_write write;
     const struct shuffle_reason *reason;
     const struct bytes *spared;
     size_t spared_count;

@@ -8,6 +8,7 @@
 
 #include "base/actions.h"
 #include "base/error.h"
+#include "node/commit/tables/journal.h"
 #include "node/commit/tables/log.h"
 #include "node/commit/tables/partition_table.h"
 #include "node/commit/tables/roster.h"
@@ -65,8 +66,10 @@ struct commit_options {
     uint64_t seed;
     /* The node has a data_dir. Without one, it takes no part in commits. */
     bool has_disk;
-    /* The state that an earlier run has stored, or NULL. */
-    const char *stored;
+    /* The least room for entries in a new journal, or 0 for COMMIT_JOURNAL_ROOM_BYTES. */
+    size_t journal_room_bytes;
+    /* The file `commits` that an earlier run has left. Its `data` is NULL if there is none. */
+    struct bytes stored;
 };
 
 /* What the leader knows about a stage's need for cuts (proposal.c). It is not stored. */
@@ -300,12 +303,20 @@ struct commit_answer {
     enum epoch_kind kind;
 };
 
-/* The progress of storing the state. disk.c explains what other nodes may assume. */
+/* The progress of storing the state. disk.h explains what other nodes may assume. */
 struct commit_disk {
     /* A write is running. There is at most one at a time. */
     bool is_storing;
-    /* The state has changes that neither the disk nor the running write contains. */
+    /* The state has changes that neither the disk nor the running write contains, and that must be
+     * written as soon as possible. */
     bool is_dirty;
+    /* When deferred decisions make the state dirty, or DEADLINE_NEVER if there are none. */
+    uint64_t deferred_ms;
+    /* This node had not accepted one of the deferred decisions, so its disk has no trace of it. */
+    bool lacks_deferred_value;
+    /* The file may be a journal, which releases before 0.5 cannot read. */
+    bool has_journal;
+    struct commit_journal journal;
     /* The latest write has failed, or the running write is overdue. */
     bool is_failing;
     /* When the running write began. */
@@ -371,6 +382,8 @@ struct commit_startup {
     /* Other nodes may have decided epochs that this node lacks, so the placements that it knows
      * have not been passed to its streams yet. */
     bool may_be_stale;
+    /* The journal was damaged, so this node has taken a new disk id (recovery.h). */
+    bool has_lost_entries;
     /* How often this node has requested the leader's state. */
     size_t state_requests;
     /* When this node next checks whether it needs the leader's state, or DEADLINE_NEVER. */
@@ -510,7 +523,7 @@ static inline struct shuffle_member *commit_self(const struct commit *c)
     return &c->own.items->facts;
 }
 
-/* Returns whether the disk holds this node's whole state, so that a crash would lose nothing. */
+/* Returns whether the disk holds this node's whole state, except for deferred decisions. */
 static inline bool commit_is_durable(const struct commit *c)
 {
     return !c->disk.is_dirty && !c->disk.is_storing;

@@ -54,8 +54,9 @@ struct node_options {
     const struct checkpoint_decision *decisions; /* The stored checkpoint decisions. */
     size_t decisions_count;
     /* The stored commit state and persistent KV entries, or NULL. Only node_init reads them. */
-    const char *commits;
+    struct bytes commits;
     const char *values;
+    size_t journal_room_bytes; /* As in struct commit_options. */
     size_t memory_budget_bytes;
     /* The cluster keys, which are copied. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
@@ -82,7 +83,7 @@ enum node_action_type {
     NODE_STORE_GENERATION, /* Store `generation` before sending the next datagram. */
     NODE_STORE_DECISION, /* Store `decision`, then call node_decision_stored. */
     NODE_STORE_RESERVATION, /* Store `epoch`, then call node_reservation_stored. */
-    NODE_STORE_COMMITS, /* Store `text`, then call node_on_commits_stored. */
+    NODE_STORE_COMMITS, /* Perform `write`, then call node_on_commits_stored. */
     NODE_STORE_VALUES, /* Store `text`, then call node_values_stored. */
     NODE_STORE_KEYS, /* Store the node's cluster keys, then call node_keys_stored. */
     NODE_READY, /* The node has become active. */
@@ -100,6 +101,7 @@ struct node_action {
     const char *text;
     uint64_t generation;
     struct checkpoint_decision decision;
+    struct commit_write write;
     uint64_t epoch;
     int exit_code;
 };

@@ -9,6 +9,9 @@ void agreement_init(struct agreement *a)
 
 void agreement_close(struct agreement *a)
 {
+    for (size_t i = 0; i <= WORLD_SMALL_NODES; i++) {
+        commit_journal_reader_close(&a->nodes[i].journal);
+    }
     free(a->terms);
     free(a->proposals);
     control_memory_close(&a->state_memory);
@@ -120,20 +123,50 @@ static struct agreement_proposal *note_proposal(struct agreement *a, const struc
     return &a->proposals[a->proposals_count++];
 }
 
-static void read_disk(struct agreement *a, const struct world *w, const struct world_node *n)
+static void note_votes(struct agreement *a, const struct world *w, uint64_t node,
+        struct epoch_term promised, struct bytes accepted)
 {
-    struct commit_roster *roster = &a->nodes[n->number].stored_roster;
-    struct epoch_message msg;
-    const struct epoch_state *state = &msg.state;
+    const struct agreement_node *seen = &a->nodes[node];
 
-    if (!epoch_message_read(&a->state_memory, bytes_text(n->store.commits), &msg) ||
+    term_of(a, promised)->promises.disks[node] = seen->stored_disk;
+    if (accepted.size > 0) {
+        note_proposal(a, w, accepted, &seen->stored_roster)->acceptances.disks[node] =
+                seen->stored_disk;
+    }
+}
+
+static void read_snapshot(struct agreement *a, const struct world *w, const struct world_node *n)
+{
+    struct agreement_node *seen = &a->nodes[n->number];
+    struct epoch_message msg;
+
+    commit_journal_reader_close(&seen->journal);
+    if (!commit_journal_reader_init(
+                &seen->journal, bytes_of(n->store.commits, n->store.commits_size)) ||
+            !epoch_message_read(&a->state_memory, seen->journal.snapshot, &msg) ||
             msg.kind != EPOCH_STATE) {
         world_fail(w, n->number, "has stored a state that cannot be read");
     }
-    term_of(a, state->promised)->promises.disks[n->number] = state->disk;
-    commit_roster_read(roster, &state->roster);
-    if (state->accepted.size > 0) {
-        note_proposal(a, w, state->accepted, roster)->acceptances.disks[n->number] = state->disk;
+    seen->stored_disk = msg.state.disk;
+    commit_roster_read(&seen->stored_roster, &msg.state.roster);
+    note_votes(a, w, n->number, msg.state.promised, msg.state.accepted);
+}
+
+static void read_new_entries(struct agreement *a, const struct world *w, uint64_t node)
+{
+    struct commit_journal_reader *journal = &a->nodes[node].journal;
+    enum commit_journal_item item;
+    struct epoch_message msg;
+
+    while ((item = commit_journal_read(journal)) != COMMIT_JOURNAL_END) {
+        if (item == COMMIT_JOURNAL_ACCEPTOR) {
+            note_votes(a, w, node, journal->acceptor.promised, journal->acceptor.accepted);
+        } else if (item == COMMIT_JOURNAL_DECIDED &&
+                   epoch_message_read(&a->state_memory, journal->value, &msg)) {
+            commit_roster_read(&a->nodes[node].stored_roster, &msg.accept.roster);
+        } else {
+            world_fail(w, node, "has stored an entry that cannot be read");
+        }
     }
 }
 
@@ -141,12 +174,19 @@ static void read_disk(struct agreement *a, const struct world *w, const struct w
 static void read_disks(struct agreement *a, const struct world *w)
 {
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
-        const char *stored = w->nodes[i]->store.commits;
+        const struct world_store *store = &w->nodes[i]->store;
+        struct agreement_node *seen = &a->nodes[i];
 
-        if (stored != a->nodes[i].stored && stored != NULL) {
-            read_disk(a, w, w->nodes[i]);
+        if (store->commits == NULL ||
+                (store->commits_files == seen->files && store->commits_writes == seen->writes)) {
+            continue;
         }
-        a->nodes[i].stored = stored;
+        if (store->commits_files != seen->files) {
+            read_snapshot(a, w, w->nodes[i]);
+        }
+        read_new_entries(a, w, i);
+        seen->files = store->commits_files;
+        seen->writes = store->commits_writes;
     }
 }
 

@@ -41,8 +41,11 @@ struct agreement_proposal {
 
 /* What was last checked of a node. */
 struct agreement_node {
-    /* The contents of its disk. Only the address is compared. */
-    const char *stored;
+    /* The counters of its disk, and how far its current file has been read. */
+    uint64_t writes;
+    uint64_t files;
+    struct commit_journal_reader journal;
+    uint64_t stored_disk;
     struct commit_roster stored_roster;
     /* Its latest proposal. */
     struct epoch_term term;

@@ -556,43 +556,67 @@ FIXTURE_TEST(decisions_without_a_directory_are_forgotten)
 
 static void assert_stored(struct fixture *f, const char *name, const char *expected)
 {
-    char *text = store_read_text(&f->s, name, &f->err);
+    size_t size;
+    char *text = store_read_file(&f->s, name, &size, &f->err);
 
     assert_non_null(text);
     assert_string_equal(text, expected);
     free(text);
 }
 
+static int begin_commits(struct fixture *f, const char *text, size_t file_bytes)
+{
+    return store_write_commits(&f->s,
+            &(struct commit_write){.data = bytes_text(text), .file_bytes = file_bytes}, &f->err);
+}
+
 static void write_commits(struct fixture *f, const char *text)
 {
-    assert_int_equal(store_write_commits(&f->s, text, &f->err), 0);
+    assert_int_equal(begin_commits(f, text, strlen(text)), 0);
     assert_stored(f, STORE_COMMITS, text);
 }
 
-static void assert_content(int fd, const char *expected)
+static int append_commits(struct fixture *f, struct bytes data, size_t offset)
 {
-    char text[32] = "";
-
-    assert_true(pread(fd, text, sizeof(text) - 1, 0) > 0);
-    assert_string_equal(text, expected);
-    close(fd);
+    return store_write_commits(
+            &f->s, &(struct commit_write){.data = data, .offset = offset}, &f->err);
 }
 
-FIXTURE_TEST(commits_of_any_length_alternate_between_two_files)
+FIXTURE_TEST(entries_overwrite_the_zeros_of_a_preallocated_file)
 {
+    uint8_t expected[10240] = "snapshot";
     struct fixture *f = *state;
-    int first;
+    struct stat file;
+    size_t size;
+    char *found;
 
     open_store(f);
-    write_commits(f, "a long first state");
-    first = openat(f->s.dir_fd, STORE_COMMITS, O_RDONLY);
-    write_commits(f, "second");
-    write_commits(f, "third");
-    write_commits(f, "a longer fourth state");
-    assert_content(first, "third");
+    assert_int_equal(begin_commits(f, "snapshot", sizeof(expected)), 0);
+    assert_int_equal(fstatat(f->s.dir_fd, STORE_COMMITS, &file, 0), 0);
+    assert_int_equal(file.st_size, sizeof(expected));
+    memset(&expected[512], 'a', 1024);
+    assert_int_equal(append_commits(f, bytes_of(&expected[512], 1024), 512), 0);
+    /* A direct write rejects this size, as it rejects an entry on a disk with large sectors. */
+    memset(&expected[1536], 'b', 100);
+    assert_int_equal(append_commits(f, bytes_of(&expected[1536], 100), 1536), 0);
     open_store(f);
-    assert_stored(f, STORE_COMMITS, "a longer fourth state");
+    found = store_read_file(&f->s, STORE_COMMITS, &size, &f->err);
+    assert_int_equal(size, sizeof(expected));
+    assert_memory_equal(found, expected, size);
     assert_int_equal(faccessat(f->s.dir_fd, "commits.new", F_OK, 0), -1);
+    free(found);
+}
+
+FIXTURE_TEST(an_entry_for_a_deleted_file_fails)
+{
+    static const uint8_t entry[512] = {1};
+    struct fixture *f = *state;
+
+    open_store(f);
+    assert_int_equal(begin_commits(f, "snapshot", 4096), 0);
+    assert_int_equal(unlinkat(f->s.dir_fd, STORE_COMMITS, 0), 0);
+    assert_int_equal(append_commits(f, bytes_of(entry, sizeof(entry)), 512), ERR_IO);
+    write_commits(f, "next");
 }
 
 FIXTURE_TEST(a_hard_link_to_commits_keeps_its_content)
@@ -607,23 +631,19 @@ FIXTURE_TEST(a_hard_link_to_commits_keeps_its_content)
     assert_stored(f, "backup", "first");
 }
 
-FIXTURE_TEST(commits_are_not_overwritten_while_they_may_be_current_on_disk)
+FIXTURE_TEST(a_new_commits_file_fails_unless_its_name_is_synced)
 {
     struct fixture *f = *state;
-    int durable;
 
     open_store(f);
-    write_commits(f, "durable");
-    durable = openat(f->s.dir_fd, STORE_COMMITS, O_RDONLY);
     is_sync_failing = true;
-    assert_int_equal(store_write_commits(&f->s, "in doubt", &f->err), ERR_IO);
+    assert_int_equal(begin_commits(f, "in doubt", 4096), ERR_IO);
     is_sync_failing = false;
-    assert_contains(f->err.text, "cannot save commits in node.data_dir");
+    assert_contains(f->err.text, "cannot save commits in node.data_dir: Input/output error");
     write_commits(f, "retried");
-    assert_content(durable, "durable");
 }
 
-FIXTURE_TEST(a_spare_file_left_by_a_crash_is_ignored)
+FIXTURE_TEST(a_temporary_file_left_by_a_crash_is_ignored)
 {
     struct fixture *f = *state;
 

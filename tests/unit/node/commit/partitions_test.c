@@ -6,6 +6,7 @@
 #include "node/commit/state/placement_table.h"
 #include "shuffle/wire/passed.h"
 #include "tests/cmocka.h"
+#include "tests/unit/node/commit/stored_file.h"
 
 enum {
     GENERATION = 7,
@@ -17,7 +18,7 @@ struct node {
     struct shuffle_members members;
     struct commit commit;
     struct control_memory memory;
-    char *stored;
+    struct stored_file stored;
     size_t writes;
     struct shuffle_partition claims[CLAIMS_MAX];
     size_t claims_count;
@@ -67,8 +68,7 @@ static void perform(struct node *n, const struct commit_action *action)
     } else if (action->type == COMMIT_SEND) {
         answer_as_member(n, action->peer, action->text);
     } else if (action->type == COMMIT_STORE) {
-        free(n->stored);
-        n->stored = strcpy(xmalloc(strlen(action->text) + 1), action->text);
+        stored_file_write(&n->stored, &action->write);
         n->writes++;
         commit_on_stored(c, n->now_ms, NULL);
     } else if (action->type == COMMIT_CUT) {
@@ -108,7 +108,7 @@ static void start(struct node *n, uint64_t generation)
             .align_timeout_ms = 10000,
             .voters_max = 1,
             .has_disk = true,
-            .stored = n->stored};
+            .stored = stored_file_bytes(&n->stored)};
 
     n->claims_count = 0;
     assert_int_equal(commit_init(&n->commit, &options, &n->members, NULL), 0);
@@ -132,7 +132,7 @@ static int tear_down(void **state)
     commit_close(&n->commit);
     shuffle_members_close(&n->members);
     control_memory_close(&n->memory);
-    free(n->stored);
+    stored_file_remove(&n->stored);
     free(n);
     return 0;
 }

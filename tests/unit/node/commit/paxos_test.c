@@ -8,6 +8,7 @@
 #include "base/prng.h"
 #include "node/commit/commit.h"
 #include "tests/cmocka.h"
+#include "tests/unit/node/commit/stored_file.h"
 #include "tests/repeat.h"
 
 enum {
@@ -41,8 +42,9 @@ struct node {
     uint64_t generation;
     struct shuffle_members members;
     struct commit commit;
-    char *stored;
-    char *writing;
+    struct stored_file stored;
+    struct commit_write write;
+    uint8_t *writing; /* The data of `write` while it is running. */
     uint64_t cut; /* to be written */
     bool sees_live[NODES_MAX];
 };
@@ -83,11 +85,6 @@ struct cluster {
     uint64_t decisions;
     struct control_memory memory;
 };
-
-static char *copy(const char *text)
-{
-    return strcpy(malloc(strlen(text) + 1), text);
-}
 
 /* --- links --- */
 
@@ -248,7 +245,9 @@ static void settle(struct cluster *c, size_t at)
             break;
         case COMMIT_STORE:
             assert_null(n->writing);
-            n->writing = copy(action.text);
+            n->writing = xmalloc(action.write.data.size);
+            n->write = action.write;
+            n->write.data.data = memcpy(n->writing, action.write.data.data, n->write.data.size);
             break;
         case COMMIT_INSTALL_PARTITIONS:
             commit_on_partitions_installed(
@@ -325,7 +324,8 @@ static void start(struct cluster *c, size_t at)
             .voters_max = c->voters_max,
             .seed = prng_u64(&c->prng),
             .has_disk = true,
-            .stored = n->stored};
+            .journal_room_bytes = 4096,
+            .stored = stored_file_bytes(&n->stored)};
 
     set_sinks(sinks);
     n->is_up = true;
@@ -377,9 +377,7 @@ static void stop(struct cluster *c, size_t at)
         return;
     }
     if (n->writing != NULL && prng_below(&c->prng, 2) == 0) {
-        free(n->stored);
-        n->stored = n->writing;
-        n->writing = NULL;
+        stored_file_write(&n->stored, &n->write);
     }
     free(n->writing);
     n->writing = NULL;
@@ -396,8 +394,7 @@ static void stop(struct cluster *c, size_t at)
 static void wipe(struct cluster *c, size_t at)
 {
     stop(c, at);
-    free(c->nodes[at].stored);
-    c->nodes[at].stored = NULL;
+    stored_file_remove(&c->nodes[at].stored);
 }
 
 static void end_write(struct cluster *c, size_t at)
@@ -405,8 +402,8 @@ static void end_write(struct cluster *c, size_t at)
     struct node *n = &c->nodes[at];
 
     if (n->writing != NULL) {
-        free(n->stored);
-        n->stored = n->writing;
+        stored_file_write(&n->stored, &n->write);
+        free(n->writing);
         n->writing = NULL;
         commit_on_stored(&n->commit, c->now_ms, NULL);
     }
@@ -886,13 +883,13 @@ TEST(voter_that_answered_with_an_empty_disk_is_asked_again_with_its_own)
 {
     struct cluster *c = settled_cluster(3);
     uint64_t head = head_of(c, 0);
-    char *disk;
+    struct stored_file disk;
 
     stop(c, 2);
     set_view(c, 0, 2, false);
     stop(c, 1);
-    disk = copy(c->nodes[1].stored);
-    wipe(c, 1);
+    disk = c->nodes[1].stored;
+    c->nodes[1].stored = (struct stored_file){.data = NULL};
     start(c, 1);
     want(c, 0);
     run_without_gossip(c, 500);

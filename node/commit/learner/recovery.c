@@ -1,0 +1,97 @@
+#include "node/commit/learner/recovery.h"
+
+#include "node/commit/learner/learner.h"
+#include "node/commit/state/history.h"
+#include "node/commit/state/kept_value.h"
+#include "node/commit/state/name_table.h"
+#include "node/commit/state/placement_table.h"
+
+static bool restore_snapshot(struct commit *c, struct control_memory *memory, struct bytes text)
+{
+    struct epoch_message msg;
+    const struct epoch_state *state = &msg.state;
+
+    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_STATE ||
+            !commit_log_merge(&c->log, state->log) ||
+            (state->accepted.size > 0 &&
+                    !commit_kept_value_parse(&c->acceptor.accepted, state->accepted))) {
+        return false;
+    }
+    c->acceptor.promised = state->promised;
+    commit_roster_read(&c->roster, &state->roster);
+    commit_self(c)->epochs.history = state->roster.history;
+    commit_self(c)->epochs.disk = state->disk;
+    c->keeper = state->keeper;
+    c->keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch;
+    commit_placement_table_replace(c, state);
+    commit_name_table_replace(c, state, 0);
+    commit_partition_table_read(&c->partitions, state);
+    return true;
+}
+
+static bool restore_decided(struct commit *c, struct control_memory *memory, struct bytes text)
+{
+    struct epoch_message msg;
+
+    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_ACCEPT ||
+            msg.accept.epoch == 0 || msg.accept.epoch != commit_log_head(&c->log) + 1) {
+        return false;
+    }
+    commit_learner_replay(c, &msg.accept);
+    return true;
+}
+
+static bool restore_acceptor(struct commit *c, const struct commit_journal_acceptor *acceptor)
+{
+    c->acceptor.promised = acceptor->promised;
+    c->keeper = acceptor->keeper;
+    c->keeper_epoch = acceptor->keeper_epoch;
+    commit_kept_value_clear(&c->acceptor.accepted);
+    return acceptor->accepted.size == 0 ||
+           commit_kept_value_parse(&c->acceptor.accepted, acceptor->accepted);
+}
+
+static bool restore_entries(
+        struct commit *c, struct control_memory *memory, struct commit_journal_reader *reader)
+{
+    bool ok = true;
+
+    while (ok) {
+        switch (commit_journal_read(reader)) {
+        case COMMIT_JOURNAL_DECIDED:
+            ok = restore_decided(c, memory, reader->value);
+            break;
+        case COMMIT_JOURNAL_ACCEPTOR:
+            ok = restore_acceptor(c, &reader->acceptor);
+            break;
+        case COMMIT_JOURNAL_END:
+            return true;
+        case COMMIT_JOURNAL_DAMAGED:
+            c->startup.has_lost_entries = true;
+            commit_history_renew_disk_id(c);
+            return c->roster.history != 0;
+        case COMMIT_JOURNAL_MALFORMED:
+            return false;
+        }
+    }
+    return false;
+}
+
+bool commit_recovery_restore(struct commit *c, struct bytes file)
+{
+    struct commit_journal_reader reader;
+    struct control_memory memory;
+    bool ok;
+
+    control_memory_init(&memory);
+    ok = commit_journal_reader_init(&reader, file) &&
+         restore_snapshot(c, &memory, reader.snapshot) && restore_entries(c, &memory, &reader);
+    c->disk.has_journal = reader.file_bytes != 0;
+    c->startup.may_be_stale = c->placements_count > 0 || c->partitions.changed_epoch != 0;
+    while (actions_pop(&c->actions) != NULL) {
+        /* The changes of names are not news, and no source is attached yet. */
+    }
+    commit_journal_reader_close(&reader);
+    control_memory_close(&memory);
+    return ok;
+}

@@ -1,0 +1,107 @@
+/* The file `commits` of a simulated node, and what a power failure does to it. */
+#include "base/deadline.h"
+#include "node/commit/acceptor/messenger.h"
+#include "node/sim/internal.h"
+
+void world_write_commits(struct world_store *s, const struct commit_write *write)
+{
+    if (write->offset == 0) {
+        free(s->commits);
+        s->commits = xcalloc(1, write->file_bytes);
+        s->commits_size = write->file_bytes;
+        s->commits_files++;
+    }
+    assert(write->offset + write->data.size <= s->commits_size);
+    memcpy(s->commits + write->offset, write->data.data, write->data.size);
+    s->commits_writes++;
+}
+
+/* Leaves the sector unwritten, or writes it whole, in part, or with noise after that part. */
+static void tear_sector(struct world *w, uint8_t *sector, const uint8_t *data)
+{
+    size_t size = (size_t)world_random(w, COMMIT_JOURNAL_SECTOR_BYTES);
+
+    switch (world_random(w, 3)) {
+    case 0:
+        break;
+    case 1:
+        memcpy(sector, data, COMMIT_JOURNAL_SECTOR_BYTES);
+        break;
+    case 2:
+        memcpy(sector, data, size);
+        break;
+    default:
+        memset(sector, (int)world_random(w, UINT8_MAX), COMMIT_JOURNAL_SECTOR_BYTES);
+        memcpy(sector, data, size);
+        break;
+    }
+}
+
+void world_interrupt_commits(
+        struct world *w, struct world_node *n, const struct commit_write *write)
+{
+    uint64_t fate = world_random(w, 2);
+
+    if (fate == 0) {
+        world_write_commits(&n->store, write);
+    } else if (fate == 1 && write->offset != 0) {
+        w->torn_entries++;
+        world_trace(w, n->number, "has a torn entry in its journal");
+        for (size_t at = 0; at < write->data.size; at += COMMIT_JOURNAL_SECTOR_BYTES) {
+            tear_sector(w, n->store.commits + write->offset + at, write->data.data + at);
+        }
+        n->store.commits_writes++;
+    }
+}
+
+/* Returns the state that a node recovers from `file`, without its promised term, which PREPARE_CUT
+ * raises only in memory. The caller frees the text. */
+static char *recover(const struct world *w, const struct world_node *n, struct bytes file)
+{
+    struct commit *c = xmalloc(sizeof(*c));
+    struct commit_options options = n->core.commit.options;
+    char *text;
+
+    options.stored = file;
+    if (commit_init(c, &options, n->core.commit.members, NULL) != 0 ||
+            c->startup.has_lost_entries) {
+        world_fail(w, n->number, "has a damaged journal");
+    }
+    c->acceptor.promised = (struct epoch_term){0, 0};
+    text = commit_messenger_encode_state(c) ? c->text : "";
+    text = strcpy(xmalloc(strlen(text) + 1), text);
+    commit_close(c);
+    free(c);
+    return text;
+}
+
+/* Checks that the entries lead to the same state as a snapshot would. */
+static void check_replay(const struct world *w, const struct world_node *n, struct bytes snapshot)
+{
+    char *expected = recover(w, n, snapshot);
+    char *found = recover(w, n, bytes_of(n->store.commits, n->store.commits_size));
+
+    if (strcmp(expected, found) != 0) {
+        world_fail(w, n->number, "would recover %s instead of %s", found, expected);
+    }
+    free(expected);
+    free(found);
+}
+
+void world_close_commits(struct world *w, struct world_node *n, enum world_fault why)
+{
+    struct commit *c = &n->core.commit;
+    struct commit_write write;
+
+    if (!commit_last_write(c, &write)) {
+        return;
+    }
+    if (commit_is_durable(c) && c->disk.deferred_ms == DEADLINE_NEVER &&
+            !c->startup.has_lost_entries) {
+        check_replay(w, n, write.data);
+    }
+    if (why == WORLD_STOP && !n->disk_fails && !n->disk_hangs) {
+        world_write_commits(&n->store, &write);
+        n->store.closed_life = n->life;
+    }
+}
