@@ -4,6 +4,7 @@ import collections
 import contextlib
 import os
 import pathlib
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -23,9 +24,9 @@ import weft  # noqa: E402
 
 NEEDS = ["strace"]
 TIMEOUT_S = 60
-FAST_COMMITS = ("--follow", "--commit-interval", "7ms")
-SKIP_SYNCS = ["strace", "-D", "-f", "--seccomp-bpf", "-o", "/dev/null",
-              "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:retval=0"]
+FAST_COMMITS = ("--follow", "--commit-interval", "1ms")
+STRACE = ("strace", "-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync")
+SKIP_SYNCS = ("-e", "inject=fsync,fdatasync:retval=0")
 
 # The batch reader and the pipe's program both wait while the file `hold` exists. The reader's
 # database is a directory with a file for each batch.
@@ -69,13 +70,14 @@ class PowerCuts(ClusterTest, Stories, Voters):
     nodes_count = 3
     kinds = ("files", "batches", "pipe")
     has_partitions = False
-    without_syncs = None  # "node", or a kind of sink
+    sector_bytes = 4096
+    sink_launcher = ()
 
     def setUp(self):
         super().setUp()
         self.chance = seeded()
         self.numbers = range(1, self.nodes_count + 1)
-        self.disks = {name: Disk(self, self.path(f"disk-{name}"))
+        self.disks = {name: Disk(self, self.path(f"disk-{name}"), self.sector_bytes)
                       for name in (*self.numbers, *self.kinds)}
         self.outputs = {kind: self.path(f"from-{kind}") for kind in self.kinds}
         if "files" in self.kinds:
@@ -92,8 +94,9 @@ class PowerCuts(ClusterTest, Stories, Voters):
     def data_dir(self, number):
         return f"{self.disks[number].path}/data"
 
-    def launcher(self, name):
-        return SKIP_SYNCS if name == self.without_syncs else []
+    def inject_into_node(self, *args):
+        strace = Program(self, Launched, *STRACE, "-p", str(self.nodes[0].process.pid), *args)
+        wait_until("strace has attached", lambda: "attached" in strace.said())
 
     def start_sink(self, kind):
         index = self.kinds.index(kind)
@@ -108,7 +111,7 @@ class PowerCuts(ClusterTest, Stories, Voters):
             "pipe": node.command("pipe", "orders", "piped", "--dir", directory, *flags,
                                  "--", "sh", "-c", FILTER, self.hold),
         }[kind]
-        self.sinks[kind] = Program(self, Launched, *self.launcher(kind), *command)
+        self.sinks[kind] = Program(self, Launched, *self.sink_launcher, *command)
         if kind == "pipe":
             self.sinks["after the pipe"] = self.recv(
                 self.nodes[0], "--commit-to", self.outputs[kind], *FAST_COMMITS, stage="piped")
@@ -135,8 +138,8 @@ class PowerCuts(ClusterTest, Stories, Voters):
         del self.sent[source.committed:]
         return source
 
-    def send_some(self, source):
-        records = [b"%d %d" % (len(self.sent) + i, self.round) for i in range(30)]
+    def send_some(self, source, count=30):
+        records = [b"%d %d" % (len(self.sent) + i, self.round) for i in range(count)]
         self.sent += records
         source.send_many(records)
         source.flush()
@@ -149,6 +152,8 @@ class PowerCuts(ClusterTest, Stories, Voters):
     def check_nodes(self):
         """A commit of another stage completes any epoch that the power cut has interrupted."""
         self.commit_record(self.nodes[0], b"probe")
+        for node in self.nodes:
+            self.assertNotIn("is incomplete after epoch", node.log())
         names = commits_of(self.nodes[0]).get("names", [])
         committed = sum(int(name["records"]) for name in names if name["name"] == "load")
         if committed < self.promised:
@@ -177,7 +182,7 @@ class PowerCuts(ClusterTest, Stories, Voters):
     def power_on(self):
         self.round += 1
         self.hold.unlink(missing_ok=True)
-        self.nodes = self.start_nodes(self.nodes_count, launcher=self.launcher("node"))
+        self.nodes = self.start_nodes(self.nodes_count)
         self.check_nodes()
         for kind in self.kinds:
             self.start_sink(kind)
@@ -190,13 +195,17 @@ class PowerCuts(ClusterTest, Stories, Voters):
         for disk in self.disks.values():
             disk.cut_power()
 
+    def cut_power_while_sending(self, source):
+        self.cut_power()
+        with self.assertRaises(weft.WeftError), source:
+            source.close()
+
     def cut_under_load(self):
         source = self.open_source()
         for _ in range(self.chance.randrange(10, 100)):
             self.send_some(source)
             time.sleep(0.002)
-        self.cut_power()
-        self.assertRaises(weft.WeftError, source.close)
+        self.cut_power_while_sending(source)
 
     def cut_after_confirmation(self):
         self.send_confirmed()
@@ -223,6 +232,10 @@ class PowerCuts(ClusterTest, Stories, Voters):
 
 
 class ThreeNodes(PowerCuts):
+    """These disks allow the nodes to write their logs directly."""
+
+    sector_bytes = 512
+
     def test_records_stay_committed_exactly_once(self):
         self.survive(*REPEAT * [self.cut_under_load, self.cut_with_waiting_batches])
 
@@ -238,32 +251,79 @@ class OneNodeWithPartitions(PowerCuts):
                                 self.cut_with_waiting_batches, self.cut_with_waiting_output])
 
 
-class WithoutSyncs(PowerCuts):
-    """The checks fail for a program whose syncs do nothing."""
+class Rewrites(PowerCuts):
+    """The power is cut when the node replaces its log with a new snapshot."""
 
     nodes_count = 1
+    kinds = ("files",)
 
-    def setUp(self):
-        self.without_syncs = self.id().rpartition("_")[2]
-        self.kinds = ("files" if self.without_syncs == "node" else self.without_syncs,)
-        super().setUp()
+    def commit_until(self, what, source, condition):
+        def has_happened():
+            with contextlib.suppress(weft.WeftError):
+                self.send_some(source, 1)
+            return condition()
 
-    def assert_fails(self, message):
-        """The kernel may write the data by chance, so the power is cut up to five times."""
-        with self.assertRaisesRegex(BrokenPromise, message):
+        wait_until(what, has_happened, timeout=4 * TIMEOUT_S, every=0.005)
+
+    def cut_after_rewrite(self):
+        """A few hundred commits fill the log."""
+        path = f"{self.data_dir(1)}/commits"
+        old = os.stat(path).st_ino
+        with self.open_source() as source:
+            self.commit_until("the file is replaced", source, lambda: os.stat(path).st_ino != old)
+        self.promised = len(self.sent)
+        self.cut_power()
+
+    def cut_during_rewrite(self):
+        """A failed sync of the log causes a rewrite at once. A running node calls fsync only for
+        its directory, after it has renamed the new file. It is killed at that call, and the rename
+        reaches the disk, as it may at any time."""
+        process, source = self.nodes[0].process, self.open_source()
+        self.inject_into_node("-e", "inject=fdatasync:error=EIO:when=1",
+                              "-e", "inject=fsync:signal=KILL")
+        self.commit_until("the node is killed", source, lambda: process.poll() is not None)
+        self.assertEqual(process.returncode, -signal.SIGKILL, self.nodes[0].log())
+        directory = os.open(self.data_dir(1), os.O_RDONLY)
+        os.fsync(directory)
+        os.close(directory)
+        self.cut_power_while_sending(source)
+
+    def test_records_stay_committed_exactly_once(self):
+        self.survive(*REPEAT * [self.cut_after_rewrite, self.cut_during_rewrite])
+
+
+class NodeWithoutSyncs(PowerCuts):
+    """The kernel may write data by chance, so the power is cut up to five times."""
+
+    nodes_count = 1
+    kinds = ("files",)
+
+    def cut_without_syncs(self):
+        """The node has synced its snapshot, so only the latest entries of its log are lost."""
+        self.inject_into_node(*SKIP_SYNCS)
+        self.cut_after_confirmation()
+
+    def test_check_fails(self):
+        with self.assertRaisesRegex(BrokenPromise, "the nodes know [1-9]"):
+            self.survive(*5 * [self.cut_without_syncs])
+
+
+class FilesWithoutSyncs(PowerCuts):
+    nodes_count = 1
+    kinds = ("files",)
+    sink_launcher = (*STRACE, "--daemonize", "--seccomp-bpf", *SKIP_SYNCS)
+
+    def test_check_fails(self):
+        with self.assertRaisesRegex(BrokenPromise, r"the sinks lack \[b"):
             self.survive(*5 * [self.cut_with_waiting_batches])
 
-    def test_node(self):
-        self.assert_fails("the nodes know")
 
-    def test_files(self):
-        self.assert_fails("the sinks lack .b")
+class BatchesWithoutSyncs(FilesWithoutSyncs):
+    kinds = ("batches",)
 
-    def test_batches(self):
-        self.assert_fails("the sinks lack .b")
 
-    def test_pipe(self):
-        self.assert_fails("the sinks lack .b")
+class PipeWithoutSyncs(FilesWithoutSyncs):
+    kinds = ("pipe",)
 
 
 @needs_root
