@@ -1,6 +1,7 @@
 """Exactly-once commits across upgrades from the released versions, and across rollbacks."""
 
 import os
+import pathlib
 import subprocess
 import unittest
 
@@ -78,13 +79,17 @@ class RollingUpgradeFromFourth(RollingUpgrade):
     release = FOURTH
 
     def test_no_record_is_lost_or_doubled_and_the_cluster_ends_with_voters(self):
-        """Both releases are voters, and each opens the state that the other has stored."""
+        """Both releases are voters, and each opens the state that the other has stored. The whole
+        cluster is upgraded and rolled back, and no node loses its vote on the way."""
         old = released_weft(self.release)
-        self.replace_under_load(3, [(2, WEFT), (1, WEFT), (1, old)])
+        self.replace_under_load(3, [(2, WEFT), (1, WEFT)])
         voters_are(self.nodes, 1, 2, 3)
+        history = commits_of(self.nodes[0])["history"]
+        self.replace_under_load(2, [(3, WEFT), (1, old)])
         self.forget_ended_sources(1)
-        self.replace_under_load(2, [(3, WEFT), (1, WEFT)])
+        self.replace_under_load(1, [(3, old), (2, old)])
         voters_are(self.nodes, 1, 2, 3)
+        self.assertEqual(commits_of(self.nodes[0])["history"], history)
 
 
 class RollingUpgradeFromSecond(RollingUpgrade):
@@ -113,6 +118,12 @@ class Releases(ClusterTest, Stories, Voters):
     def kill(self, nodes):
         for node in nodes:
             node.kill()
+
+    def restart_and_stop(self, nodes):
+        """Prepares crashed nodes for a rollback, as docs/upgrading.md describes. Each node runs
+        alone, so the voters stay the same."""
+        for node in nodes:
+            self.assertEqual(self.start_node(node.number).run("leave").returncode, DONE)
 
     def run_job(self, node, lines, *args):
         sink = self.recv(node, "--commit-to", self.files)
@@ -168,6 +179,59 @@ class StoredState(Releases):
         self.assertCountEqual(lines_in(self.files), words(20))
 
 
+class RoundTrip(Releases):
+    """A state with voters, named sources and partitions passes from 0.4 to this version, and back
+    after a crash."""
+
+    def job(self, nodes, count):
+        worker = self.recv(nodes[1], "--commit-to", self.files, "--partition", "0/1")
+        self.send(nodes[1], joined(words(count)), "--name", "import").check_returncode()
+        self.end_well(worker)
+        self.assertCountEqual(lines_in(self.files), words(count))
+
+    def tables(self, node):
+        state = commits_of(node)
+        return (state["history"], [voter["id"] for voter in state["voters"]],
+                [(row["name"], row["records"]) for row in state["names"]])
+
+    def assert_knows_position_and_partition(self, node):
+        changed = self.send(node, joined([b"other"] * 40), "--name", "import")
+        self.assertEqual(changed.returncode, NO, changed.stderr)
+        empty = self.recv(node, "--commit-to", self.path("empty"), "--partition", "0/1")
+        self.assertEqual(empty.wait(), NO, empty.said())
+        self.assertIn("weft forget partition", empty.said())
+
+    def assert_refuses_crashed_node(self, release):
+        commits = pathlib.Path(self.data_dir(2), "commits")
+        stored = commits.read_bytes()
+        old = self.cluster.node(2, weft=released_weft(release),
+                                **{"node.data_dir": self.data_dir(2)}).start(wait=False)
+        self.assertNotEqual(old.process.wait(60), DONE)
+        self.assertRegex(old.log(), 'the file "?commits.* move it away')
+        self.assertEqual(commits.read_bytes(), stored)
+
+    def test_nothing_is_lost_and_old_releases_refuse_the_log(self):
+        nodes = self.start_all(released_weft(FOURTH))
+        self.job(nodes, 10)
+        voters_are(nodes, 1, 2, 3)
+        self.kill(nodes)
+
+        nodes = self.start_all(WEFT)
+        self.assert_knows_position_and_partition(nodes[1])
+        self.job(nodes, 20)
+        tables = self.tables(nodes[1])
+        self.kill(nodes)
+        for release in (SECOND, THIRD, FOURTH):
+            self.assert_refuses_crashed_node(release)
+
+        self.restart_and_stop(nodes)
+        nodes = self.start_all(released_weft(FOURTH))
+        self.assert_knows_position_and_partition(nodes[1])
+        self.assertEqual(self.tables(nodes[1]), tables)
+        self.job(nodes, 30)
+        voters_are(nodes, 1, 2, 3)
+
+
 class StoredStateWithExpect(StoredState):
     settings = EXPECT
 
@@ -210,6 +274,7 @@ class Obstacles(Releases):
         self.run_job(nodes[1], words(10))
         voters_are(nodes, 1, 2, 3)
         self.kill(nodes)
+        self.restart_and_stop(nodes[:1])
         for release in (SECOND, THIRD):
             old = self.start_node(1, weft=released_weft(release))
             epoch = commits_of(old)["epoch"]
@@ -230,6 +295,7 @@ class Obstacles(Releases):
         self.run_job(nodes[1], words(10))
         voters_are(nodes, 1, 2, 3)
         self.kill(nodes)
+        self.restart_and_stop(nodes)
         nodes = self.start_all(released_weft(THIRD))
         self.recv(nodes[1], "--commit-to", self.path("never"))
         self.source(nodes[1]).write([b"never"])
