@@ -12,6 +12,7 @@
 #include "node/commit/acceptor/disk_speed.h"
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/acceptor/messenger.h"
+#include "node/commit/acceptor/probes.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
 #include "node/commit/learner/catch_up.h"
@@ -57,6 +58,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                                  .can_lead = true,
                                                  .can_forget = true,
                                                  .can_partition = true,
+                                                 .can_probe = true,
                                                  .supports_intervals = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->disk.deferred_ms = DEADLINE_NEVER;
@@ -99,6 +101,8 @@ void commit_close(struct commit *c)
     shuffle_partitions_clear(&c->requested_partitions);
     shuffle_partitions_clear(&c->local_cut.written_partitions);
     free(c->claims.items);
+    free(c->links.items);
+    stage_reasons_clear(&c->links.stalled);
     stage_set_clear(&c->diagnosis.source_stages);
     commit_kept_value_clear(&c->acceptor.accepted);
     commit_journal_close(&c->disk.journal);
@@ -122,6 +126,7 @@ static void members_changed(struct commit *c, uint64_t now_ms)
 {
     c->supports_intervals =
             commit_participants_find_without_feature(c, compat_knows_intervals) == 0;
+    commit_links_on_members_changed(c);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
     if (c->startup.request_ms == DEADLINE_NEVER) {
@@ -334,7 +339,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     own->partitions_epoch = c->partitions.changed_epoch;
     own->is_disk_failing = c->disk.is_failing;
     own->has_slow_disk = c->disk_speed.is_slow;
-    own->can_lead = !c->disk.is_failing && !c->blocked.is_isolated;
+    own->can_lead = !c->disk.is_failing && !commit_links_is_isolated(c);
     own->is_waiting =
             c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS;
 }
@@ -348,6 +353,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     if (commit_disk_speed_tick(c, now_ms)) {
         commit_disk_mark_dirty(c, now_ms);
     }
+    commit_probes_tick(c, now_ms);
     update_published_facts(c, now_ms);
     commit_local_cut_report_disk(c, now_ms);
     commit_catch_up_tick(c, now_ms);
@@ -369,7 +375,8 @@ uint64_t commit_deadline_ms(const struct commit *c)
         return DEADLINE_NEVER;
     }
     return deadline_earlier(deadline_earlier(commit_leader_events_deadline_ms(c), disk_ms),
-            deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms));
+            deadline_earlier(deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms),
+                    commit_probes_deadline_ms(c)));
 }
 
 bool commit_knows_history(const struct commit *c)

@@ -12,8 +12,8 @@
  *   ACCEPT ───────────► ACCEPTED     the proposed value is stored on disk
  *   DECIDED ──────────►              sinks publish the records, and sources drop them
  *
- * The leader is the live, active node with the lowest id whose disk works and that can reach the
- * other nodes. The protocol follows Lamport's "Paxos Made Simple" (2001), with one decree per
+ * The leader is the live, active node with the lowest id, unless its disk or its links are worse
+ * than another node's (leadership.h). The protocol follows Lamport's "Paxos Made Simple" (2001), with one decree per
  * epoch. A member rejects every term (a round and a leader) below the highest that it has
  * promised, and a new leader first completes any value that a promise reports as accepted. A cut
  * is proposed only when every member has written its part, and a checksum shows that the sinks
@@ -76,6 +76,7 @@
 #include "node/commit/policy/keeper.h"
 #include "node/commit/policy/quorum.h"
 #include "node/commit/state/action_queue.h"
+#include "node/commit/state/links.h"
 #include "node/commit/state/name_table.h"
 #include "node/commit/state/partition_holders.h"
 

@@ -3,6 +3,7 @@
 
 #include "node/commit/acceptor/acceptor.h"
 #include "node/commit/acceptor/messenger.h"
+#include "node/commit/acceptor/probes.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
 #include "node/commit/leader/phases.h"
@@ -111,6 +112,12 @@ static void dispatch(
     case EPOCH_WANT_VOTER_REMOVAL:
         commit_wants_on_voter_removal(c, now_ms, from, &msg->want_voter_removal);
         break;
+    case EPOCH_PROBE:
+        commit_probes_on_probe(c, from);
+        break;
+    case EPOCH_PROBE_REPLY:
+        commit_probes_on_reply(c, from);
+        break;
     }
 }
 
@@ -125,7 +132,9 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
     if (!c->options.has_disk) {
         return true;
     }
-    if (from == commit_leadership_find_leader(c)) {
+    /* A probe or a reply does not show that its sender acts as the leader. */
+    if (msg.kind != EPOCH_PROBE && msg.kind != EPOCH_PROBE_REPLY &&
+            from == commit_leadership_find_leader(c)) {
         c->unanswered_since_ms = 0;
     }
     dispatch(c, now_ms, from, &msg);

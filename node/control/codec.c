@@ -18,11 +18,11 @@ enum {
 };
 
 /* The words for enumerations, indexed by kind and by enumerator. */
-static const char *const WORDS[][12] = {
+static const char *const WORDS[][16] = {
         [PHASE] = {"Prepare", "Commit", "Abort"},
         [WHY] = {"barrier", "drain", "outcome", "probe", "well", "awake", "alive", "buried"},
         [STEP] = {"elect", "prepare", "accept", "decided", "cancel", "promise", "written",
-                "accepted", "refuse", "want", "state", "blocked"},
+                "accepted", "refuse", "want", "state", "blocked", "probe", "reply"},
         [PLACING] = {"ask", "list", "sink", "reject", "placed"},
 };
 

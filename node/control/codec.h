@@ -69,6 +69,8 @@ enum step {
     STEP_WANT,
     STEP_STATE,
     STEP_BLOCKED,
+    STEP_PROBE,
+    STEP_REPLY,
 };
 
 struct field {

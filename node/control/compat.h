@@ -6,6 +6,7 @@
  *   release   lacks
  *   0.2       agreed placements of at-most-once stages, and all of `weft:epochs`
  *   0.3       the removal of source names, voters, and partitions
+ *   0.4       probes, and a choice of the leader that considers broken links and slow disks
  *
  * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
  * 0.2 and 0.3. */
@@ -71,4 +72,11 @@ static inline bool compat_knows_intervals(const struct shuffle_member *node)
 static inline bool compat_knows_voters(const struct shuffle_member *node)
 {
     return node->epochs.disk != 0;
+}
+
+/* Returns whether the node replies to probes, and considers their results when it chooses the
+ * leader. Releases up to 0.4 do not. */
+static inline bool compat_knows_probes(const struct shuffle_member *node)
+{
+    return node->epochs.can_probe;
 }

@@ -86,6 +86,9 @@ static const struct field EPOCHS_FIELDS[] = {
         {"disk", DIGITS, M(disk), 0, OPTIONAL},
         {"history", DIGITS, M(history), 0, OPTIONAL},
         {"partitions_epoch", DIGITS, M(partitions_epoch), 0, OPTIONAL},
+        {"can_probe", BOOLEAN, M(can_probe), 0, OPTIONAL},
+        {"unreachable", ASCENDING_IDS, M(unreachable), M(unreachable_count), OPTIONAL},
+        {"is_in_use", BOOLEAN, M(is_in_use), 0, OPTIONAL},
 };
 
 static_assert(COUNT_OF(ANNOUNCEMENT) <= FIELDS_MAX, "room for all values");

@@ -181,6 +181,8 @@ static const struct format {
         [STEP_WANT] = {WANT_FIELDS, COUNT_OF(WANT_FIELDS), EPOCH_WANT_CUT},
         [STEP_STATE] = {STATE_FIELDS, COUNT_OF(STATE_FIELDS), EPOCH_STATE},
         [STEP_BLOCKED] = {BLOCKED_FIELDS, COUNT_OF(BLOCKED_FIELDS), EPOCH_BLOCKED},
+        [STEP_PROBE] = {&STEP_FIELD, 1, EPOCH_PROBE},
+        [STEP_REPLY] = {&STEP_FIELD, 1, EPOCH_PROBE_REPLY},
 };
 
 /* --- reading --- */
@@ -280,6 +282,10 @@ static struct wire wire_of(const struct epoch_message *msg)
         return (struct wire){STEP_STATE, .msg = *msg};
     case EPOCH_BLOCKED:
         return (struct wire){STEP_BLOCKED, .msg = *msg};
+    case EPOCH_PROBE:
+        return (struct wire){STEP_PROBE, .msg = *msg};
+    case EPOCH_PROBE_REPLY:
+        return (struct wire){STEP_REPLY, .msg = *msg};
     case EPOCH_STATE_REQUEST:
         return (struct wire){STEP_REFUSE, .msg.refuse = {.state = msg->state_request}};
     case EPOCH_WANT_CUT:

@@ -260,6 +260,9 @@ enum epoch_kind {
     EPOCH_WANT_PARTITIONS,
     EPOCH_WANT_NEW_SINKS,
     EPOCH_WANT_VOTER_REMOVAL,
+    /* Any node tests its link to another, which replies at once. Neither message has fields. */
+    EPOCH_PROBE,
+    EPOCH_PROBE_REPLY,
 };
 
 /* Each kind uses the member of the union that has its name. */

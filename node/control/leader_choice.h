@@ -1,8 +1,9 @@
 /* Leader selection: the eligible node with the lowest id leads.
  *
- * Checkpoints, commits and placements all use this rule, each with its own test of eligibility. No
- * messages are exchanged: every node applies the rule to its own view of the members. Two nodes can
- * therefore both believe that they lead, and each protocol has to be safe in that case. */
+ * Checkpoints, commits and placements all use this rule, each with its own test of eligibility.
+ * Commits refine it (node/commit/state/leadership.h). No messages are exchanged: every node applies
+ * the rule to its own view of the members. Two nodes can therefore both believe that they lead, and
+ * each protocol has to be safe in that case. */
 #pragma once
 
 #include <stdbool.h>

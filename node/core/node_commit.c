@@ -10,6 +10,7 @@
 #include "node/control/compat.h"
 #include "node/core/cluster/joining.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/stream_use.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/requests/source_names.h"
 #include "node/core/requests/request.h"
@@ -36,6 +37,7 @@ int node_commit_init(struct node *n, struct error *err)
     n->forget_ms = UINT64_MAX;
     n->published_epochs = (struct shuffle_member_epochs){.is_known = false};
     control_memory_init(&n->parse.commit);
+    control_memory_init(&n->parse.epochs);
     code = commit_init(&n->commit, &options, &n->streams.members, err);
     n->commit_watch.roster = n->commit.roster;
     if (code == 0 && n->commit.startup.has_lost_entries) {
@@ -52,6 +54,7 @@ void node_commit_close(struct node *n)
 {
     commit_close(&n->commit);
     control_memory_close(&n->parse.commit);
+    control_memory_close(&n->parse.epochs);
 }
 
 /* --- committing sinks --- */
@@ -104,6 +107,7 @@ void node_publish_epochs(struct node *n)
 {
     if (n->options.checkpoint.has_disk) {
         n->published_epochs = commit_self(&n->commit)->epochs;
+        n->published_links_version = n->commit.links.version;
         (void)control_write_epochs(
                 &n->published_epochs, n->scratch->value, sizeof(n->scratch->value));
         node_publish(n, NODE_EPOCHS_KEY, n->scratch->value);
@@ -120,8 +124,9 @@ static void publish_epochs_if_changed(struct node *n)
                     own->history != last->history ||
                     own->partitions_epoch != last->partitions_epoch ||
                     own->is_disk_failing != last->is_disk_failing ||
-                    own->has_slow_disk != last->has_slow_disk || own->can_lead != last->can_lead ||
-                    own->is_waiting != last->is_waiting)) {
+                    own->has_slow_disk != last->has_slow_disk ||
+                    n->commit.links.version != n->published_links_version ||
+                    own->can_lead != last->can_lead || own->is_waiting != last->is_waiting)) {
         node_publish_epochs(n);
     }
 }
@@ -160,6 +165,7 @@ void node_commit_tick(struct node *n)
 {
     node_repeat_forgetting(n);
     report_source_stages(n);
+    node_report_stream_use(n);
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);

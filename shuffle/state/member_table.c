@@ -86,13 +86,18 @@ static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_
 {
     size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);
     size_t placements_bytes = member->placements_count * sizeof(*member->placements);
-    size_t bytes = sinks_bytes + placements_bytes + texts_bytes(member);
+    size_t ids_bytes = member->epochs.unreachable_count * sizeof(*member->epochs.unreachable);
+    size_t bytes = ids_bytes + sinks_bytes + placements_bytes + texts_bytes(member);
     uint8_t *memory = xmalloc(bytes + 1);
-    struct shuffle_member_sink *sinks = (void *)memory;
-    struct shuffle_member_placement *placements = (void *)(memory + sinks_bytes);
+    uint64_t *unreachable = (void *)memory;
+    struct shuffle_member_sink *sinks = (void *)(memory + ids_bytes);
+    struct shuffle_member_placement *placements = (void *)(memory + ids_bytes + sinks_bytes);
     struct writer w = writer_of(memory, bytes);
 
-    w.size = sinks_bytes + placements_bytes;
+    w.size = ids_bytes + sinks_bytes + placements_bytes;
+    for (size_t i = 0; i < member->epochs.unreachable_count; i++) {
+        unreachable[i] = member->epochs.unreachable[i];
+    }
     for (size_t i = 0; i < member->sinks_count; i++) {
         sinks[i] = member->sinks[i];
         sinks[i].stage = copy_bytes(&w, member->sinks[i].stage);
@@ -104,6 +109,7 @@ static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_
     }
     entry->memory = memory;
     entry->facts = *member;
+    entry->facts.epochs.unreachable = unreachable;
     entry->facts.sinks = sinks;
     entry->facts.placements = placements;
 }
@@ -111,9 +117,10 @@ static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_
 void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member)
 {
     struct shuffle_member_entry *entry = shuffle_members_entry(m, member->id);
+    uint8_t *replaced = entry->memory;
 
-    free_facts(entry);
     copy_facts(entry, member);
+    free(replaced);
     entry->is_member = true;
     if (member->live) {
         entry->last_live_generation = member->generation;

@@ -44,6 +44,13 @@ struct shuffle_member_epochs {
     uint64_t history;
     /* The latest epoch that the member knows to have moved a partition, or 0. */
     uint64_t partitions_epoch;
+    /* The member replies to probes, which Weft 0.4 does not. */
+    bool can_probe;
+    /* The nodes that the member reports as unreachable, in ascending order, and whether its
+     * programs still need a leader (node/commit/state/links.h). */
+    const uint64_t *unreachable;
+    size_t unreachable_count;
+    bool is_in_use;
 };
 
 struct shuffle_member {
@@ -90,7 +97,8 @@ struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *
 /* Finds the member's entry, or adds one without facts. */
 struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, uint64_t id);
 
-/* Replaces the facts about a member with a deep copy of `member`. */
+/* Replaces the facts about a member with a deep copy of `member`, which may point into the facts that
+ * it replaces. */
 void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member);
 
 /* Drops the facts about a member. Its entry is removed too, unless a link to it is up. */

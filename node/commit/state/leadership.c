@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/commit/state/kept_value.h"
+#include "node/commit/state/links.h"
 #include "node/commit/state/participants.h"
 #include "node/control/compat.h"
 #include "node/control/leader_choice.h"
@@ -31,11 +32,63 @@ static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const vo
 }
 
 /* If no node is fit to lead, the active node with the lowest id tries anyway. */
-uint64_t commit_leadership_find_leader(const struct commit *c)
+static uint64_t find_leader_as_released(const struct commit *c)
 {
     uint64_t leader = find_leader(c, is_fit_to_lead);
 
     return leader != 0 ? leader : find_leader(c, is_active);
+}
+
+/* What speaks against a node as the leader, in descending order of weight. */
+struct handicap {
+    bool cannot_lead;
+    struct commit_reports reports;
+    bool has_bad_disk;
+};
+
+static struct handicap handicap_of(const struct commit *c, const struct shuffle_member *node)
+{
+    return (struct handicap){.cannot_lead = !node->epochs.can_lead,
+            .reports = commit_links_count_reports(c, node->id),
+            .has_bad_disk = node->epochs.has_slow_disk || node->epochs.is_disk_failing};
+}
+
+static bool is_smaller(struct handicap a, struct handicap b)
+{
+    if (a.cannot_lead != b.cannot_lead) {
+        return b.cannot_lead;
+    }
+    if (a.reports.in_use != b.reports.in_use) {
+        return a.reports.in_use < b.reports.in_use;
+    }
+    if (a.reports.total != b.reports.total) {
+        return a.reports.total < b.reports.total;
+    }
+    return !a.has_bad_disk && b.has_bad_disk;
+}
+
+uint64_t commit_leadership_find_leader(const struct commit *c)
+{
+    const struct handicap none = {.cannot_lead = false};
+    struct handicap smallest = none;
+    uint64_t leader = 0;
+
+    if (!c->links.is_supported) {
+        return find_leader_as_released(c);
+    }
+    for (size_t i = 0; i <= c->members->count && (leader == 0 || is_smaller(none, smallest)); i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
+
+        if (is_active(entry, c)) {
+            struct handicap handicap = handicap_of(c, &entry->facts);
+
+            if (leader == 0 || is_smaller(handicap, smallest)) {
+                leader = entry->facts.id;
+                smallest = handicap;
+            }
+        }
+    }
+    return leader;
 }
 
 void commit_leadership_close(struct commit_lead *lead)

@@ -1,5 +1,14 @@
 /* Which node leads, and how this node's term ends. Paxos is safe with any choice of leader, so
- * the choice affects only progress. */
+ * the choice affects only progress.
+ *
+ * Every node applies the same order to what the active participants have published in gossip:
+ *
+ *   1. Nodes that can lead, because their disk works and they are not isolated (links.h).
+ *   2. The fewest reports from nodes that are in use, and then the fewest reports in all.
+ *   3. A fast disk.
+ *   4. The lowest id.
+ *
+ * While a participant runs Weft 0.4 or earlier, all nodes omit steps 2 and 3, as it does. */
 #pragma once
 
 #include "node/commit/state/state.h"

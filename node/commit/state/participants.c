@@ -22,6 +22,13 @@ bool commit_participants_include(const struct commit *c, const struct shuffle_me
            (entry->facts.active || entry->facts.draining);
 }
 
+bool commit_participants_include_id(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
+
+    return entry != NULL && commit_participants_include(c, entry);
+}
+
 size_t commit_participants_count(const struct commit *c, bool only_active)
 {
     size_t count = 0;

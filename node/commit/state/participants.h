@@ -17,6 +17,9 @@ bool commit_participants_can_commit(
 /* Returns whether the node can commit, and is active or leaving. */
 bool commit_participants_include(const struct commit *c, const struct shuffle_member_entry *entry);
 
+/* Like commit_participants_include, for an id that may be unknown. */
+bool commit_participants_include_id(const struct commit *c, uint64_t id);
+
 /* Counts the participants, including this node. */
 size_t commit_participants_count(const struct commit *c, bool only_active);
 

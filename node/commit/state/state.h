@@ -281,12 +281,47 @@ struct commit_blocked {
     size_t slow_count;
     struct commit_silent *silent;
     size_t silent_count;
-    /* Most members are silent, so this node is probably isolated and another should lead. */
+    /* Most members are silent, so this node is probably isolated (commit_links_is_isolated). */
     bool is_isolated;
     /* When the reports and the silent members are checked again, or DEADLINE_NEVER. */
     uint64_t next_check_ms;
     /* When a member that was silent is considered as a voter again, or DEADLINE_NEVER. */
     uint64_t review_ms;
+};
+
+/* The link to a node that this node probes. */
+struct commit_link {
+    uint64_t id;
+    /* The number of probes since the latest reply. Counting stops once the link is broken. */
+    unsigned unanswered;
+    bool has_replied;
+    /* The link has been broken ever since a time at which this node was in use. */
+    bool is_reported;
+    /* The round of probes that is being prepared needs the link. */
+    bool is_watched;
+    /* When the node is next probed, unless it misses a probe. */
+    uint64_t next_probe_ms;
+};
+
+/* Broken links (links.c), and the probes that find them (probes.c). */
+struct commit_links {
+    /* The links are in ascending order of id. */
+    struct commit_link *items;
+    size_t count;
+    /* When the next round of probes is due. */
+    uint64_t round_ms;
+    /* A local source or sink is exchanging records of an exactly-once stage. */
+    bool has_streams;
+    /* The stages with a stalled stream on this node, each with the node at its other end. */
+    struct stage_reasons stalled;
+    /* All participants know probes. Otherwise the leader is chosen as in Weft 0.4. */
+    bool is_supported;
+    /* Another participant reports a participant as unreachable. */
+    bool has_reports;
+    /* Another participant says that it cannot lead, although its disk works. */
+    bool has_isolated_member;
+    /* Rises whenever the reports in this node's facts change. */
+    uint64_t version;
 };
 
 /* The state of a Paxos acceptor. Both fields are stored on disk. */
@@ -481,6 +516,7 @@ struct commit {
     struct commit_histories histories;
     struct commit_claims claims;
     struct commit_forgotten forgotten;
+    struct commit_links links;
     /* All nodes that take part in commits support commit intervals. */
     bool supports_intervals;
     /* When this node sent the oldest request that the leader has not answered, or 0. */

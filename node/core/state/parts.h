@@ -48,6 +48,7 @@ enum {
 struct node_parse_memory {
     struct control_memory control; /* For checkpoints and placements. */
     struct control_memory commit;
+    struct control_memory epochs;
     struct control_memory sinks[NODE_SINK_LISTS];
 };
 

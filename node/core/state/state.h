@@ -181,6 +181,7 @@ struct node {
 
     /* node_commit.c */
     struct shuffle_member_epochs published_epochs;
+    uint64_t published_links_version;
 
     /* node_gossip.c */
     struct node_member_checks members;

@@ -1053,6 +1053,29 @@ static struct epoch_message read_golden_commit(struct control_memory *m, const c
     return r;
 }
 
+FIXTURE_TEST(probe_and_reply_have_no_fields)
+{
+    assert_int_equal(read_golden_commit(*state, "{\"step\":\"probe\"}").kind, EPOCH_PROBE);
+    assert_int_equal(read_golden_commit(*state, "{\"step\":\"reply\"}").kind, EPOCH_PROBE_REPLY);
+}
+
+FIXTURE_TEST(reports_of_unreachable_nodes_are_published_in_ascending_order)
+{
+    static const char golden[] =
+            EPOCHS_WITH(",\"can_probe\":true,\"unreachable\":[\"1\",\"7\"],\"is_in_use\":true");
+    struct shuffle_member_epochs epochs;
+    char text[256];
+
+    assert_true(control_read_epochs(*state, bytes_text(golden), &epochs));
+    assert_true(epochs.can_probe && epochs.is_in_use);
+    assert_int_equal(epochs.unreachable_count, 2);
+    assert_int_equal(epochs.unreachable[1], 7);
+    assert_int_equal(control_write_epochs(&epochs, text, sizeof(text)), 0);
+    assert_string_equal(text, golden);
+    assert_false(control_read_epochs(
+            *state, bytes_text(EPOCHS_WITH(",\"unreachable\":[\"7\",\"1\"]")), &epochs));
+}
+
 FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
 {
     struct epoch_message r =
