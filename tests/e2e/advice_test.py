@@ -134,15 +134,16 @@ ELSEWHERE = (
     "is running; stop it first. A node that is stopped",  # voters_test.py
     "or add --force if they are lost for good",  # voters_test.py
     "or add it to the command if it is lost for good",  # voters_test.py
-    "the only voter; start it with its data",  # voters_test.py
+    "the only voter%s; start it with its data",  # voters_test.py
     "start more, or if their data is lost, run: weft forget node",  # voters_test.py
     "delete the file commits in their node.data_dir",  # voters_test.py
     "if that lasts, stop all such nodes, delete the file commits",  # voters_test.py
     "cannot take part in a recovery; upgrade or stop it first",  # commit_upgrade_test.py
     "runs an older version of Weft; upgrade it",  # commit_upgrade_test.py
-    "which knows the latest commits; start it with its data",  # commit_upgrade_test.py
-    "has dropped; start them, or if they are lost",  # commit_upgrade_test.py
     "if the cluster has grown, raise that setting on every node",  # joining_test.c
+    "which knows the latest commits%s; start it with its data",  # commit_upgrade_test.py
+    "may be out of reach; start them, or if they are lost",  # commit_upgrade_test.py
+    "check the network and the firewalls between them",  # links_test.c
     "stop the sinks of another stage",  # commit_limits_test.c
     "another cluster may have written; choose another directory",  # cmd_recv_test.c
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path

@@ -80,8 +80,8 @@ class Causes(ClusterTest):
         a.kill()
         source, said = self.watch(b, "send", "second", self.path("input", "x\n"), "--name", "a")
         wait_until("node 1 is reported", lambda: (
-            "waiting for node 1, the only voter; start it with its data, or if that is lost, "
-            "run: weft forget node 1 --force") in said())
+            "waiting for node 1, the only voter, which may just be out of reach; start it with its "
+            "data, or if that is lost, run: weft forget node 1 --force") in said())
         a.seeds = [b.gossip_addr()]
         a.start()
         self.spawn(b, "recv", "second", "--commit-to", self.path("second"))

@@ -8,6 +8,8 @@
 #include "node/commit/policy/keeper.h"
 #include "node/commit/policy/quorum.h"
 #include "node/commit/state/history.h"
+#include "node/commit/state/leadership.h"
+#include "node/commit/state/links.h"
 #include "node/commit/state/participants.h"
 
 enum {
@@ -40,20 +42,43 @@ static uint64_t find_first_absent(const struct commit *c)
     return 0;
 }
 
+/* The failure detector cannot tell a node that is down from a node behind a broken network, and a
+ * forced recovery on one side of such a split creates a second history. */
+static bool may_be_out_of_reach(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
+
+    return entry == NULL || !entry->facts.live;
+}
+
+static bool may_any_voter_be_out_of_reach(const struct commit *c)
+{
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        if (may_be_out_of_reach(c, c->roster.voters[i].id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void explain_voters(const struct commit *c, struct error *why)
 {
+    bool has_doubt = may_any_voter_be_out_of_reach(c);
     char absent[IDS_BYTES];
 
     if (c->roster.voters_count == 1) {
         (void)error_set(why, 0,
-                "waiting for node%s, the only voter; start it with its data, or if that is lost, "
+                "waiting for node%s, the only voter%s; start it with its data, or if that is lost, "
                 "run: weft forget node%s --force",
-                list_absent(c, absent), absent);
+                list_absent(c, absent), has_doubt ? ", which may just be out of reach" : "",
+                absent);
     } else {
         (void)error_set(why, 0,
-                "waiting for a majority of the voters (%zu of %zu are up); start more, or if their "
+                "waiting for a majority of the voters (%zu of %zu are up)%s; start more, or if "
+                "their "
                 "data is lost, run: weft forget node%s --force",
-                commit_quorum_count_present(c), c->roster.voters_count, list_absent(c, absent));
+                commit_quorum_count_present(c), c->roster.voters_count,
+                has_doubt ? "; the rest may be out of reach" : "", list_absent(c, absent));
     }
 }
 
@@ -83,13 +108,14 @@ uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why
     } else if (needed != 0) {
         (void)error_set(why, 0,
                 "waiting for node %" PRIu64
-                ", which knows the latest commits; start it with its data, or if that is lost, "
+                ", which knows the latest commits%s; start it with its data, or if that is lost, "
                 "run: weft forget node %" PRIu64 " --force",
-                needed, needed);
+                needed, may_be_out_of_reach(c, needed) ? " and may be out of reach" : "", needed);
     } else if (c->keeper == COMMIT_KEEPER_FENCE) {
         (void)error_set(why, 0,
-                "waiting for the voters, whose list an older version of Weft has dropped; start "
-                "them, or if they are lost, run: weft forget node %" PRIu64 " --force",
+                "waiting for the voters, whose list an older version of Weft has dropped; they "
+                "may be out of reach; start them, or if they are lost, run: weft forget node "
+                "%" PRIu64 " --force",
                 c->options.id);
         return c->options.id;
     } else {
@@ -132,9 +158,26 @@ static void explain_foreign(
     }
 }
 
+/* Returns a node without which this node cannot commit, and which it cannot reach, or 0. */
+static uint64_t find_unreachable(const struct commit *c)
+{
+    uint64_t leader = commit_leadership_find_leader(c);
+
+    if (leader != c->options.id) {
+        return commit_links_is_in_use(c) && commit_links_is_unreachable(c, leader) ? leader : 0;
+    }
+    for (size_t i = 0; commit_links_is_isolated(c) && i < c->roster.voters_count; i++) {
+        if (commit_links_is_unreachable(c, c->roster.voters[i].id)) {
+            return c->roster.voters[i].id;
+        }
+    }
+    return 0;
+}
+
 enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why)
 {
     const struct shuffle_member *foreign = find_foreign(c);
+    uint64_t unreachable = find_unreachable(c);
     bool is_needed = commit_log_head(&c->log) > 0 || c->waiting.count > 0 ||
                      commit_history_find_holder(c) != 0;
 
@@ -154,6 +197,13 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
     if (!commit_quorum_is_possible(c)) {
         (void)commit_trouble_explain_quorum(c, why);
         return COMMIT_TROUBLE_MAJORITY;
+    }
+    if (unreachable != 0) {
+        (void)error_set(why, 0,
+                "nodes %" PRIu64 " and %" PRIu64 " cannot reach each other, and no other leader "
+                "would help; check the network and the firewalls between them",
+                c->options.id, unreachable);
+        return COMMIT_TROUBLE_LINK;
     }
     return COMMIT_TROUBLE_NONE;
 }

@@ -11,6 +11,8 @@ enum commit_trouble {
     COMMIT_TROUBLE_MAJORITY,
     /* A live node belongs to another history. */
     COMMIT_TROUBLE_HISTORY,
+    /* This node needs the leader and cannot reach it, or leads and cannot reach enough voters. */
+    COMMIT_TROUBLE_LINK,
 };
 
 /* Describes which nodes are missing for a quorum, and what the operator can do. Returns the

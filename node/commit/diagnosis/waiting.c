@@ -1,5 +1,6 @@
 #include "node/commit/diagnosis/waiting.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/error.h"
@@ -7,6 +8,7 @@
 #include "node/commit/policy/quorum.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
+#include "node/commit/state/links.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/placement_table.h"
@@ -57,6 +59,19 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
     return (struct commit_wait){.reason = COMMIT_WAIT_NONE};
 }
 
+/* Names both ends of the link if this node cannot reach the node that a stage waits for. */
+static bool explain_link(const struct commit *c, uint64_t node, struct shuffle_reason *why)
+{
+    if (!commit_links_is_unreachable(c, node)) {
+        return false;
+    }
+    (void)shuffle_reason_set(why, SHUFFLE_WAIT_DISCONNECTED, node,
+            "waiting for node %" PRIu64 ", because nodes %" PRIu64 " and %" PRIu64
+            " cannot reach each other",
+            node, c->options.id, node);
+    return true;
+}
+
 /* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
 static void explain_quorum(const struct commit *c, struct shuffle_reason *why)
 {
@@ -85,10 +100,15 @@ bool commit_waiting_explain(const struct commit *c, uint64_t now_ms, struct shuf
         explain_quorum(c, why);
         return true;
     }
+    if (commit_links_is_in_use(c) && explain_link(c, commit_leadership_find_leader(c), why)) {
+        return true;
+    }
     if (wait.reason == COMMIT_WAIT_NONE) {
         return false;
     }
-    commit_node_wait_describe(wait, why);
+    if (!explain_link(c, wait.node, why)) {
+        commit_node_wait_describe(wait, why);
+    }
     return true;
 }
 
@@ -134,6 +154,35 @@ static void add_missing_partitions(
     }
 }
 
+static void add_broken_streams(const struct commit *c, struct stage_reasons *found)
+{
+    for (size_t i = 0; i < c->links.stalled.count; i++) {
+        const struct stage_reason *stalled = &c->links.stalled.items[i];
+        struct shuffle_reason why;
+
+        if (explain_link(c, stalled->node, &why)) {
+            stage_reasons_add(found, stalled->stage, &why);
+        }
+    }
+}
+
+static void add_skipped_stages(const struct commit *c, uint64_t now_ms, struct stage_reasons *found)
+{
+    for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
+        const struct stage_reason *reason = &c->blocked.skipped_stages.items[i];
+        struct shuffle_reason why;
+
+        if (now_ms < reason->since_ms + WAIT_MIN_MS) {
+            continue;
+        }
+        if (explain_link(c, reason->node, &why)) {
+            stage_reasons_add(found, reason->stage, &why);
+        } else {
+            stage_reasons_copy(found, reason);
+        }
+    }
+}
+
 void commit_waiting_update(struct commit *c, uint64_t now_ms)
 {
     struct stage_reasons found = {.items = NULL};
@@ -146,13 +195,8 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
 
     add_missing_partitions(c, has_obstacle ? &why : NULL, &found);
     commit_stages_add_refused(c, names, count, &found);
-    for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
-        const struct stage_reason *reason = &c->blocked.skipped_stages.items[i];
-
-        if (now_ms >= reason->since_ms + WAIT_MIN_MS) {
-            stage_reasons_copy(&found, reason);
-        }
-    }
+    add_broken_streams(c, &found);
+    add_skipped_stages(c, now_ms, &found);
     for (size_t i = 0; now_ms < c->diagnosis.reported_until_ms && i < c->diagnosis.reported.count;
             i++) {
         stage_reasons_copy(&found, &c->diagnosis.reported.items[i]);

@@ -16,7 +16,7 @@ enum commit_trouble node_find_trouble(const struct node *n, struct error *why)
 {
     enum commit_trouble trouble = commit_find_trouble(&n->commit, why);
 
-    if (trouble == COMMIT_TROUBLE_DISK || trouble == COMMIT_TROUBLE_MAJORITY) {
+    if (trouble != COMMIT_TROUBLE_NONE && trouble != COMMIT_TROUBLE_HISTORY) {
         (void)error_prefix(why, 0, "cannot commit: ");
     }
     return trouble;
@@ -28,6 +28,7 @@ static void log_end(struct node *n)
             [COMMIT_TROUBLE_DISK] = "this node can write to its data directory again",
             [COMMIT_TROUBLE_MAJORITY] = "enough nodes are present to commit again",
             [COMMIT_TROUBLE_HISTORY] = "no live node has another commit history any more",
+            [COMMIT_TROUBLE_LINK] = "no broken link keeps this node from committing any more",
     };
     char took[FORMAT_TEXT_BYTES];
 

@@ -134,6 +134,23 @@ static void add_decided_stages(struct pipeline_view *view, const struct node *n)
     }
 }
 
+/* The nodes of a stage may be the very nodes that this node cannot query. The leader's reports show
+ * such a broken link. */
+static void add_broken_links(struct pipeline_view *view, const struct node *n)
+{
+    for (size_t i = 0; i < n->commit.waiting.count; i++) {
+        const struct stage_reason *wait = &n->commit.waiting.items[i];
+        struct pipeline_stage *stage = wait->code == SHUFFLE_WAIT_DISCONNECTED
+                                               ? pipeline_view_stage(view, wait->stage)
+                                               : NULL;
+
+        if (stage != NULL) {
+            pipeline_view_note_wait(stage, n->options.id, n->now_ms - wait->since_ms,
+                    (struct shuffle_wire_reason){wait->code, wait->node}, wait->text);
+        }
+    }
+}
+
 /* --- order --- */
 
 /* Sorts by partition, node and directory, so that rows keep their places from answer to answer. */
@@ -157,6 +174,7 @@ void pipeline_complete(struct pipeline_view *view, const struct node *n)
 {
     add_absent_members(view, n);
     add_decided_stages(view, n);
+    add_broken_links(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {
         struct pipeline_stage *stage = view->stages[i];
 

@@ -173,20 +173,16 @@ static struct shuffle_wire_reason read_reason(struct json_object *row, struct by
             (uint8_t)json_number(row, "obstacle_code"), read_digits(row, "obstacle_node")};
 }
 
-/* Keeps the longest wait. An earlier release does not say how long it has been waiting, so its
- * wait is given the shortest duration that is still reported. */
+/* An earlier release does not say how long it has been waiting, so its wait is given
+ * the shortest duration that is still reported. */
 static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_object *row)
 {
     struct bytes text = pipeline_cut_text(json_text(row, "obstacle"));
     uint64_t duration_ms = has_number(row, "obstacle_ms") ? json_number(row, "obstacle_ms")
                                                           : PIPELINE_LONG_WAIT_MS;
 
-    if (text.size > 0 && (stage->wait.node == 0 || duration_ms > stage->wait.duration_ms)) {
-        stage->wait.node = node;
-        stage->wait.duration_ms = duration_ms;
-        stage->wait.reason = read_reason(row, text);
-        (void)snprintf(stage->wait.text, sizeof(stage->wait.text), "%.*s", (int)text.size,
-                (const char *)text.data);
+    if (text.size > 0) {
+        pipeline_view_note_wait(stage, node, duration_ms, read_reason(row, text), text);
     }
 }
 

@@ -1,5 +1,6 @@
 #include "node/core/pipeline/view.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +8,7 @@
 #include "base/macros.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
+#include "shuffle/wire/reason.h"
 
 struct pipeline_view *pipeline_view_new(uint64_t now_ms)
 {
@@ -180,4 +182,23 @@ void pipeline_view_add_sink(
     copy->directory = copy_text(sink->directory);
     copy->error = copy_text(sink->error);
     view->sink_rows++;
+}
+
+void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,
+        struct shuffle_wire_reason reason, struct bytes text)
+{
+    struct pipeline_wait *wait = &stage->wait;
+    bool is_link = reason.code == SHUFFLE_WAIT_DISCONNECTED;
+    bool has_link = wait->reason.code == SHUFFLE_WAIT_DISCONNECTED;
+    bool is_longer = duration_ms > wait->duration_ms;
+
+    if (wait->node == 0 || (is_link == has_link ? is_longer : is_link)) {
+        wait->node = node;
+        wait->reason = reason;
+        (void)snprintf(
+                wait->text, sizeof(wait->text), "%.*s", (int)text.size, (const char *)text.data);
+    }
+    if (is_longer) {
+        wait->duration_ms = duration_ms;
+    }
 }

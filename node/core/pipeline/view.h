@@ -141,3 +141,8 @@ bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);
 
 /* Returns at most PIPELINE_TEXT_BYTES - 1 bytes of the text, without splitting a character. */
 struct bytes pipeline_cut_text(struct bytes text);
+
+/* Notes that `node` is waiting for the stage. The stage keeps the longest wait, but prefers the
+ * reason that names a broken link, because such a link causes other waits. */
+void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,
+        struct shuffle_wire_reason reason, struct bytes text);

@@ -475,13 +475,15 @@ static void put_trouble(struct writer *w, const struct node *n)
             [COMMIT_TROUBLE_DISK] = "disk",
             [COMMIT_TROUBLE_MAJORITY] = "majority",
             [COMMIT_TROUBLE_HISTORY] = "history",
+            [COMMIT_TROUBLE_LINK] = "link",
     };
     enum commit_trouble trouble = node_find_trouble(n, NULL);
 
     put_family(w, "commit_trouble", "gauge",
-            "1 if this node cannot write to its disk, lacks a majority of the voters, or sees a "
-            "second commit history; weft health has the details.");
-    for (enum commit_trouble i = COMMIT_TROUBLE_DISK; i <= COMMIT_TROUBLE_HISTORY; i++) {
+            "1 if this node cannot write to its disk, lacks a majority of the voters, sees a "
+            "second commit history, or cannot commit because of a broken link; weft health has the "
+            "details.");
+    for (enum commit_trouble i = COMMIT_TROUBLE_DISK; i <= COMMIT_TROUBLE_LINK; i++) {
         put(w, "weft_commit_trouble{cause=\"%s\"} %d\n", causes[i], trouble == i);
     }
 }
