@@ -157,7 +157,7 @@ void commit_disk_tick(struct commit *c, uint64_t now_ms)
 {
     c->disk.is_dirty |= now_ms >= c->disk.deferred_ms;
     commit_disk_begin_write(c, now_ms);
-    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + COMMIT_DISK_OVERDUE_MS) {
+    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + commit_disk_speed_patience_ms(c)) {
         c->disk.is_failing = true;
     }
 }
@@ -165,7 +165,7 @@ void commit_disk_tick(struct commit *c, uint64_t now_ms)
 uint64_t commit_disk_deadline_ms(const struct commit *c)
 {
     if (c->disk.is_storing) {
-        return c->disk.is_failing ? DEADLINE_NEVER : c->disk.begun_ms + COMMIT_DISK_OVERDUE_MS;
+        return c->disk.is_failing ? DEADLINE_NEVER : c->disk.begun_ms + commit_disk_speed_patience_ms(c);
     }
     return c->disk.is_dirty ? c->disk.retry_ms : c->disk.deferred_ms;
 }

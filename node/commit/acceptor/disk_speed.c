@@ -7,6 +7,8 @@
 enum {
     /* The pause between the writes with which an idle node measures its slow disk. */
     MEASURE_MS = 10000,
+    PATIENCE_MS = 2000,
+    SLOW_PATIENCE_MS = 30000,
 };
 
 /* Returns the time at which the running write makes a fast disk slow, or DEADLINE_NEVER. */
@@ -37,6 +39,12 @@ void commit_disk_speed_on_write_begun(struct commit *c, uint64_t now_ms)
 {
     assert(c->disk_speed.begun_ms == DEADLINE_NEVER);
     c->disk_speed.begun_ms = now_ms;
+    c->disk_speed.was_slow = c->disk_speed.is_slow;
+}
+
+uint64_t commit_disk_speed_patience_ms(const struct commit *c)
+{
+    return c->disk_speed.was_slow ? SLOW_PATIENCE_MS : PATIENCE_MS;
 }
 
 void commit_disk_speed_on_write_ended(struct commit *c, uint64_t now_ms)

@@ -367,6 +367,8 @@ struct commit_disk {
 /* How long the writes of the state take (disk_speed.c). */
 struct commit_disk_speed {
     bool is_slow;
+    /* The disk was already slow when the latest write began. */
+    bool was_slow;
     /* When the running write began, or DEADLINE_NEVER if no write is running. */
     uint64_t begun_ms;
     /* When the latest write ended, and how long it took. */
