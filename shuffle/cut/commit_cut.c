@@ -91,10 +91,26 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
     return st->options.align_timeout_ms * 7 / 8;
 }
 
-/* Returns the time after which a sink is late for the running cut. */
+/* Returns the time after which a sink is late for the running cut. If the leader has granted the
+ * most time that it can, the node also waits for the sinks that it knows to be slow. Its keepalives
+ * then prolong the cut. */
 static uint64_t sink_deadline_ms(const struct shuffle_streams *st)
 {
-    return st->commit->begun_ms + st->commit->sink_timeout_ms;
+    const struct shuffle_commit *commit = st->commit;
+    uint64_t timeout_ms = commit->sink_timeout_ms;
+
+    if (!commit->can_skip_stages || timeout_ms < shuffle_commit_wait_max_ms(st)) {
+        return commit->begun_ms + timeout_ms;
+    }
+    for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
+        uint64_t patience_ms = shuffle_pace_patience_ms(st, sink);
+
+        if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && patience_ms > timeout_ms) {
+            timeout_ms = patience_ms;
+        }
+    }
+    return commit->begun_ms + timeout_ms;
 }
 
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)

@@ -10,6 +10,7 @@
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/sink_streams.h"
+#include "shuffle/flow/stage.h"
 
 enum {
     /* How long it takes for the sources to pause and their last records to arrive. */
@@ -17,6 +18,11 @@ enum {
     QUICK_MS = 250, /* other stages can afford to wait this long for a sink */
     /* The pause between two cuts of a slow sink, as a multiple of the delay that it caused. */
     TURN_SHARE = 4,
+    /* A sink counts as slow after a mark of SLOW_MS, and until records take less than FAST_MS. */
+    SLOW_MS = 2000,
+    FAST_MS = 1000,
+    /* The time that a slow sink gets. A directory needs up to five syncs between two echoes. */
+    PATIENCE_MS = 60000,
 };
 
 /* GRANT tells each source the sink's commit interval, and whether to pause. */
@@ -90,9 +96,28 @@ static bool is_empty(const struct shuffle_sink *sink)
            sink->cut.echoes.count == 0;
 }
 
+/* A sink that was slow although it had nothing to write will be slow every time, so its next cut is
+ * postponed. */
+static void postpone_turn(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t took_ms = st->now_ms - st->commit->begun_ms;
+
+    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
+            sink->pace.pause_cut == st->commit->cut.cut_id && took_ms >= QUICK_MS) {
+        sink->pace.turn_ms = st->now_ms + TURN_SHARE * took_ms;
+    }
+}
+
+uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    uint64_t normal_ms = shuffle_commit_wait_max_ms(st);
+
+    return sink->stage->slow_marks > 0 && normal_ms < PATIENCE_MS ? PATIENCE_MS : normal_ms;
+}
+
 void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    shuffle_pace_on_cut_echo(st, sink);
+    postpone_turn(st, sink);
     if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
         sink->pace.since_ms = st->commit->begun_ms;
@@ -124,15 +149,16 @@ void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *
     }
 }
 
-/* A sink that was slow although it had nothing to write will be slow every time, so its next cut is
- * postponed. */
 void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t took_ms = st->now_ms - st->commit->begun_ms;
 
-    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
-            sink->pace.pause_cut == st->commit->cut.cut_id && took_ms >= QUICK_MS) {
-        sink->pace.turn_ms = st->now_ms + TURN_SHARE * took_ms;
+    postpone_turn(st, sink);
+    if (took_ms >= SLOW_MS) {
+        sink->stage->slow_marks++;
+    } else if (took_ms < FAST_MS && sink->commit.cut_records > sink->commit.committed_records &&
+               sink->pace.state == SHUFFLE_SINK_PROMPT) {
+        sink->stage->slow_marks = 0;
     }
 }
 
@@ -142,6 +168,7 @@ void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_si
         return;
     }
     sink->pace.wrote_ms = st->now_ms - sink->pace.emptying_ms;
+    sink->stage->slow_marks += sink->pace.wrote_ms >= SLOW_MS ? 1 : 0;
     if (sink->pace.wrote_ms < QUICK_MS || shuffle_sink_is_fully_committed(sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else if (st->now_ms < sink->pace.turn_ms) {
@@ -185,9 +212,10 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* Evicts a sink that makes no progress, so that it cannot stall its stage. */
 static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t last_ms = sink->pace.since_ms + shuffle_commit_wait_max_ms(st);
+    uint64_t last_ms = sink->pace.since_ms + shuffle_pace_patience_ms(st, sink);
 
     if (st->now_ms >= last_ms) {
+        sink->stage->slow_marks++;
         shuffle_sink_evict(st, sink,
                 "was detached, because it did not write its records to disk in time for a commit");
     } else {

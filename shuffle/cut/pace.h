@@ -13,13 +13,22 @@
  *
  * Some programs take a long time for every mark, even without new records. For these, SYNCING
  * leads back to FILLING until their next turn, so that other stages wait for at most a fifth of
- * the time. A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. */
+ * the time.
+ *
+ * A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. A frozen sink
+ * cannot be told from one that waits for a slow disk, so the node remembers that a sink of the
+ * stage was evicted or has needed seconds for a mark. Until the stage's sink commits records
+ * quickly again, it is given a minute. */
 #pragma once
 
 #include "shuffle/flow/context.h"
 
 /* Called when the sink has not written its part of the running cut in time. */
 void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Returns how long the sink may take for a mark before it is evicted. */
+uint64_t shuffle_pace_patience_ms(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* True if a cut would have to wait for the sink. */
 bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink);

@@ -307,6 +307,7 @@ void commit_phases_on_written(
         return;
     }
     if (lead->stream_checksum == 0 && add_names_to_value(c) && add_partitions_to_value(c)) {
+        commit_blocked_on_cut_written(c, now_ms);
         commit_phases_begin_accepting(c, now_ms);
     } else {
         commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
@@ -328,7 +329,7 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms;
     if (value.decoded.has_cut) {
-        commit_blocked_on_decided(c, now_ms);
+        commit_blocked_update(c, now_ms);
         commit_lost_sinks_expire(c, now_ms);
     }
     commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);

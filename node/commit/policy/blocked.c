@@ -24,6 +24,9 @@ enum {
     REVIEW_MS = 10000,
     /* How long the other stages normally wait for the sinks of one stage. */
     SINK_TIMEOUT_MS = 500,
+    /* The most time that keepalives add to a cut. It covers a slow sink and a slow disk, for each
+     * of which the member has a limit of its own. */
+    PROLONG_MAX_MS = 120000,
 };
 
 void commit_blocked_reset(struct commit *c)
@@ -199,7 +202,7 @@ static bool is_skipped(const struct commit *c, const char *stage)
            (placement != NULL && placement->demand.is_resting);
 }
 
-void commit_blocked_on_decided(struct commit *c, uint64_t now_ms)
+void commit_blocked_on_cut_written(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0;
             now_ms < c->lead.phase_started_ms + SINK_TIMEOUT_MS && i < c->blocked.slow_count;) {
@@ -209,7 +212,6 @@ void commit_blocked_on_decided(struct commit *c, uint64_t now_ms)
             c->blocked.slow[i] = c->blocked.slow[--c->blocked.slow_count];
         }
     }
-    commit_blocked_update(c, now_ms);
 }
 
 uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
@@ -263,6 +265,18 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
     }
 }
 
+/* A member that is still writing keeps the cut from timing out. */
+static void prolong_cut(struct commit *c, uint64_t now_ms)
+{
+    struct commit_lead *lead = &c->lead;
+    uint64_t until_ms = deadline_earlier(now_ms + SILENT_MS,
+            lead->phase_started_ms + c->options.align_timeout_ms + PROLONG_MAX_MS);
+
+    if (until_ms > lead->deadline_ms) {
+        lead->deadline_ms = until_ms;
+    }
+}
+
 /* Returns whether the report names a stage of the running cut. It also counts the report as a
  * keepalive, and notes the stages that were late. */
 static bool apply_report_to_cut(
@@ -276,6 +290,9 @@ static bool apply_report_to_cut(
         return false;
     }
     participant->heard_ms = now_ms;
+    if (!participant->has_answered) {
+        prolong_cut(c, now_ms);
+    }
     for (size_t i = 0; i < msg->stages_count; i++) {
         if (commit_skips_stage(&c->lead.value.decoded, msg->stages[i].stage)) {
             continue;

@@ -41,8 +41,9 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
  * it has been silent for too long. */
 void commit_blocked_check_silent(struct commit *c, uint64_t now_ms);
 
-/* Call this when a cut is decided. If the cut was quick, its stages no longer count as slow. */
-void commit_blocked_on_decided(struct commit *c, uint64_t now_ms);
+/* Call this when all members have written a cut. If they were quick, its stages no longer count as
+ * slow. */
+void commit_blocked_on_cut_written(struct commit *c, uint64_t now_ms);
 
 /* Returns the time that sinks get for their part of the next cut. If the cut includes only one
  * stage, no other stage has to wait for it, so its sinks get the maximum. */
