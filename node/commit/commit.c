@@ -63,6 +63,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->disk.deferred_ms = DEADLINE_NEVER;
     c->startup.request_ms = DEADLINE_NEVER;
+    c->acceptor.keepalive_ms = DEADLINE_NEVER;
     c->disk_speed.begun_ms = DEADLINE_NEVER;
     c->local_cut.keepalive_ms = DEADLINE_NEVER;
     c->blocked.next_check_ms = DEADLINE_NEVER;
@@ -339,7 +340,9 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     own->partitions_epoch = c->partitions.changed_epoch;
     own->is_disk_failing = c->disk.is_failing;
     own->has_slow_disk = c->disk_speed.is_slow;
-    own->can_lead = !c->disk.is_failing && !commit_links_is_isolated(c);
+    /* Earlier releases choose the leader by `can_lead` alone. */
+    own->can_lead = !c->disk.is_failing && !commit_links_is_isolated(c) &&
+                    (c->links.is_supported || !c->disk_speed.is_slow);
     own->is_waiting =
             c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS;
 }
@@ -362,6 +365,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     if (now_ms >= c->startup.request_ms) {
         ask_for_state(c, now_ms);
     }
+    commit_acceptor_keep_alive(c, now_ms);
     commit_local_cut_keep_alive(c, now_ms);
     commit_partition_claims_tick(c, now_ms);
 }
@@ -369,7 +373,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
 uint64_t commit_deadline_ms(const struct commit *c)
 {
     uint64_t disk_ms =
-            deadline_earlier(commit_disk_deadline_ms(c), commit_disk_speed_deadline_ms(c));
+            deadline_earlier(deadline_earlier(commit_disk_deadline_ms(c), commit_disk_speed_deadline_ms(c)), c->acceptor.keepalive_ms);
 
     if (!c->options.has_disk) {
         return DEADLINE_NEVER;

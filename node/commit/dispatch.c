@@ -10,6 +10,7 @@
 #include "node/commit/leader/wants.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
+#include "node/commit/policy/blocked.h"
 #include "node/commit/policy/partition_plan.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
@@ -111,6 +112,9 @@ static void dispatch(
         break;
     case EPOCH_WANT_VOTER_REMOVAL:
         commit_wants_on_voter_removal(c, now_ms, from, &msg->want_voter_removal);
+        break;
+    case EPOCH_STORING:
+        commit_blocked_on_storing(c, now_ms, from);
         break;
     case EPOCH_PROBE:
         commit_probes_on_probe(c, from);

@@ -22,7 +22,7 @@ static const char *const WORDS[][16] = {
         [PHASE] = {"Prepare", "Commit", "Abort"},
         [WHY] = {"barrier", "drain", "outcome", "probe", "well", "awake", "alive", "buried"},
         [STEP] = {"elect", "prepare", "accept", "decided", "cancel", "promise", "written",
-                "accepted", "refuse", "want", "state", "blocked", "probe", "reply"},
+                "accepted", "refuse", "want", "state", "blocked", "probe", "reply", "storing"},
         [PLACING] = {"ask", "list", "sink", "reject", "placed"},
 };
 

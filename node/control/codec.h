@@ -71,6 +71,7 @@ enum step {
     STEP_BLOCKED,
     STEP_PROBE,
     STEP_REPLY,
+    STEP_STORING,
 };
 
 struct field {

@@ -183,6 +183,7 @@ static const struct format {
         [STEP_BLOCKED] = {BLOCKED_FIELDS, COUNT_OF(BLOCKED_FIELDS), EPOCH_BLOCKED},
         [STEP_PROBE] = {&STEP_FIELD, 1, EPOCH_PROBE},
         [STEP_REPLY] = {&STEP_FIELD, 1, EPOCH_PROBE_REPLY},
+        [STEP_STORING] = {&STEP_FIELD, 1, EPOCH_STORING},
 };
 
 /* --- reading --- */
@@ -286,6 +287,8 @@ static struct wire wire_of(const struct epoch_message *msg)
         return (struct wire){STEP_PROBE, .msg = *msg};
     case EPOCH_PROBE_REPLY:
         return (struct wire){STEP_REPLY, .msg = *msg};
+    case EPOCH_STORING:
+        return (struct wire){STEP_STORING, .msg = *msg};
     case EPOCH_STATE_REQUEST:
         return (struct wire){STEP_REFUSE, .msg.refuse = {.state = msg->state_request}};
     case EPOCH_WANT_CUT:

@@ -263,6 +263,8 @@ enum epoch_kind {
     /* Any node tests its link to another, which replies at once. Neither message has fields. */
     EPOCH_PROBE,
     EPOCH_PROBE_REPLY,
+    /* A member's PROMISE or ACCEPTED is still waiting for its disk. The message has no fields. */
+    EPOCH_STORING,
 };
 
 /* Each kind uses the member of the union that has its name. */

@@ -1,10 +1,12 @@
 #include "node/commit/acceptor/acceptor.h"
 
+#include "base/deadline.h"
 #include "node/commit/acceptor/disk.h"
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/kept_value.h"
+#include "node/control/compat.h"
 
 bool commit_acceptor_is_next(const struct commit *c, const struct epoch_value *value)
 {
@@ -99,6 +101,23 @@ void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *canc
     if (c->local_cut.cut_id == commit_cut_id(cancel->value.proposer, cancel->value.generation,
                                        cancel->value.attempt)) {
         commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
+    }
+}
+
+void commit_acceptor_keep_alive(struct commit *c, uint64_t now_ms)
+{
+    const struct commit_answer waiting = commit_disk_waiting_answer(c);
+    const struct shuffle_member_entry *leader = shuffle_members_find(c->members, waiting.to);
+    uint64_t *due_ms = &c->acceptor.keepalive_ms;
+
+    if (leader == NULL || !compat_knows_probes(&leader->facts) || waiting.kind == EPOCH_WRITTEN ||
+            c->disk.is_failing) {
+        *due_ms = DEADLINE_NEVER;
+    } else if (*due_ms == DEADLINE_NEVER) {
+        *due_ms = now_ms + COMMIT_KEEPALIVE_MS;
+    } else if (now_ms >= *due_ms) {
+        *due_ms = now_ms + COMMIT_KEEPALIVE_MS;
+        commit_messenger_send(c, waiting.to, &(struct epoch_message){.kind = EPOCH_STORING});
     }
 }
 

@@ -29,6 +29,7 @@ static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_ph
     commit_participants_rebuild(c, now_ms, audience);
     c->lead.phase = phase;
     c->lead.phase_started_ms = now_ms;
+    c->lead.has_retransmitted = false;
     commit_blocked_schedule_check(c, now_ms);
 }
 
@@ -393,6 +394,7 @@ void commit_phases_retransmit(struct commit *c, uint64_t now_ms)
     if (commit_quorum_needs_all(c)) {
         (void)commit_blocked_mark_silent(c, now_ms, false);
     }
+    c->lead.has_retransmitted = true;
     c->lead.participants = NULL;
     commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     for (size_t i = 0; i < count; i++) {

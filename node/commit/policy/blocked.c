@@ -84,6 +84,16 @@ void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from)
     }
 }
 
+void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from)
+{
+    struct commit_participant *participant = commit_participants_find(&c->lead, from);
+
+    if (participant != NULL) {
+        participant->heard_ms = now_ms;
+    }
+    commit_blocked_on_answer(c, now_ms, from);
+}
+
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     if (!commit_participants_is_silent(c, id)) {

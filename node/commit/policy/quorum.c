@@ -7,7 +7,15 @@
 #include "node/commit/state/participants.h"
 #include "node/control/compat.h"
 
-/* Returns whether every participant has either answered or been silent for a second. */
+/* An ordinary election waits only a second for a slow disk. An election that founds a history
+ * needs the state of every node that responds. */
+static bool is_too_slow(const struct commit *c, const struct shuffle_member *facts)
+{
+    return facts->epochs.has_slow_disk && c->lead.has_retransmitted && c->roster.history != 0 &&
+           !c->lead.is_forced;
+}
+
+/* Returns whether every participant has answered, has been silent for a second, or is too slow. */
 static bool has_heard_all(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
@@ -17,7 +25,8 @@ static bool has_heard_all(const struct commit *c)
 
         /* Weft 0.2 sends no keepalives, so its nodes are never found to be silent. */
         if (!participant->has_answered && !commit_participants_is_silent(c, participant->id) &&
-                entry != NULL && compat_knows_blocked(&entry->facts)) {
+                entry != NULL && compat_knows_blocked(&entry->facts) &&
+                !is_too_slow(c, &entry->facts)) {
             return false;
         }
     }

@@ -25,12 +25,12 @@ static bool is_voter(const struct commit *c, const struct shuffle_member_entry *
 }
 
 /* An election shows which nodes respond. Between elections, a node is assumed to respond unless it
- * is known to be silent. */
+ * is known to be silent. So is a node with a slow disk, for which an election does not wait. */
 static bool is_responding(const struct commit *c, const struct shuffle_member *facts)
 {
     const struct commit_participant *participant;
 
-    if (c->lead.phase != COMMIT_PHASE_ELECTING) {
+    if (c->lead.phase != COMMIT_PHASE_ELECTING || facts->epochs.has_slow_disk) {
         return !commit_participants_is_silent(c, facts->id);
     }
     participant = commit_participants_find(&c->lead, facts->id);

@@ -30,7 +30,7 @@ enum {
      * chosen are safe from eviction as long as there are at most this many of them. */
     COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
     /* The interval at which a member tells the leader that it is still writing its part of a
-     * cut. */
+     * cut, or still storing a promise or an accepted value. */
     COMMIT_KEEPALIVE_MS = 400,
     /* The interval at which the leader resends unanswered messages. */
     COMMIT_RETRANSMIT_MS = 1000,
@@ -232,6 +232,8 @@ struct commit_lead {
     uint64_t deadline_ms;
     /* When unanswered messages are sent again. */
     uint64_t retransmit_ms;
+    /* They have been sent again in this phase, so every node has had a second to answer. */
+    bool has_retransmitted;
     /* The earliest time for the next proposal. */
     uint64_t next_proposal_ms;
 };
@@ -324,11 +326,13 @@ struct commit_links {
     uint64_t version;
 };
 
-/* The state of a Paxos acceptor. Both fields are stored on disk. */
+/* The state of a Paxos acceptor. `promised` and `accepted` are stored on disk. */
 struct commit_acceptor {
     /* The highest term that this node has answered. It rejects all lower terms. */
     struct epoch_term promised;
     struct commit_value accepted;
+    /* When the leader is next told that an answer waits for the disk, or DEADLINE_NEVER. */
+    uint64_t keepalive_ms;
 };
 
 /* A PROMISE, WRITTEN or ACCEPTED that may be sent only after a write has succeeded. */
