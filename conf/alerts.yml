@@ -65,6 +65,13 @@ groups:
           summary: >-
             {{ $labels.instance }} has a fault that affects exactly-once commits
             ({{ $labels.cause }}); run `weft health` there to see what to do
+      - alert: WeftDiskSlow
+        expr: max by (job, instance) (weft_disk_slow or weft_stage_sink_slow) == 1
+        for: 5m
+        annotations:
+          summary: >-
+            A slow disk at {{ $labels.instance }} can delay commits; run `weft health` there to
+            see which
       # A worker that is catching up has an old backlog too, but that backlog shrinks.
       - alert: WeftBacklogGrowing
         expr: >-

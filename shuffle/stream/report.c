@@ -149,6 +149,7 @@ bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle
             .mode = mode_name(stage),
             .last_commit_epoch = stage->last_commit_epoch,
             .last_commit_ms = stage->last_commit_ms,
+            .has_slow_sink = stage->sink != NULL && stage->slow_marks > 1,
             .records_in = stage->records_in,
             .bytes_in = stage->bytes_in,
             .records_out = stage->records_out,

@@ -39,6 +39,17 @@ static uint64_t find_unanswered(const struct commit *c)
     return 0;
 }
 
+/* A node that does not answer in time may merely be waiting for its disk. */
+static struct commit_wait wait_for(
+        const struct commit *c, uint64_t id, enum commit_wait_reason otherwise)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
+    bool is_slow = entry != NULL && entry->facts.epochs.has_slow_disk &&
+                   !entry->facts.epochs.is_disk_failing && !commit_participants_is_silent(c, id);
+
+    return (struct commit_wait){is_slow ? COMMIT_WAIT_DISK_SLOW : otherwise, id};
+}
+
 /* Finds the node that keeps all stages from committing, although a quorum is live. */
 static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
 {
@@ -48,13 +59,16 @@ static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
     uint64_t unanswered = find_unanswered(c);
 
     if (c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS) {
-        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_leadership_find_leader(c)};
+        return wait_for(c, commit_leadership_find_leader(c), COMMIT_WAIT_LEADER_SILENT);
     }
     if (is_stuck && c->disk.is_failing) {
         return (struct commit_wait){COMMIT_WAIT_DISK_FAILING, c->options.id};
     }
     if (is_stuck && unanswered != 0) {
-        return (struct commit_wait){COMMIT_WAIT_NODE_SILENT, unanswered};
+        return wait_for(c, unanswered, COMMIT_WAIT_NODE_SILENT);
+    }
+    if (is_stuck) {
+        return wait_for(c, c->options.id, COMMIT_WAIT_NONE);
     }
     return (struct commit_wait){.reason = COMMIT_WAIT_NONE};
 }

@@ -6,6 +6,7 @@
 /* Each text follows the words "waiting for node N". */
 static const char *const wait_texts[] = {
         [COMMIT_WAIT_DISK_FAILING] = ", which cannot write to its node.data_dir; check that disk",
+        [COMMIT_WAIT_DISK_SLOW] = ", whose node.data_dir is on a slow disk",
         [COMMIT_WAIT_NODE_SILENT] =
                 ", which is not responding; weft health on that node may show why",
         [COMMIT_WAIT_LEADER_SILENT] = ", the leader, which is not responding",

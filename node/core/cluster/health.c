@@ -8,6 +8,7 @@
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/slow_disks.h"
 #include "node/core/state/output.h"
 #include "shuffle/link/info.h"
 
@@ -430,6 +431,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     } else {
         (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
     }
+    node_mention_slow_disks(n, reason);
     return true;
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "node/core/cluster/slow_disks.h"
 #include "node/core/pipeline/complete.h"
 #include "shuffle/wire/released_texts.h"
 
@@ -311,6 +312,25 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_vi
     }
 }
 
+/* A slow disk is no fault of a stage, but it explains why commits are rare. */
+static void describe_slow_disks(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
+{
+    char disks[NODE_SLOW_DISKS_BYTES];
+    uint64_t node = node_describe_slow_disks(n, disks);
+
+    if (stage->slow_sink_node != 0) {
+        say(d, "%sthe sink on node %" PRIu64 " is slow to write to its disk",
+                d->cause[0] == '\0' ? "" : "; ", stage->slow_sink_node);
+    }
+    if (node != 0) {
+        say(d, "%s%s", d->cause[0] == '\0' ? "" : "; ", disks);
+    }
+    if (d->node == 0) {
+        d->node = stage->slow_sink_node != 0 ? stage->slow_sink_node : node;
+    }
+}
+
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
 static bool is_active(const struct pipeline_stage *stage)
 {
@@ -337,5 +357,9 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         describe_sink(result, view, stage, found);
     } else if (found.fault == FAULT_WAIT) {
         describe_wait(result, n, view, &stage->wait);
+    }
+    if (found.sink == NULL && stage->is_exactly_once &&
+            stage->total.sources + stage->total.sinks > 0) {
+        describe_slow_disks(result, n, stage);
     }
 }

@@ -38,6 +38,9 @@ static void add_stage(
         json_add_digits(row, "last_commit_epoch", stage->last_commit_epoch);
         json_add_number(row, "last_commit_ms", n->now_ms - stage->last_commit_ms);
     }
+    if (stage->has_slow_sink) {
+        json_add_flag(row, "slow_sink", true);
+    }
     if (wait != NULL) {
         json_add_bytes(row, "obstacle", wait->text);
         json_add_number(row, "obstacle_code", wait->code);
@@ -221,6 +224,9 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
     stage->is_exactly_once |= bytes_equal_text(json_text(row, "mode"), "exactly-once");
     read_partitions(stage, row);
     read_wait(stage, node.id, row);
+    if (json_flag(row, "slow_sink")) {
+        stage->slow_sink_node = node.id;
+    }
     if (epoch > stage->last_commit_epoch) {
         stage->last_commit_epoch = epoch;
         stage->last_commit_ms = json_number(row, "last_commit_ms");

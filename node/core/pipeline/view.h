@@ -90,6 +90,7 @@ struct pipeline_stage {
     uint64_t last_commit_ms;
     struct pipeline_backlog backlog; /* The total of the known backlogs. */
     bool has_unknown_backlog;
+    uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
     struct pipeline_wait wait; /* The longest wait. */
     struct pipeline_node *nodes;
     size_t nodes_count;

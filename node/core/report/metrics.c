@@ -488,6 +488,29 @@ static void put_trouble(struct writer *w, const struct node *n)
     }
 }
 
+static void put_disks(struct writer *w, const struct node *n)
+{
+    const struct commit_disk_speed *speed = &n->commit.disk_speed;
+    struct shuffle_stage_info stage = {.stage = NULL};
+
+    put_family(w, "disk_sync_duration_seconds", "summary",
+            "Time to write and sync a change of the commit state in node.data_dir.");
+    put(w,
+            "weft_disk_sync_duration_seconds_sum %.3f\n"
+            "weft_disk_sync_duration_seconds_count %" PRIu64 "\n",
+            (double)speed->total_ms / 1e3, speed->writes);
+    put_family(w, "disk_slow", "gauge", "1 while the disk of node.data_dir counts as slow.");
+    put(w, "weft_disk_slow %d\n", speed->is_slow);
+    put_family(w, "stage_sink_slow", "gauge",
+            "1 for each stage whose local sink needs seconds to write its records to disk.");
+    while (shuffle_streams_next_stage(&n->streams, &stage)) {
+        if (stage.has_slow_sink) {
+            put(w, "weft_stage_sink_slow{stage=\"%.*s\"} 1\n", (int)stage.name.size,
+                    (const char *)stage.name.data);
+        }
+    }
+}
+
 static void put_commits(struct writer *w, const struct node *n)
 {
     const struct stage_reasons *waiting = &n->streams.without_epochs;
@@ -586,6 +609,7 @@ char *node_metrics(const struct node *n)
         put_backlogs(&w, n);
         put_commits(&w, n);
         put_trouble(&w, n);
+        put_disks(&w, n);
         put_checkpoints(&w, n);
         put_counters(&w, n, COUNTER_RECORD_MEMORY, COUNTER_LOOP_LONGEST_TURN);
         capacity *= 2;
