@@ -18,11 +18,13 @@ import time
 import unittest
 
 from http_test import ask, served
+from slow_disks_test import slow_syncs
 from support import ROOT
 from support.cluster import CALL, ClusterTest, agree, freeze, wait_until
 from support.metrics import promtool
 from support.programs import Stories
 
+NEEDS = ["strace"]
 RULES = os.path.join(ROOT, "conf", "alerts.yml")
 INTERVALS = (15, 60)  # of scrapes, in seconds of Prometheus
 CLIENTS = 4  # of a node whose loop is busy
@@ -372,6 +374,22 @@ class AlertsOfCheckpoints(Alerts):
         wait_until("commits resume", lambda: not any(
             node.info()["commits"]["obstacle"] for node in nodes))
         recording.expect(2)
+        recording.check()
+
+    def test_slow_disk_is_reported(self):
+        def start(number, **settings):
+            data_dir = os.path.join(self.cluster.dir, f"data{number}")
+            return self.cluster.node(
+                number, **served(self.cluster, **{"node.data_dir": data_dir}), **settings).start()
+
+        nodes = [start(1), start(2, launcher=slow_syncs(1.2))]
+        agree(nodes, (1, 2))
+        self.recv(nodes[0], "--commit-to", os.path.join(self.cluster.dir, "files"), "--follow")
+        wait_until("the disk is slow", lambda: "is slow" in nodes[1].json("health")["reason"])
+        wait_until("commits are possible", lambda: not any(
+            node.json("health")["commit_trouble"] for node in nodes))
+        recording = self.record(nodes)
+        recording.expect(7, "WeftDiskSlow")
         recording.check()
 
 

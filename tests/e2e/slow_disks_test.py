@@ -1,0 +1,61 @@
+"""Commits with syncs that really are slow, because strace delays them."""
+
+import os
+import re
+import subprocess
+import unittest
+
+from commit_files_test import lines_in
+from http_test import ask, served
+from support.cluster import ClusterTest, agree, wait_until
+from support.programs import Stories
+from support.voters import Voters
+
+NEEDS = ["strace"]
+TIMEOUT_S = 180
+
+
+def slow_syncs(seconds):
+    """A launcher that delays every sync. The leak checker does not work in a traced process."""
+    options = os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"
+    return ["env", f"ASAN_OPTIONS={options}", "strace", "-D", "-f", "--seccomp-bpf",
+            "-o", "/dev/null", "-e", "trace=fsync,fdatasync",
+            "-e", f"inject=fsync,fdatasync:delay_enter={int(seconds * 1e6)}"]
+
+
+class SlowDisks(ClusterTest, Stories, Voters):
+    def start_slow_sink(self, node, directory):
+        command = node.command("recv", self.stage(), "--follow", "--commit-to", directory)
+        sink = subprocess.Popen([*slow_syncs(1.2), *command], stdin=subprocess.DEVNULL,
+                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.addCleanup(sink.wait)
+        self.addCleanup(sink.kill)
+
+    def test_slow_leader_and_slow_sink_commit_and_are_reported(self):
+        # The sink needs longer for a commit than align_timeout allows.
+        settings = served(self.cluster, **{"checkpoint.align_timeout": "2s"})
+        nodes = [self.start_node(1, launcher=slow_syncs(1.2), **settings),
+                 self.start_node(2, **settings), self.start_node(3, **settings)]
+        agree(nodes, (1, 2, 3))
+        directory = os.path.join(self.cluster.dir, "out")
+        self.start_slow_sink(nodes[2], directory)
+        sent = self.send(nodes[1], b"first\n", timeout=TIMEOUT_S)
+        self.assertEqual(sent.returncode, 0, sent.stderr)
+        wait_until("the record is in a file", lambda: lines_in(directory) == [b"first"], TIMEOUT_S)
+
+        self.assertRegex(nodes[1].run("health", text=True).stdout,
+                         r"^healthy: .*the disks? of nodes? 1\b.* slow")
+        self.assertIn(f"the sink of stage {self.stage()} is slow",
+                      nodes[2].json("health")["reason"])
+        wait_until("weft stages names both disks", lambda: re.search(
+            r"the sink on node 3 is slow to write to its disk; the disks? of nodes? 1\b",
+            nodes[1].run("stages", text=True).stdout))
+        metrics = dict(re.findall(r"^weft_disk_(\w+) (\S+)$", ask(nodes[0], "GET", "/metrics").text,
+                                  re.M))
+        self.assertEqual(metrics["slow"], "1")
+        self.assertGreater(float(metrics["sync_duration_seconds_sum"]),
+                           float(metrics["sync_duration_seconds_count"]))
+
+
+if __name__ == "__main__":
+    unittest.main()
