@@ -372,8 +372,9 @@ void commit_tick(struct commit *c, uint64_t now_ms)
 
 uint64_t commit_deadline_ms(const struct commit *c)
 {
-    uint64_t disk_ms =
-            deadline_earlier(deadline_earlier(commit_disk_deadline_ms(c), commit_disk_speed_deadline_ms(c)), c->acceptor.keepalive_ms);
+    uint64_t disk_ms = deadline_earlier(
+            deadline_earlier(commit_disk_deadline_ms(c), commit_disk_speed_deadline_ms(c)),
+            c->acceptor.keepalive_ms);
 
     if (!c->options.has_disk) {
         return DEADLINE_NEVER;

@@ -165,7 +165,8 @@ void commit_disk_tick(struct commit *c, uint64_t now_ms)
 uint64_t commit_disk_deadline_ms(const struct commit *c)
 {
     if (c->disk.is_storing) {
-        return c->disk.is_failing ? DEADLINE_NEVER : c->disk.begun_ms + commit_disk_speed_patience_ms(c);
+        return c->disk.is_failing ? DEADLINE_NEVER
+                                  : c->disk.begun_ms + commit_disk_speed_patience_ms(c);
     }
     return c->disk.is_dirty ? c->disk.retry_ms : c->disk.deferred_ms;
 }

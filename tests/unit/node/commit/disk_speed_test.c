@@ -17,15 +17,15 @@ struct member {
     size_t writes;
     size_t promises;
     size_t acceptances;
+    size_t keepalives;
 };
 
 static const struct epoch_message ELECT = {EPOCH_ELECT, .elect = {.term = {1, LEADER}}};
-static const struct epoch_message ACCEPT = {EPOCH_ACCEPT,
-        .accept = {.term = {1, LEADER},
-                .epoch = 1,
-                .proposer = LEADER,
-                .generation = 1,
-                .attempt = 1}};
+static const struct epoch_message ACCEPT = {EPOCH_ACCEPT, .accept = {.term = {1, LEADER},
+                                                                  .epoch = 1,
+                                                                  .proposer = LEADER,
+                                                                  .generation = 1,
+                                                                  .attempt = 1}};
 
 static int set_up(void **state)
 {
@@ -64,6 +64,7 @@ static void take_actions(struct member *m)
             assert_true(epoch_message_read(&m->memory, bytes_text(action.text), &msg));
             m->promises += msg.kind == EPOCH_PROMISE ? 1 : 0;
             m->acceptances += msg.kind == EPOCH_ACCEPTED ? 1 : 0;
+            m->keepalives += strcmp(action.text, "{\"step\":\"storing\"}") == 0 ? 1 : 0;
         }
     }
     commit_check(&m->commit);
@@ -201,4 +202,60 @@ TEST_WITH(idle_node_finds_out_that_its_disk_has_recovered, set_up, tear_down)
     assert_false(is_slow(m));
     assert_int_equal(m->now_ms, COMMIT_DISK_SLOW_MS + COMMIT_DISK_RECOVERY_MS);
     assert_true(commit_deadline_ms(&m->commit) == UINT64_MAX);
+}
+
+/* --- what the leader learns --- */
+
+static void add_leader(struct member *m, bool is_current_release)
+{
+    shuffle_members_set(&m->members,
+            &(struct shuffle_member){.id = LEADER,
+                    .generation = 1,
+                    .live = true,
+                    .active = true,
+                    .speaks_weft = true,
+                    .can_commit = true,
+                    .epochs = {
+                            .is_known = true, .can_lead = true, .can_probe = is_current_release}});
+    commit_on_member_changed(&m->commit, m->now_ms, LEADER);
+    take_actions(m);
+}
+
+static void run_for(struct member *m, uint64_t duration_ms)
+{
+    for (uint64_t end_ms = m->now_ms + duration_ms; m->now_ms < end_ms;) {
+        m->now_ms += 100;
+        commit_tick(&m->commit, m->now_ms);
+        take_actions(m);
+    }
+}
+
+TEST_WITH(keepalives_end_when_a_write_is_overdue_which_is_later_on_a_slow_disk, set_up, tear_down)
+{
+    struct member *m = *state;
+
+    add_leader(m, true);
+    receive(m, &ELECT);
+    run_for(m, 10000);
+    assert_true(m->commit.disk.is_failing);
+    assert_int_equal(m->keepalives, 4);
+    end_write(m);
+    receive(m, &ACCEPT);
+    run_for(m, 10000);
+    assert_true(commit_self(&m->commit)->epochs.can_lead);
+    assert_int_equal(m->keepalives, 4 + 10000 / COMMIT_KEEPALIVE_MS);
+    run_for(m, 20000);
+    assert_true(m->commit.disk.is_failing);
+}
+
+TEST_WITH(earlier_release_gets_no_keepalives_and_sees_a_node_that_cannot_lead, set_up, tear_down)
+{
+    struct member *m = *state;
+
+    add_leader(m, false);
+    write_for(m, COMMIT_DISK_SLOW_MS);
+    receive(m, &ACCEPT);
+    run_for(m, 1000);
+    assert_int_equal(m->keepalives, 0);
+    assert_false(commit_self(&m->commit)->epochs.can_lead);
 }
