@@ -99,7 +99,8 @@ static uint64_t sink_deadline_ms(const struct shuffle_streams *st)
     const struct shuffle_commit *commit = st->commit;
     uint64_t timeout_ms = commit->sink_timeout_ms;
 
-    if (!commit->can_skip_stages || timeout_ms < shuffle_commit_wait_max_ms(st)) {
+    if (!commit->can_skip_stages || timeout_ms < shuffle_commit_wait_max_ms(st) ||
+            st->now_ms < commit->begun_ms + timeout_ms) {
         return commit->begun_ms + timeout_ms;
     }
     for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
