@@ -116,7 +116,8 @@ void shuffle_streams_apply_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 
 /* Reports that epochs were decided without this node. Its exactly-once sources fail and its sinks
- * are evicted, except in the `spared` stages, which those epochs did not cut. */
+ * are evicted, except in the `spared` stages, which those epochs did not cut. A source that has no
+ * record in any cut yet keeps running. */
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
         const struct bytes *spared, size_t spared_count);
 

@@ -247,6 +247,14 @@ static bool is_listed(struct bytes stage, const struct bytes *stages, size_t cou
     return false;
 }
 
+/* An epoch commits only what precedes a source's mark. A source that has marked nothing yet, such
+ * as one that started just after its node had joined, has therefore missed no outcome. */
+static bool may_have_missed_outcome(const struct shuffle_source *source)
+{
+    return shuffle_source_is_established(source) && !shuffle_source_is_lingering(source) &&
+           (source->cut.records > 0 || source->cut.is_final);
+}
+
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
         const struct bytes *spared, size_t spared_count)
 {
@@ -257,7 +265,7 @@ void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_m
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
             s != NULL; s = next_source) {
         next_source = shuffle_source_with_mode(s->next, &shuffle_exactly_once);
-        if (shuffle_source_is_established(s) && !shuffle_source_is_lingering(s) &&
+        if (may_have_missed_outcome(s) &&
                 !is_listed(bytes_text(s->stage->name), spared, spared_count)) {
             shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
         }

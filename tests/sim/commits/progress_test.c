@@ -598,22 +598,48 @@ static void restart_idle_node(struct cluster *c)
     assert_true(world_within(c->w, world_agrees, 0, 20000));
 }
 
-static bool knows_latest_epoch(struct world *w, uint64_t node)
-{
-    return commit_log_head(&world_node(w, node)->commit.log) ==
-           commit_log_head(&world_node(w, LEADER)->commit.log);
-}
-
-/* An epoch that is decided just as the node joins does not reach it. A source that starts before
- * the node has learned that epoch fails with an error, so the test waits for that. */
 FIXTURE_TEST(restarted_node_finds_a_busy_stage)
 {
     struct cluster *c = *state;
 
     begin(c);
     restart_idle_node(c);
-    assert_true(world_within(c->w, knows_latest_epoch, IDLE, 1500));
     check_new_source(c, IDLE);
+    end(c);
+}
+
+static bool has_missed_a_cut(struct world *w, uint64_t node)
+{
+    const struct commit *own = &world_node(w, node)->commit;
+
+    return !own->startup.may_be_stale &&
+           world_node(w, LEADER)->commit.cut_epoch > commit_log_head(&own->log);
+}
+
+/* The leader sends its state to the node, but no decisions until gossip shows the node as active.
+ * Lost datagrams prolong that moment. */
+FIXTURE_TEST(new_source_survives_an_epoch_that_its_node_missed_while_joining)
+{
+    struct cluster *c = *state;
+    const struct world_link working = {.delay_us = 2000};
+    size_t source;
+
+    begin(c);
+    world_apply(c->w, IDLE, WORLD_KILL);
+    world_run(c->w, 1000);
+    world_set_links(c->w, &working);
+    world_restart(c->w, IDLE, true);
+    for (int ms = 0; ms < 5000 && !world_node(c->w, IDLE)->commit.startup.has_joined; ms++) {
+        world_run(c->w, 1);
+    }
+    world_set_links(c->w, &(struct world_link){.delay_us = working.delay_us, .loss = 1});
+    assert_true(world_within(c->w, has_missed_a_cut, IDLE, 1500));
+    source = start_source(c, IDLE, orders, 100);
+    assert_true(world_within(c->w, world_is_running, source, 100));
+    assert_true(has_missed_a_cut(c->w, IDLE));
+    world_set_links(c->w, &working);
+    assert_true(world_within(c->w, world_program_has_ended, source, 5000));
+    assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
     end(c);
 }
 
