@@ -60,6 +60,17 @@ static void make_up_name(struct cluster *c, enum kind kind, char name[static WOR
             name, WORLD_STAGE_BYTES, kind == GENERATED ? "%032zx" : "job-%zu", c->names_count++);
 }
 
+/* No epoch contains the entries that a test has added, so only a snapshot can store them. */
+static void store_tables(struct cluster *c, uint64_t nodes)
+{
+    for (uint64_t node = 1; node <= nodes; node++) {
+        struct commit_disk *disk = &world_node(c->w, node)->commit.disk;
+
+        commit_journal_abandon_file(&disk->journal);
+        disk->is_dirty = true;
+    }
+}
+
 /* Adds entries to the tables of all nodes, as if their sources had run. An entry with `ended`
  * set to 0 belongs to a source that failed and never returned. */
 static void fill(struct cluster *c, enum kind kind, size_t count, uint64_t ended)
@@ -76,6 +87,7 @@ static void fill(struct cluster *c, enum kind kind, size_t count, uint64_t ended
                                                .ended = ended});
         }
     }
+    store_tables(c, 3);
 }
 
 /* With 0 records, the source runs until the test ends it. */
@@ -283,6 +295,7 @@ TEST(largest_table_reaches_a_new_node)
                                                 .position_at = UINT64_MAX});
         }
     }
+    store_tables(&c, 2);
     expect_exit(c.w, start(&c, 1, "first", 3), WORLD_DONE, DONE_MS);
     world_restart(c.w, 3, false);
     expect_exit(c.w, start(&c, 3, "second", 3), WORLD_DONE, DONE_MS);
