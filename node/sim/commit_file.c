@@ -54,38 +54,71 @@ void world_interrupt_commits(
     }
 }
 
-/* Returns the state that a node recovers from `file`, without its promised term, which PREPARE_CUT
- * raises only in memory. The caller frees the text. */
-static char *recover(const struct world *w, const struct world_node *n, struct bytes file)
+/* Returns the core that the node would start with `file`. */
+static struct commit *recover(const struct world *w, const struct world_node *n, struct bytes file)
 {
     struct commit *c = xmalloc(sizeof(*c));
     struct commit_options options = n->core.commit.options;
-    char *text;
 
     options.stored = file;
     if (commit_init(c, &options, n->core.commit.members, NULL) != 0 ||
             c->startup.has_lost_entries) {
         world_fail(w, n->number, "has a damaged journal");
     }
-    c->acceptor.promised = (struct epoch_term){0, 0};
-    text = commit_messenger_encode_state(c) ? c->text : "";
-    text = strcpy(xmalloc(strlen(text) + 1), text);
+    return c;
+}
+
+static void free_core(struct commit *c)
+{
     commit_close(c);
     free(c);
-    return text;
+}
+
+/* Leaves out the promised term, which PREPARE_CUT raises only in memory. */
+static const char *state_text(struct commit *c)
+{
+    c->acceptor.promised = (struct epoch_term){0, 0};
+    return commit_messenger_encode_state(c) ? c->text : "";
 }
 
 /* Checks that the entries lead to the same state as a snapshot would. */
 static void check_replay(const struct world *w, const struct world_node *n, struct bytes snapshot)
 {
-    char *expected = recover(w, n, snapshot);
-    char *found = recover(w, n, bytes_of(n->store.commits, n->store.commits_size));
+    struct commit *expected = recover(w, n, snapshot);
+    struct commit *found = recover(w, n, bytes_of(n->store.commits, n->store.commits_size));
 
-    if (strcmp(expected, found) != 0) {
-        world_fail(w, n->number, "would recover %s instead of %s", found, expected);
+    if (strcmp(state_text(expected), state_text(found)) != 0) {
+        world_fail(w, n->number, "would recover %s instead of %s", found->text, expected->text);
     }
-    free(expected);
-    free(found);
+    free_core(expected);
+    free_core(found);
+}
+
+/* A member stops its keepalives when it sends WRITTEN. */
+static bool has_sent_written_for_sinks(const struct commit_local_cut *cut)
+{
+    return cut->cut_id != 0 && cut->has_sinks && cut->is_written && cut->can_skip_stages &&
+           cut->keepalive_ms == DEADLINE_NEVER;
+}
+
+/* Checks what WRITTEN has promised (node/commit/acceptor/disk.h). */
+static void check_written(const struct world *w, const struct world_node *n)
+{
+    const struct commit *running = &n->core.commit;
+    struct commit *c = recover(w, n, bytes_of(n->store.commits, n->store.commits_size));
+    const struct epoch_value *accepted = &c->acceptor.accepted.decoded;
+    uint64_t previous = running->local_cut.epoch - 1;
+    uint64_t accepted_cut =
+            commit_cut_id(accepted->proposer, accepted->generation, accepted->attempt);
+    bool has_value =
+            accepted->epoch == previous &&
+            commit_log_find(&running->log, previous, accepted_cut) == SHUFFLE_OUTCOME_COMMITTED;
+
+    if ((commit_log_head(&c->log) != previous && !has_value) ||
+            c->roster.epoch != running->roster.epoch) {
+        world_fail(w, n->number, "has sent WRITTEN, but would forget epoch %" PRIu64, previous);
+    }
+    free_core(c);
 }
 
 void world_close_commits(struct world *w, struct world_node *n, enum world_fault why)
@@ -96,9 +129,11 @@ void world_close_commits(struct world *w, struct world_node *n, enum world_fault
     if (!commit_last_write(c, &write)) {
         return;
     }
-    if (commit_is_durable(c) && c->disk.deferred_ms == DEADLINE_NEVER &&
-            !c->startup.has_lost_entries) {
+    if (commit_is_durable(c) && c->disk.deferred_ms == DEADLINE_NEVER) {
         check_replay(w, n, write.data);
+    }
+    if (has_sent_written_for_sinks(&c->local_cut)) {
+        check_written(w, n);
     }
     if (why == WORLD_STOP && !n->disk_fails && !n->disk_hangs) {
         world_write_commits(&n->store, &write);
