@@ -75,6 +75,7 @@ struct cluster {
     struct node nodes[NODES_MAX];
     /* as each has published them */
     struct shuffle_member_epochs epochs[NODES_MAX];
+    uint64_t unreachable[NODES_MAX][NODES_MAX];
     struct link links[NODES_MAX][NODES_MAX];
     struct cut cuts[CUTS_MAX];
     size_t cuts_count;
@@ -279,6 +280,9 @@ static void settle(struct cluster *c, size_t at)
     }
     commit_check(&n->commit);
     c->epochs[at] = commit_self(&n->commit)->epochs;
+    /* The published reports must outlive the node. */
+    c->epochs[at].unreachable = memcpy(c->unreachable[at], c->epochs[at].unreachable,
+            c->epochs[at].unreachable_count * sizeof(uint64_t));
 }
 
 static void set_sinks(struct shuffle_member_sink sinks[static STAGES])
