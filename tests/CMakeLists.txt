@@ -38,7 +38,7 @@ endfunction()
 # except for these. Each of them needs more than a few seconds.
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_intervals_test commits_memory_test commits_name_table_test
-    commits_partitions_test commits_progress_test commits_random_test commits_shared_sinks_test
+    commits_partitions_test commits_links_test commits_progress_test commits_random_test commits_shared_sinks_test
     files_pipe_test gossip_mixed_test gossip_packets_test gossip_stories_test
     limits_commit_limits_test limits_stream_limits_test node_health_test node_joining_test
     node_killed_test node_pipeline_test

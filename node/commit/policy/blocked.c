@@ -15,7 +15,7 @@
 enum {
     /* A member is silent after this time without an answer or a keepalive. */
     SILENT_MS = 1000,
-    /* The sinks of a member that is silent for this long are declared lost. */
+    /* A member that is silent for this long loses its sinks and its vote. */
     SILENT_LOST_MS = 9000,
     /* How long a member's report of blocked stages is valid. */
     REPORT_MS = 3000,
@@ -99,7 +99,8 @@ static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
     if (!commit_participants_is_silent(c, id)) {
         c->blocked.silent =
                 array_grow(c->blocked.silent, c->blocked.silent_count, sizeof(*c->blocked.silent));
-        c->blocked.silent[c->blocked.silent_count++] = (struct commit_silent){id, now_ms};
+        c->blocked.silent[c->blocked.silent_count++] =
+                (struct commit_silent){.id = id, .since_ms = now_ms};
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
 }
@@ -126,6 +127,14 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
     return c->blocked.silent_count > before;
 }
 
+static void give_up_if_overdue(struct commit *c, uint64_t now_ms, struct commit_silent *silent)
+{
+    if (!silent->is_given_up && now_ms >= silent->since_ms + SILENT_LOST_MS) {
+        silent->is_given_up = true;
+        commit_agenda_add(c, COMMIT_DUE_ROSTER);
+    }
+}
+
 void commit_blocked_check_silent(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->blocked.silent_count;) {
@@ -135,7 +144,7 @@ void commit_blocked_check_silent(struct commit *c, uint64_t now_ms)
         if (entry == NULL || !commit_participants_include(c, entry)) {
             remove_silent(c, i);
         } else {
-            i++;
+            give_up_if_overdue(c, now_ms, &c->blocked.silent[i++]);
         }
     }
     for (size_t i = 0; i < c->placements_count; i++) {
@@ -145,8 +154,7 @@ void commit_blocked_check_silent(struct commit *c, uint64_t now_ms)
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&placement->sinks, k);
 
             for (size_t m = 0; m < c->blocked.silent_count; m++) {
-                if (c->blocked.silent[m].id == sink.node &&
-                        now_ms >= c->blocked.silent[m].since_ms + SILENT_LOST_MS) {
+                if (c->blocked.silent[m].id == sink.node && c->blocked.silent[m].is_given_up) {
                     commit_lost_sinks_add(c, now_ms, bytes_text(placement->stage), &sink);
                 }
             }

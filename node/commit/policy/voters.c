@@ -114,6 +114,27 @@ static bool must_shrink(const struct commit *c, struct candidates candidates)
     return false;
 }
 
+/* A voter that has only just become silent may be behind a broken link. Another node may be about
+ * to take over and need that vote, so the list stays as it is, unless it has to change at once. */
+static bool must_await_silent_voter(const struct commit *c)
+{
+    bool has_silent_voter = false;
+
+    for (size_t i = 0; i < c->blocked.silent_count; i++) {
+        const struct commit_silent *silent = &c->blocked.silent[i];
+        const struct control_node *voter = commit_roster_find_voter(&c->roster, silent->id);
+
+        has_silent_voter |=
+                !silent->is_given_up && voter != NULL && commit_voter_is_present(c, voter);
+    }
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        if (is_leaving(c, commit_participants_find_node(c, c->roster.voters[i].id))) {
+            return false;
+        }
+    }
+    return has_silent_voter && c->forgetting.mode == COMMIT_FORGETS_NOTHING;
+}
+
 /* Returns the length of the next list, or 0 if the list stays as it is. */
 static size_t choose_size(const struct commit *c, struct candidates candidates, bool is_founding)
 {
@@ -121,6 +142,9 @@ static size_t choose_size(const struct commit *c, struct candidates candidates, 
     size_t most = candidates.count < limit ? candidates.count : limit;
     size_t expected = c->options.expect / 2 + 1;
 
+    if (!is_founding && must_await_silent_voter(c)) {
+        return 0;
+    }
     if (most >= RESILIENT_VOTERS) {
         /* An even list would tolerate no more failures than the next shorter one. */
         return most % 2 == 1 ? most : most - 1;

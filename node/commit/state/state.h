@@ -118,6 +118,8 @@ struct commit_slow {
 struct commit_silent {
     uint64_t id;
     uint64_t since_ms;
+    /* The member has been silent for so long that no better leader is going to take over. */
+    bool is_given_up;
 };
 
 /* A Paxos value that this node keeps (kept_value.h). A zeroed struct holds no value. */

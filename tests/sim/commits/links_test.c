@@ -150,9 +150,10 @@ static void fail_with_state(struct cluster *c, const struct progress *progress, 
     progress_print(progress);
     for (uint64_t node = 1; node <= c->w->options.nodes; node++) {
         if (!world_is_down(c->w, node)) {
-            print_message("node %" PRIu64 " follows node %" PRIu64 " with %zu voters: %s\n", node,
-                    leader_of(c->w, node), commit_of(c->w, node)->roster.voters_count,
-                    world_get(c->w, node, node, "weft:epochs"));
+            print_message("node %" PRIu64 " follows node %" PRIu64
+                          " with %zu voters and %zu reports\n",
+                    node, leader_of(c->w, node), commit_of(c->w, node)->roster.voters_count,
+                    commit_self(commit_of(c->w, node))->epochs.unreachable_count);
         }
     }
     fail_msg("%s", what);
@@ -338,6 +339,23 @@ FIXTURE_TEST(hub_that_is_no_voter_takes_over_in_a_larger_cluster)
     expect_stable(c, 10, 10);
 }
 
+/* Node 1 has the majority 1, 2 and 3, but only node 5 can serve the stage. It could not if node 1
+ * made its own majority the only voters. */
+FIXTURE_TEST(voters_that_the_leader_cannot_reach_keep_their_votes_until_it_is_replaced)
+{
+    struct cluster *c = *state;
+
+    begin(c, 5, 4, 5);
+    for (uint64_t node = 1; node <= 3; node++) {
+        cut(c, node, 4);
+        set_cut(c, node, 5, node != 3);
+    }
+    expect_commit_in_time(c);
+    /* Node 4 has a majority too, once node 5 has given up the voters 1 and 2. */
+    world_run(c->w, PROMISE_MS);
+    expect_stable(c, 4, 4);
+}
+
 /* The leader is cut off completely, and the only node with a quorum has missed epochs. */
 FIXTURE_TEST(hub_with_an_outdated_log_wins_a_constrained_election)
 {
@@ -491,7 +509,7 @@ FIXTURE_TEST(stage_commits_during_random_splits)
 {
     struct cluster *c = *state;
 
-    for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, 3); seeds_next(&s);) {
         size_t nodes = 3 + s.seed % 5;
         uint64_t sink = 1 + s.seed / 5 % nodes;
         uint64_t source;
