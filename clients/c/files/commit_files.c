@@ -264,8 +264,8 @@ int commit_files_on_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch
     f->is_marked = true;
     if (f->has_current) {
         commit_files_final_name(&f->marked, add_step(f, FILE_STEP_CHECK)->name);
-        add_file_step(f, FILE_STEP_SYNC, &f->current, NULL);
         add_file_step(f, FILE_STEP_MARK, &f->current, &f->marked);
+        add_file_step(f, FILE_STEP_SYNC, &f->marked, NULL);
         (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
         f->has_marked = true;
         f->has_current = false;

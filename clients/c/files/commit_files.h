@@ -5,8 +5,8 @@
  *                             ▲                     │
  *                             └────── aborted ──────┘
  *
- * Each record is written to the current file. At a cut's MARK the file is synced
- * and renamed to a marked segment, and only then is the MARK echoed: the sink has voted
+ * Each record is written to the current file. At a cut's MARK the file is renamed
+ * to a marked segment and synced, and only then is the MARK echoed: the sink has voted
  * for the commit. Later records go into a new current file. When the epoch has committed,
  * the segment gets its final name. If the cut was aborted, the segment becomes the
  * current file again, with the later records at its end, so that they belong to the next
@@ -15,6 +15,10 @@
  * After a crash, a marked segment whose epoch has committed gets its final name. All other
  * unfinished files are removed, because their records are sent again. So a crash between any two
  * steps neither loses nor duplicates records.
+ *
+ * The rename precedes both syncs, so that a file system can store the contents and the new name
+ * together, which leaves little work for the sync of the directory. A power failure may then leave
+ * an incomplete segment. Its MARK was never echoed, so its cut cannot commit, and it is removed.
  *
  * Order. The files of a node get their final names in the order of their epochs, so that
  * a program may remember the last one that it has read. If the outcome of an earlier run's
@@ -58,8 +62,8 @@ enum {
 enum commit_step_kind {
     FILE_STEP_CREATE, /* create the current file `name` */
     FILE_STEP_CHECK, /* fail if the future final name `name` already exists */
-    FILE_STEP_SYNC, /* sync the current file `name` */
     FILE_STEP_MARK, /* rename the current file `name` to the marked segment `to` */
+    FILE_STEP_SYNC, /* sync the marked segment `name` */
     FILE_STEP_APPEND, /* add the content of the current file `name` to the segment `to` */
     FILE_STEP_RESUME, /* rename the segment `name` to the current file `to`, replacing it */
     FILE_STEP_PUBLISH, /* rename the segment `name` to `to`, and fail if that exists */

@@ -120,10 +120,10 @@ static int perform_step(
     case FILE_STEP_CHECK:
         return sink_dir_follow(d->dir, err) == 0 ? sink_dir_check_unused(d->dir, step->name, err)
                                                  : ERR_IO;
-    case FILE_STEP_SYNC:
-        return fsync(d->current.fd) == 0 ? 0 : sink_dir_fail_file(d->dir, "sync", &d->current, err);
     case FILE_STEP_MARK:
         return mark(d, step->to, err);
+    case FILE_STEP_SYNC:
+        return fsync(d->marked.fd) == 0 ? 0 : sink_dir_fail_file(d->dir, "sync", &d->marked, err);
     case FILE_STEP_APPEND:
         return append_current(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "write to", &d->marked, err);
     case FILE_STEP_RESUME:

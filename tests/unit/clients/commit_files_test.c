@@ -44,8 +44,8 @@ static void mark(struct commit_files *f, uint64_t checkpoint, uint64_t epoch, co
 {
     assert_int_equal(commit_files_on_mark(f, checkpoint, epoch, NULL), 0);
     expect(f, FILE_STEP_CHECK, final_name, NULL);
-    expect(f, FILE_STEP_SYNC, CURRENT, NULL);
     expect(f, FILE_STEP_MARK, CURRENT, name);
+    expect(f, FILE_STEP_SYNC, name, NULL);
     expect(f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
     expect(f, FILE_STEP_ECHO, "", NULL);
     expect_end(f);
@@ -296,8 +296,8 @@ TEST(a_sink_with_a_number_waits_for_a_pass)
     expect(&f, FILE_STEP_CREATE, current, NULL);
     assert_int_equal(commit_files_on_mark(&f, 70, 7, NULL), 0);
     expect(&f, FILE_STEP_CHECK, "words-000000000007-3.2", NULL);
-    expect(&f, FILE_STEP_SYNC, current, NULL);
     expect(&f, FILE_STEP_MARK, current, name);
+    expect(&f, FILE_STEP_SYNC, name, NULL);
     expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
     expect(&f, FILE_STEP_ECHO, "", NULL);
     commit_files_on_outcome(&f, 70, SHUFFLE_OUTCOME_COMMITTED);

@@ -271,7 +271,8 @@ class DirectoryStorage:
     # --- marks and outcomes ---
 
     def mark(self, mark: Mark) -> None:
-        """Syncs the records before the mark, and renames the current file to the marked file."""
+        """Renames the current file to the marked file, and syncs it.
+        clients/c/files/commit_files.h explains the order."""
         if self._has_mark or mark.epoch == 0:
             raise WeftError(f"the node started epoch {mark.epoch} before reporting the outcome of "
                             f"epoch {self._marked.epoch}")
@@ -283,8 +284,8 @@ class DirectoryStorage:
         if self._current_fd < 0:
             return
         self._check_free(self._marked)
-        os.fsync(self._current_fd)
         os.rename(self.directory.path_of(self._current), self.directory.path_of(self._marked))
+        os.fsync(self._current_fd)
         self.directory.sync()
         self._marked_fd, self._current_fd = self._current_fd, -1
         self._marked_head = self._current_head

@@ -1,7 +1,7 @@
 """The directory of batches (docs/files.md).
 
-A committing sink writes records to the current file (_directory.py). At a mark it syncs the file
-and adds the epoch to its name. Once that epoch has committed, the file gets its final name:
+A committing sink writes records to the current file (_directory.py). At a mark it adds the epoch to
+the file's name, and syncs it. Once that epoch has committed, the file gets its final name:
 
     .STAGE-000000000000-NODE.RUN    current file
     .STAGE-EPOCH-NODE.CHECKPOINT    marked, and without an outcome
