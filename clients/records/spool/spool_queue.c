@@ -278,7 +278,7 @@ static enum spool_take_result open_newest(struct spool_queue *q, struct error *e
 enum spool_take_result spool_queue_take(
         struct spool_queue *q, struct spool_candidate file, struct error *err)
 {
-    int rc = q->directory->ops->sync(q->directory, file.name);
+    int rc = q->is_pipe_output ? 0 : q->directory->ops->sync(q->directory, file.name);
 
     assert(q->opened == q->count && q->to_skip == 0);
     /* A link may lead to a read-only file system, which has nothing to sync. */

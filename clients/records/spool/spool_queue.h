@@ -8,7 +8,8 @@
  * of records before the file (spool_format.h), so after a crash the next command knows how many
  * records to skip. Three rules keep that count valid when the power fails:
  *
- * 1. A file's contents are synced before it is taken.
+ * 1. A file's contents are synced before it is taken. A pipe has done that before it has put the
+ *    file into the directory (pipe_files.h).
  * 2. Before a file's first record is sent, its rename is either synced or covered by the plan. The
  *    plan is a durable intent log of the next renames, which lets many files share one sync of the
  *    directory. Recovery repeats a planned rename that was lost.
@@ -57,7 +58,8 @@ struct spool_hooks {
 struct spool_queue {
     struct directory *directory; /* borrowed */
     struct spool_hooks hooks;
-    /* A pipe writes the files, so nobody changes them. Set this before spool_queue_recover. */
+    /* A pipe writes and syncs the files, and nobody changes them. Set this before
+     * spool_queue_recover. */
     bool is_pipe_output;
 
     /* The taken files, oldest first, are `count` slots from the index `first`. */

@@ -114,6 +114,9 @@ static void write_initial_files(struct world *w, bool is_first_time)
         if (is_first_time || (d.ops->stat(&d, name, &status) == 0 && status.size < SIZES[i])) {
             assert_int_equal(d.ops->write(&d, name, bytes_of(records, SIZES[i])), 0);
         }
+        if (is_first_time && w->scenario->is_pipe_output) {
+            assert_int_equal(d.ops->sync(&d, name), 0); /* A pipe syncs its output itself. */
+        }
     }
     if (is_first_time) {
         w->records = next;
