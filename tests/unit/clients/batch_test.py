@@ -14,7 +14,7 @@ from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"))
 
-from weft import Batch, WeftError, _files
+from weft import Batch, WeftError, _batches, _files
 from weft._encoded import EncodedSinkStream
 from weft._protocol import DATA, GRANT, MARK, Frames, frame
 
@@ -231,6 +231,36 @@ class Markers(unittest.TestCase):
             directory = _files.Directory(path, "a-1")
             self.assertEqual(directory.batches(), [_files.File(7, 2)])
             self.assertEqual(directory.unfinished(), [_files.File(10, 2, 55)])
+
+
+class Removals(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        with mock.patch("threading.Thread"):  # The test takes the place of the sink.
+            self.reader = _batches.BatchReader("socket", "s", directory.name, 0, 1, 100, None, 1)
+        self.directory = self.reader.shared.directory = _files.Directory(directory.name, "s")
+        self.synced = []  # The names in the directory at each sync.
+        self.directory.sync = lambda: self.synced.append(sorted(os.listdir(directory.name)))
+
+    def process_first_of(self, count):
+        for epoch in range(1, count + 1):
+            pathlib.Path(self.directory.final_path(_files.File(epoch, 1))).touch()
+        self.reader.shared.ready = count
+        self.assertEqual(self.reader.next().number, 1)
+        self.reader.remove_previous()
+
+    def test_removal_is_synced_if_the_next_batch_is_waiting(self):
+        self.process_first_of(2)
+        self.assertEqual(self.synced, [[".s-000000000001-1.0.removed", "s-000000000002-1"]])
+
+    def test_last_removal_is_synced_only_before_the_run_ends(self):
+        marker = ".s-000000000000-1.5" + _files.SINCE
+        self.directory.create_marker(marker)
+        self.process_first_of(1)
+        self.assertEqual(self.synced, [])
+        self.directory.end_run()
+        self.assertEqual(self.synced[0], [marker, ".s-000000000001-1.0.removed"])
 
 
 if __name__ == "__main__":

@@ -123,10 +123,16 @@ class BatchReader:
         shared.wake_sink()
 
     def remove_previous(self) -> None:
-        """Removes the previous batch, which the program has finished processing."""
+        """Removes the previous batch, which the program has finished processing.
+
+        The sink syncs the directory for each new batch, so a program that keeps up needs no sync of
+        its own. If a power failure undoes the removal, the program's stored number shows that the
+        batch was processed, as after a crash just before this call."""
         directory = self.shared.directory
         if self._current and directory is not None:
             directory.remove(self._current)
+            if self.shared.ready > self.shared.taken:
+                directory.sync()
             self._current = []
         self.shared.is_busy = False
 

@@ -171,15 +171,14 @@ class Directory:
         return sorted(filter(None, (parse(self.stage, name, is_final) for name in names)))
 
     def remove(self, files: list[File]) -> None:
-        """Durably removes batches. The marker is advanced first, so that a crash cannot hide a
-        removal."""
+        """Removes batches, which becomes durable with the next `sync`. The marker is advanced
+        first, so that a crash cannot hide a removal."""
         if not files:
             return
         self.advance(REMOVED, max(files))
         for file in files:
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self.final_path(file))
-        self.sync()
 
     def _markers(self, suffix: str) -> Iterator[tuple[File, str]]:
         """Yields the markers that have this suffix, with their paths."""
@@ -251,6 +250,7 @@ class Directory:
         """Removes the run marker, so that the next program begins a new run. Does nothing once the
         directory is unlocked, because the marker may then belong to another program."""
         for _, path in self._markers(SINCE) if self.fd >= 0 else ():
+            self.sync()  # The next run must not find batches of this one.
             os.unlink(path)
             self.sync()
 
