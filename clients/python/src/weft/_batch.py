@@ -47,28 +47,20 @@ class Batch:
         Raises WeftError if the header is wanted but none was sent, or if a record is not exactly
         one CSV row."""
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
-        if len(self._paths) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
-                                         for found in self._headers}) > 1:
+        files = list(map(read_parts, self._paths))
+        headers = list(filter(None, map(_read_header, files)))
+        if len(headers) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
+                                     for found in headers}) > 1:
             raise WeftError(f"batch {self.number} mixes records from sources with different "
                             "columns; send them to different stages")
-        if header and not self._headers:
+        if header and not headers:
             raise WeftError(f"batch {self.number} has no CSV header; send one with "
                             "`weft send --csv --header`, or call csv(header=False)")
-        first = self._first_line
+        first, blocks = _find_first_line(headers, itertools.chain(*files))
         rows = Rows(self.number, first.rstrip(b"\r"), *format_)
         convert = functools.partial(rows.convert, requote=requote or escape is not None)
-        blocks = itertools.chain([self._headers[:1]] if header else [], self._blocks())
+        blocks = itertools.chain([headers[:1]] if header else [], blocks)
         return _join(map(convert, blocks), b"\r\n" if first.endswith(b"\r") else b"\n")
-
-    @functools.cached_property
-    def _headers(self) -> list[bytes]:
-        return list(filter(None, map(_read_header, self._paths)))
-
-    @functools.cached_property
-    def _first_line(self) -> bytes:
-        """The header, or else the first record that is not blank."""
-        lines = (line.removeprefix(BOM_UTF8) for line in itertools.chain(self._headers, self))
-        return next((line for line in lines if line.rstrip(b"\r")), b"")
 
     def _blocks(self) -> Iterator[list[bytes]]:
         for path in self._paths:
@@ -97,11 +89,27 @@ class Batch:
     @property
     def header(self) -> bytes:
         """The CSV header that `weft send --csv` has sent, or empty bytes if there is none."""
-        return _read_header(self._paths[0])
+        return _read_header(read_parts(self._paths[0]))
 
 
-def _read_header(path: str) -> bytes:
-    return next(read_parts(path))[0].removeprefix(BOM_UTF8)
+def _read_header(parts: Iterator[list[bytes]]) -> bytes:
+    return next(parts)[0].removeprefix(BOM_UTF8)
+
+
+def _find_first_line(headers: list[bytes],
+                     blocks: Iterator[list[bytes]]) -> tuple[bytes, Iterator[list[bytes]]]:
+    """Returns the header, or else the first record that is not blank, and all blocks."""
+    first = _first_filled(headers)
+    searched = []
+    while not first and (records := next(blocks, None)) is not None:
+        first = _first_filled(records)
+        searched.append(records)
+    return first, itertools.chain(searched, blocks)
+
+
+def _first_filled(records: list[bytes]) -> bytes:
+    lines = (record.removeprefix(BOM_UTF8) for record in records)
+    return next((line for line in lines if line.rstrip(b"\r")), b"")
 
 
 def _join(blocks: Iterable[list[bytes]], line_end: bytes) -> io.BytesIO:

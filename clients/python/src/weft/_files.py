@@ -19,14 +19,13 @@ resumes the run. A lock on the directory admits one program at a time."""
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import errno
 import fcntl
 import os
 import re
 import secrets
 import struct
-from typing import BinaryIO, Iterator, Optional
+from typing import BinaryIO, Iterator, NamedTuple, Optional
 
 from ._encoded import decode
 from ._protocol import RECORD_BYTES, WeftError
@@ -42,8 +41,7 @@ _NUMBERS = re.compile(r"-(\d+)-(\d+)(?:\.(\d+))?\Z", re.ASCII)  # The end of a f
 _BLOCK_BYTES = 128 * 1024  # Records are decoded in blocks that fit into the processor's cache.
 
 
-@dataclasses.dataclass(frozen=True, order=True)
-class File:
+class File(NamedTuple):
     """The fields of a file's name. Files sort in the order in which the program reads them."""
 
     epoch: int
@@ -62,7 +60,7 @@ def parse(stage: str, name: str, is_final: bool = False) -> Optional[File]:
     """Parses the name of an unfinished file, or else a final name. Returns None unless this module
     would have written the name in exactly the same way. A leading dot does not tell the two kinds
     apart, because a stage's name may begin with one."""
-    found = _NUMBERS.search(name)
+    found = _NUMBERS.search(name) if name.startswith(stage, 0 if is_final else 1) else None
     if found is None:
         return None
     file = File(int(found[1]), int(found[2]), int(found[3] or 0))
