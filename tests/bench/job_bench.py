@@ -7,6 +7,8 @@ totals   Two million CSV rows go to three workers that use polars and SQLite. Th
          processor time include starting the programs, but not starting the cluster.
 latency  The same programs get 1,000 rows a second. A row's latency ends when the transaction
          that contains it has been committed. A second run puts `weft pipe` with `cat` in between.
+members  The latency of a stage with one worker, in a cluster of 20 nodes of which 18 have no
+         source or sink. The baseline is a cluster of three.
 awk      Three pipes compute subtotals with awk, and a last awk adds them up. The baseline is
          one awk process that reads the file.
 start    Three nodes form a cluster, and then commit 1,000 rows to files. One node is then killed
@@ -41,6 +43,8 @@ from job.systems import (
     PACKAGES,
     WORKERS,
     Nats,
+    OneWorkerOfThree,
+    OneWorkerOfTwenty,
     PipedWeft,
     System,
     Weft,
@@ -97,7 +101,7 @@ class Orders:
 
     def check_databases(self, system: System) -> None:
         subtotals = []
-        for n in WORKERS:
+        for n in system.workers:
             with contextlib.closing(sqlite3.connect(system.dir / f"worker{n}.db")) as db:
                 subtotals += db.execute("SELECT * FROM totals")
         self.check(subtotals)
@@ -150,28 +154,38 @@ def feed(orders: Orders, sender: Any) -> int:
     return began_us + WARM_UP_S * 1_000_000
 
 
-def bench_latency(rounds: int) -> None:
+def measure_latency(kind: type) -> Figures:
+    """Returns the median and the 99th percentile, in milliseconds."""
     orders = Orders((WARM_UP_S + MEASURED_S) * ROWS_PER_S)
+    with kind() as system:
+        system.start()
+        sender = system.start_sender(subprocess.PIPE)
+        wait_until_ready(system.start_workers("timed") + ([sender] if kind is Nats else []))
+        warm_us = feed(orders, sender)
+        system.finish()
+        orders.check_databases(system)
+        delays_ms = [(stored_us - sent_us) / 1000 for n in system.workers for sent_us, stored_us
+                     in json.loads((system.dir / f"worker{n}.json").read_text())
+                     if sent_us >= warm_us]
+    assert len(delays_ms) == MEASURED_S * ROWS_PER_S
+    percentiles = statistics.quantiles(delays_ms, n=100)
+    return percentiles[49], percentiles[98]
 
-    def run(kind: type) -> Figures:
-        with kind() as system:
-            system.start()
-            sender = system.start_sender(subprocess.PIPE)
-            wait_until_ready(system.start_workers("timed") + ([sender] if kind is Nats else []))
-            warm_us = feed(orders, sender)
-            system.finish()
-            orders.check_databases(system)
-            delays_ms = [(stored_us - sent_us) / 1000 for n in WORKERS for sent_us, stored_us
-                         in json.loads((system.dir / f"worker{n}.json").read_text())
-                         if sent_us >= warm_us]
-        assert len(delays_ms) == MEASURED_S * ROWS_PER_S
-        percentiles = statistics.quantiles(delays_ms, n=100)
-        return percentiles[49], percentiles[98]
 
-    weft, nats, piped = interleave(rounds, lambda: run(Weft), lambda: run(Nats),
-                                   lambda: run(PipedWeft))
+def measure_latencies(rounds: int, *kinds: type) -> list[list[Figures]]:
+    return interleave(rounds, *(functools.partial(measure_latency, kind) for kind in kinds))
+
+
+def bench_latency(rounds: int) -> None:
+    weft, nats, piped = measure_latencies(rounds, Weft, Nats, PipedWeft)
     for name, ours in (("latency at 1,000 rows/s", weft), ("latency through a pipe", piped)):
         compare([f"{name}, p50", f"{name}, p99"], "ms", ours, "NATS", nats)
+
+
+def bench_members(rounds: int) -> None:
+    twenty, three = measure_latencies(rounds, OneWorkerOfTwenty, OneWorkerOfThree)
+    compare(["latency among 20 nodes, p50", "latency among 20 nodes, p99"], "ms", twenty,
+            "3 nodes", three)
 
 
 def bench_awk(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) -> None:
@@ -242,8 +256,9 @@ def bench_start(rounds: int) -> None:
 
 
 def main() -> None:
-    arguments = rows.begin(__doc__.splitlines()[0], ("totals", "latency", "awk", "start"))
-    if {"totals", "latency"} & set(arguments.groups) and not (
+    arguments = rows.begin(__doc__.splitlines()[0],
+                           ("totals", "latency", "members", "awk", "start"))
+    if {"totals", "latency", "members"} & set(arguments.groups) and not (
             NATS_SERVER.exists() and PACKAGES.exists()):
         sys.exit("NATS or the Python packages are missing; `./dev bench job` fetches them")
     with tempfile.TemporaryDirectory(prefix="weft-job-") as directory:
@@ -254,6 +269,7 @@ def main() -> None:
 
         benches = {"totals": lambda: bench_totals(arguments.rounds, large),
                    "latency": lambda: bench_latency(arguments.rounds),
+                   "members": lambda: bench_members(arguments.rounds),
                    "awk": lambda: bench_awk(arguments.rounds, large),
                    "start": lambda: bench_start(arguments.rounds)}
         for group in arguments.groups:

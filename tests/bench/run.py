@@ -59,6 +59,7 @@ BENCHES = {
     "job": ("totals per customer on three workers, compared with NATS JetStream", nodes("job")),
     "job-totals": ("the job's time and processor time", nodes("job", "totals")),
     "job-latency": ("the job's latency at 1,000 rows a second", nodes("job", "latency")),
+    "job-members": ("the latency of a stage on two of 20 nodes", nodes("job", "members")),
     "job-awk": ("the job with weft pipe and awk", nodes("job", "awk")),
     "job-start": ("starting a cluster, a small job, and a node that returns",
                   nodes("job", "start")),
@@ -70,7 +71,7 @@ BENCHES = {
 
 # These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, and the
 # others are parts of "job".
-BY_NAME = {"laminar", "static", "job-totals", "job-latency", "job-awk", "job-start"}
+BY_NAME = {"laminar", "static", "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
 
 # By a row's name: of its ratio where there is a baseline, else of its value.
 TARGETS = {
@@ -161,6 +162,7 @@ TARGETS = {
     "latency at 1,000 rows/s, p99": (AT_MOST, 1, 0.7),
     "latency through a pipe, p50": (AT_MOST, 3, 2),
     "latency through a pipe, p99": (AT_MOST, 3, 2),
+    "latency among 20 nodes, p50": (AT_MOST, 1.3, 1.1),
     "job with awk, time": (AT_MOST, 2, 1.5),
     "starting three nodes until the cluster is usable": (AT_MOST, 0.08, 0.04),
     "job of 1,000 rows": (AT_MOST, 0.09, 0.05),

@@ -18,6 +18,7 @@ ROOT = HERE.parents[2]
 NATS_SERVER = ROOT / "build/nats-server/usr/sbin/nats-server"
 PACKAGES = ROOT / "build/job-packages"  # polars and nats-py
 WORKERS = range(3)
+SEEDS = 3
 TIMEOUT_S = 120
 AWK = ["awk", "-F,", '{ orders[$2]++; cents[$2] += $3 } '
        'END { for (c in orders) printf "%s,%d,%.0f\\n", c, orders[c], cents[c] }']
@@ -36,6 +37,8 @@ def free_ports(count: int, kind: int = socket.SOCK_STREAM) -> list[int]:
 
 class System:
     """A temporary directory and the processes that run in it. Leaving the context ends them."""
+
+    workers = WORKERS
 
     def __init__(self) -> None:
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="weft-job-"))
@@ -104,25 +107,27 @@ def wait_until_ready(programs: Iterable[Process]) -> None:
 
 
 class Weft(System):
-    """Nodes with default settings, all three of which are voters."""
+    """Nodes with default settings. The sender is on the first node, which is the leader."""
+
+    nodes = WORKERS
 
     def start(self) -> None:
-        """Starts the nodes at the same time, and waits until each of them sees all three."""
-        ports = free_ports(len(WORKERS), socket.SOCK_DGRAM)
-        self.seeds = [f"127.0.0.1:{port}" for port in ports]
-        for n in WORKERS:
-            self.start_node(n, self.seeds[n])
+        """Starts the nodes at the same time, and waits until each of them sees all others."""
+        addresses = [f"127.0.0.1:{port}" for port in free_ports(len(self.nodes), socket.SOCK_DGRAM)]
+        self.seeds = addresses[:SEEDS]
+        for n in self.nodes:
+            self.start_node(n, addresses[n])
         until = time.monotonic() + TIMEOUT_S
-        for n in WORKERS:
+        for n in self.nodes:
             while not self.socket(n).exists():
                 self.check(until)
-            self.weft(n, "members", "--wait", len(WORKERS))
+            self.weft(n, "members", "--wait", len(self.nodes))
         self.finish()
 
     def start_node(self, n: int, address: str) -> None:
         settings = [f"node.id={n + 1}", f"node.socket={self.socket(n)}",
                     f"node.data_dir={self.dir}/data{n}", f"gossip.bind={address}",
-                    "shuffle.bind=127.0.0.1:0", "admin.bind=", "checkpoint.expect=3",
+                    "shuffle.bind=127.0.0.1:0", "admin.bind=", f"checkpoint.expect={len(self.nodes)}",
                     *(f"cluster.seed={seed}" for seed in self.seeds)]
         self.serve(os.environ["WEFT"], "run", *(word for s in settings for word in ("-s", s)))
 
@@ -153,11 +158,11 @@ class Weft(System):
 
     def start_workers(self, *mode: str) -> list[Process]:
         return [self.python("on_weft.py", self.socket(n), "orders", 1, f"worker{n}", *mode)
-                for n in WORKERS]
+                for n in self.workers]
 
     def start_sender(self, stdin: Input) -> Process:
-        return self.weft(0, "send", "orders", "--csv", "--key-field", 2, "--sinks", len(WORKERS),
-                         "--name", "job", "-q", stdin=stdin)
+        return self.weft(0, "send", "orders", "--csv", "--key-field", 2,
+                         "--sinks", len(self.workers), "--name", "job", "-q", stdin=stdin)
 
     def start_pipes(self, *arguments: object) -> None:
         for n in WORKERS:
@@ -171,6 +176,16 @@ class PipedWeft(Weft):
         self.start_pipes("--key-field", 2, "--sinks", len(WORKERS), "--", "cat")
         return [self.python("on_weft.py", self.socket(n), "piped", len(WORKERS), f"worker{n}",
                             *mode) for n in WORKERS]
+
+
+class OneWorkerOfThree(Weft):
+    """The stage uses two nodes: the sender's node, and another node with the only worker."""
+
+    workers = range(1, 2)
+
+
+class OneWorkerOfTwenty(OneWorkerOfThree):
+    nodes = range(20)
 
 
 class Nats(System):
