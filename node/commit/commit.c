@@ -13,6 +13,7 @@
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/acceptor/probes.h"
+#include "node/commit/acceptor/postponed.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
 #include "node/commit/learner/catch_up.h"
@@ -90,6 +91,7 @@ void commit_close(struct commit *c)
 {
     commit_leadership_close(&c->lead);
     commit_blocked_close(c);
+    commit_postponed_close(c);
     stage_reasons_clear(&c->local_cut.blocked);
     stage_reasons_clear(&c->waiting);
     stage_reasons_clear(&c->diagnosis.reported);

@@ -59,7 +59,7 @@ void commit_acceptor_on_prepare(
         return;
     }
     if (c->local_cut.cut_id == cut_id) {
-        if (commit_is_durable(c)) {
+        if (!c->local_cut.has_sinks || commit_is_durable(c)) {
             /* The leader has repeated its request, so the first answer may have been lost. */
             commit_local_cut_send_written(c);
         }

@@ -2,24 +2,28 @@
 
 #include <assert.h>
 
+#include "node/commit/acceptor/postponed.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
 
-static bool encode_message(struct commit *c, const struct epoch_message *msg)
+bool commit_messenger_encode(struct commit *c, const struct epoch_message *msg)
 {
     return epoch_message_write(msg, c->text, COMMIT_TEXT_BYTES) == 0;
 }
 
-static void send_encoded(struct commit *c, uint64_t peer)
+void commit_messenger_send_encoded(struct commit *c, uint64_t peer)
 {
+    if (commit_postponed_includes(c, peer)) {
+        commit_postponed_flush(c);
+    }
     commit_action_queue_push(
             c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
 }
 
 void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_message *msg)
 {
-    if (encode_message(c, msg)) {
-        send_encoded(c, peer);
+    if (commit_messenger_encode(c, msg)) {
+        commit_messenger_send_encoded(c, peer);
     }
 }
 
@@ -61,10 +65,10 @@ static bool encode_state(
     commit_log_write(&c->log, &log);
     state.log = writer_bytes(&log);
     if (kind == EPOCH_REFUSE) {
-        return encode_message(
+        return commit_messenger_encode(
                 c, &(struct epoch_message){kind, .refuse = {state, attempt, bytes_text(reason)}});
     }
-    return encode_message(c, &(struct epoch_message){kind, .state = state});
+    return commit_messenger_encode(c, &(struct epoch_message){kind, .state = state});
 }
 
 bool commit_messenger_encode_state(struct commit *c)
@@ -76,7 +80,7 @@ void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kin
 {
     assert(kind == EPOCH_STATE || kind == EPOCH_PROMISE || kind == EPOCH_STATE_REQUEST);
     if (encode_state(c, kind, 0, "")) {
-        send_encoded(c, peer);
+        commit_messenger_send_encoded(c, peer);
     }
 }
 
@@ -84,7 +88,7 @@ void commit_messenger_refuse(
         struct commit *c, uint64_t leader, uint64_t attempt, const char *reason)
 {
     if (encode_state(c, EPOCH_REFUSE, attempt, reason)) {
-        send_encoded(c, leader);
+        commit_messenger_send_encoded(c, leader);
     }
 }
 

@@ -6,6 +6,11 @@
 /* Sends a message, unless it is too long. */
 void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_message *msg);
 
+/* These two send one message to many peers. The first encodes it into `c->text`, and returns false
+ * if it is too long. */
+bool commit_messenger_encode(struct commit *c, const struct epoch_message *msg);
+void commit_messenger_send_encoded(struct commit *c, uint64_t peer);
+
 /* Encodes this node's state as a STATE into `c->text`. Returns false if it is too long. */
 bool commit_messenger_encode_state(struct commit *c);
 

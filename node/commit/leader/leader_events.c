@@ -2,6 +2,7 @@
 
 #include "base/deadline.h"
 #include "node/commit/acceptor/messenger.h"
+#include "node/commit/acceptor/postponed.h"
 #include "node/commit/leader/phases.h"
 #include "node/commit/leader/stall_watch.h"
 #include "node/commit/learner/catch_up.h"
@@ -137,6 +138,9 @@ void commit_leader_events_tick(struct commit *c, uint64_t now_ms)
 {
     struct commit_lead *lead = &c->lead;
 
+    if (now_ms >= commit_postponed_deadline_ms(c)) {
+        commit_postponed_flush(c);
+    }
     if (commit_leadership_find_leader(c) != c->options.id) {
         if (lead->phase == COMMIT_PHASE_CUTTING) {
             commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
@@ -195,5 +199,6 @@ static uint64_t next_step_ms(const struct commit *c)
 
 uint64_t commit_leader_events_deadline_ms(const struct commit *c)
 {
-    return deadline_earlier(c->blocked.next_check_ms, next_step_ms(c));
+    return deadline_earlier(deadline_earlier(c->blocked.next_check_ms, next_step_ms(c)),
+            commit_postponed_deadline_ms(c));
 }

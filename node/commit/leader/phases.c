@@ -5,6 +5,7 @@
 
 #include "base/xmalloc.h"
 #include "node/commit/acceptor/messenger.h"
+#include "node/commit/acceptor/postponed.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/policy/blocked.h"
@@ -33,14 +34,24 @@ static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_ph
     commit_blocked_schedule_check(c, now_ms);
 }
 
-/* Sends the message to the participants that have not answered. The message, or its answer, may be
- * lost with a connection, so it is repeated. */
-static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct epoch_message *msg)
+static void send_encoded_to_unanswered(struct commit *c, bool are_idle)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
-        if (!c->lead.participants[i].has_answered) {
-            commit_messenger_send(c, c->lead.participants[i].id, msg);
+        const struct commit_participant *participant = &c->lead.participants[i];
+
+        if (!participant->has_answered && participant->is_idle == are_idle) {
+            commit_messenger_send_encoded(c, participant->id);
         }
+    }
+}
+
+/* Sends the message to the participants that have not answered. The message, or its answer, may be
+ * lost with a connection, so it is repeated. Idle members answer at once, so they come last. */
+static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct epoch_message *msg)
+{
+    if (commit_messenger_encode(c, msg)) {
+        send_encoded_to_unanswered(c, false);
+        send_encoded_to_unanswered(c, true);
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
 }
@@ -288,6 +299,18 @@ static bool is_current(const struct commit *c, struct epoch_term term, uint64_t 
     return commit_compare_terms(term, c->lead.term) == 0 && epoch == commit_log_head(&c->log) + 1;
 }
 
+/* The marks of a node's sources and sinks can cancel out in its checksum, so a node with sinks is
+ * never idle. A wrong result only changes when the node learns of the decision. */
+static bool shows_idle_member(
+        const struct commit *c, uint64_t from, const struct epoch_written *written)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, from);
+
+    return written->stream_checksum == 0 && written->names_count == 0 &&
+           written->partitions_count == 0 && from != c->options.id && entry != NULL &&
+           entry->facts.sinks_count == 0;
+}
+
 /* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
  * are still in transit, or were lost with their sink. The cut is also retried if the new counts of
  * the named sources, or the partitions with records, cannot be added to the epoch. */
@@ -301,6 +324,7 @@ void commit_phases_on_written(
             !commit_participants_count_answer(lead, from, 0)) {
         return;
     }
+    commit_participants_find(lead, from)->is_idle = shows_idle_member(c, from, written);
     lead->stream_checksum += written->stream_checksum;
     collect_names(c, written);
     collect_partitions(c, written);
@@ -316,6 +340,28 @@ void commit_phases_on_written(
 }
 
 /* --- acceptance --- */
+
+/* Tells the other participants the decision. If the cut covers only stages with intervals of their
+ * own, the next cut probably follows soon, and idle members without a vote can wait for it. */
+static void announce(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
+{
+    bool may_postpone = value->has_cut && c->lead.is_cut_selective;
+
+    commit_postponed_flush(c);
+    commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
+    if (!commit_messenger_encode(c, &(struct epoch_message){EPOCH_DECIDED, .decided = *value})) {
+        return;
+    }
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
+
+        if (may_postpone && participant->is_idle && !commit_quorum_must_ask(c, participant->id)) {
+            commit_postponed_add(c, now_ms, participant->id);
+        } else if (participant->id != c->options.id) {
+            commit_messenger_send_encoded(c, participant->id);
+        }
+    }
+}
 
 void commit_phases_decide(struct commit *c, uint64_t now_ms)
 {
@@ -333,13 +379,7 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
         commit_blocked_update(c, now_ms);
         commit_lost_sinks_expire(c, now_ms);
     }
-    commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
-    for (size_t i = 0; i < c->lead.participants_count; i++) {
-        if (c->lead.participants[i].id != c->options.id) {
-            commit_messenger_send(c, c->lead.participants[i].id,
-                    &(struct epoch_message){EPOCH_DECIDED, .decided = value.decoded});
-        }
-    }
+    announce(c, now_ms, &value.decoded);
     commit_learner_apply(c, now_ms, &value.decoded);
     commit_kept_value_clear(&value);
 }

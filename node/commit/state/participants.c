@@ -104,11 +104,28 @@ bool commit_participants_can_skip_stages(const struct commit *c)
 
 /* --- participants --- */
 
+/* Both lists are in ascending order of id. */
+static void copy_idle_flags(
+        struct commit_lead *lead, const struct commit_participant *before, size_t count)
+{
+    size_t k = 0;
+
+    for (size_t i = 0; i < lead->participants_count; i++) {
+        struct commit_participant *participant = &lead->participants[i];
+
+        while (k < count && before[k].id < participant->id) {
+            k++;
+        }
+        participant->is_idle = k < count && before[k].id == participant->id && before[k].is_idle;
+    }
+}
+
 void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience)
 {
     struct commit_lead *lead = &c->lead;
+    struct commit_participant *before = lead->participants;
+    size_t before_count = before == NULL ? 0 : lead->participants_count;
 
-    free(lead->participants);
     lead->participants = xcalloc(c->members->count + 1, sizeof(*lead->participants));
     lead->participants_count = 0;
     lead->answers = 0;
@@ -123,6 +140,8 @@ void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_
                     .id = id, .generation = entry->facts.generation, .heard_ms = now_ms};
         }
     }
+    copy_idle_flags(lead, before, before_count);
+    free(before);
 }
 
 struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id)

@@ -179,6 +179,16 @@ struct commit_participant {
     uint64_t disk;
     /* When it last sent a keepalive in this phase, or else when it was listed. */
     uint64_t heard_ms;
+    /* Its latest WRITTEN showed that it had no records in the cut. This outlasts the phase. */
+    bool is_idle;
+};
+
+/* An encoded DECIDED that `peers` receive later (postponed.c). */
+struct commit_postponed {
+    char *text;
+    uint64_t *peers;
+    size_t peers_count;
+    uint64_t due_ms;
 };
 
 /* What the first epoch of a term does to the roster. */
@@ -536,6 +546,7 @@ struct commit {
     struct commit_agenda agenda;
     struct commit_blocked blocked;
     struct commit_forget_order forgetting;
+    struct commit_postponed postponed;
     /* The highest round of any term that this node has begun or has yielded to. */
     uint64_t highest_round;
     /* The source names that the next epoch should grant or remove (name_plan.c). */
