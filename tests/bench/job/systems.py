@@ -127,7 +127,8 @@ class Weft(System):
     def start_node(self, n: int, address: str) -> None:
         settings = [f"node.id={n + 1}", f"node.socket={self.socket(n)}",
                     f"node.data_dir={self.dir}/data{n}", f"gossip.bind={address}",
-                    "shuffle.bind=127.0.0.1:0", "admin.bind=", f"checkpoint.expect={len(self.nodes)}",
+                    "shuffle.bind=127.0.0.1:0", "admin.bind=", "cluster.new=yes",
+                    f"checkpoint.expect={len(self.nodes)}",
                     *(f"cluster.seed={seed}" for seed in self.seeds)]
         self.serve(os.environ["WEFT"], "run", *(word for s in settings for word in ("-s", s)))
 
