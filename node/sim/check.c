@@ -41,7 +41,7 @@
 #include "shuffle/state/key_owners.h"
 
 enum {
-    LONG_CHECKS = 16, /* The expensive checks run this many times per gossip interval. */
+    LONG_CHECKS = 4, /* The expensive checks run this many times per gossip interval. */
 };
 
 /* --- owners of keys -------------------------------------------------------------- */

@@ -380,6 +380,7 @@ uint64_t world_key_hash(const struct world_program *source, uint64_t record)
 
 static void write_record(struct writer *payload, const struct world_program *c)
 {
+    static const uint8_t zeros[1024];
     const uint64_t words[2] = {c->origin, c->sent};
 
     if (c->keys > 0) {
@@ -387,8 +388,10 @@ static void write_record(struct writer *payload, const struct world_program *c)
     }
     writer_u32le(payload, (uint32_t)c->record_bytes);
     writer_put(payload, bytes_of(words, sizeof(words)));
-    for (size_t i = sizeof(words); i < c->record_bytes; i++) {
-        writer_u8(payload, 0);
+    for (size_t size = sizeof(words); size < c->record_bytes; size += sizeof(zeros)) {
+        size_t rest = c->record_bytes - size;
+
+        writer_put(payload, bytes_of(zeros, rest < sizeof(zeros) ? rest : sizeof(zeros)));
     }
 }
 
