@@ -90,8 +90,8 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_te
 weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_clients)
 set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/check_partitions.c
-    sim/commits/commits.c sim/commits/directory.c sim/commits/operator.c sim/commits/partitions.c
-    sim/commits/progress.c sim/commits/recv.c)
+    sim/commits/commits.c sim/commits/directory.c sim/commits/lasting.c sim/commits/operator.c
+    sim/commits/partitions.c sim/commits/progress.c sim/commits/recv.c sim/commits/split.c)
 target_sources(sim_tests PRIVATE ${commits} sim/files/disk.c)
 # These files run after every simulated event, so they are worth optimizing.
 set_source_files_properties(${commits} PROPERTIES COMPILE_OPTIONS -O1)

@@ -10,6 +10,7 @@ enum {
     SLOW_MS = 3000, /* that slow sinks need for their part of an epoch */
     SOURCES_MAX = 2, /* of a stage at one time */
     KEYS_MAX = 20,
+    SPARSE = 8, /* the factor by which most runs slow their sources down */
     PLACES_MAX = 3,
     LAST_RECORDS = 100,
     EARLY = 100, /* one of so many looks finds a named source running, and starts another */
@@ -65,6 +66,14 @@ void commits_limit_memory(struct node_options *settings, size_t memory_budget_by
 static bool has_little_memory(const struct commits *c)
 {
     return c->w->options.node_template->memory_budget_bytes <= LITTLE_BUDGET_BYTES;
+}
+
+/* Most of a run's time goes into records. Four runs in five therefore send an eighth as many. */
+static uint64_t any_pace_us(struct commits *c, uint64_t least_us, uint64_t steps)
+{
+    bool is_dense = has_little_memory(c) || c->w->options.seed % 5 == 0;
+
+    return (is_dense ? least_us : SPARSE * least_us) << below(c, steps);
 }
 
 /* Large records fill a little budget within seconds. */
@@ -127,12 +136,13 @@ static size_t start_source(
         struct commits *c, const struct commits_stage *stage, uint64_t node, uint64_t records)
 {
     size_t bytes = any_record_bytes(c);
-    uint64_t pace_us = bytes < LARGE_BYTES ? 4000 : 200000;
+    uint64_t pace_us =
+            bytes < LARGE_BYTES ? any_pace_us(c, 4000, 4) : UINT64_C(200000) << below(c, 4);
     size_t source = world_source(c->w, &(struct world_source_options){.node = node,
                                                .stage = stage->name,
                                                .sinks = 1,
                                                .records = records,
-                                               .pace_us = pace_us << below(c, 4),
+                                               .pace_us = pace_us,
                                                .record_bytes = bytes,
                                                .keys = 1 + below(c, KEYS_MAX)});
 
@@ -249,7 +259,7 @@ static struct commits_stage any_stage(struct commits *c, const char *name)
                 .name = "import",
                 .sinks = 1,
                 .records = 1 + below(c, 8000),
-                .pace_us = UINT64_C(1000) << below(c, 3),
+                .pace_us = any_pace_us(c, 1000, 3),
                 .keys = 1 + below(c, KEYS_MAX)};
     }
     return stage;
@@ -341,6 +351,9 @@ void commits_run(struct commits *c, uint64_t ms)
         if (below(c, 30) == 0) {
             idle_stage(c);
         }
+        if (below(c, LASTING_ODDS) == 0) {
+            lasting_disturb(&c->trouble, &c->counts);
+        }
         switch (below(c, c->changes_members ? 7 : 4)) {
         case 0:
             disturb_recv(c);
@@ -366,6 +379,7 @@ static void end_faults(struct commits *c)
     for (size_t i = 0; i < c->all.count; i++) {
         c->all.items[i]->write_us = 0;
         c->all.items[i]->mark_us = 0;
+        c->all.items[i]->sync_us = 0;
         world_recv_hang(c->w, c->all.items[i], false);
     }
     trouble_end(&c->trouble);

@@ -18,7 +18,7 @@
  * Nodes that world_hold has kept from starting join the cluster later. */
 #pragma once
 
-#include "tests/sim/commits/operator.h"
+#include "tests/sim/commits/lasting.h"
 #include "tests/sim/commits/progress.h"
 
 enum {
@@ -46,6 +46,7 @@ struct commits {
     size_t stages_count;
     /* Set this after commits_begin to add operator_change to the faults. */
     bool changes_members;
+    struct lasting_counts counts;
     uint64_t gap_ms; /* longest between two epochs of a watched stage */
 };
 

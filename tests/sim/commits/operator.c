@@ -5,6 +5,7 @@ enum {
     REPEAT_MS = 250, /* between two requests of `weft forget node` */
     OUTAGE_MS = 9000, /* the shortest long outage; the longest is twice that */
     STAGGER_MS = 400, /* the longest time between two signals */
+    SEED_ATTEMPTS = 20,
 };
 
 static void await(struct world *w, world_condition *holds, uint64_t about, const char *what)
@@ -70,6 +71,13 @@ int operator_forget(struct world *w, uint64_t node, struct commit_forget forget,
 
 /* --- replacing a disk --- */
 
+static void start_empty(struct world *w, uint64_t node)
+{
+    world_trace(w, node, "gets an empty disk");
+    world_node_at(w, node)->settings.is_cluster_new = false;
+    world_restart(w, node, false);
+}
+
 /* Returns whether a majority of these voters would still have their disks without that node. A node
  * that is down is assumed to have the disk id with which it last ran. */
 static bool can_spare(struct world *w, const struct commit_roster *roster, uint64_t node)
@@ -123,9 +131,70 @@ static void replace_disk(struct trouble *t, uint64_t node)
         world_run(t->w, 1 + prng_below(t->chance, STAGGER_MS));
     }
     if (world_node(t->w, node) == NULL && can_lose_disk(t->w, node) && !is_any_node_joining(t->w)) {
-        world_trace(t->w, node, "gets an empty disk");
         t->is_away[node] = false;
-        world_restart(t->w, node, false);
+        start_empty(t->w, node);
+    }
+}
+
+/* --- replacing the seeds --- */
+
+static bool is_seed(const struct operator_seeds *seeds, uint64_t node)
+{
+    return node >= seeds->first && node < seeds->first + seeds->count;
+}
+
+static bool can_spare_seeds(struct world *w, const struct operator_seeds *seeds)
+{
+    const struct agreement *a = &recvs_of(w)->agreement;
+    size_t intact = 0;
+
+    for (size_t i = 0; i < a->roster.voters_count; i++) {
+        const struct control_node *voter = &a->roster.voters[i];
+
+        if (!is_seed(seeds, voter->id) && a->nodes[voter->id].disk == voter->disk) {
+            intact++;
+        }
+    }
+    return commit_roster_is_majority(&a->roster, intact);
+}
+
+bool operator_choose_seeds(struct trouble *t, struct operator_seeds *seeds)
+{
+    size_t attempts = 0;
+
+    await(t->w, operator_has_stable_voters, 0, "the voters are stable");
+    do {
+        if (attempts++ == SEED_ATTEMPTS) {
+            return false;
+        }
+        seeds->first = trouble_victim(t);
+        seeds->count = seeds->first < t->nodes ? 1 + prng_below(t->chance, 2) : 1;
+    } while (!can_spare_seeds(t->w, seeds));
+    seeds->has_low_expect = prng_below(t->chance, 2) == 0;
+    for (uint64_t node = 1; node <= t->nodes; node++) {
+        struct world_node *n = world_node_at(t->w, node);
+
+        n->first_seed = seeds->first;
+        n->seeds_count = (size_t)seeds->count - (is_seed(seeds, node) ? 1 : 0);
+        world_send_seeds(t->w, n);
+    }
+    return true;
+}
+
+void operator_stop_seeds(struct trouble *t, const struct operator_seeds *seeds)
+{
+    for (uint64_t node = seeds->first; is_seed(seeds, node); node++) {
+        world_apply(t->w, node, prng_below(t->chance, 2) == 0 ? WORLD_KILL : WORLD_LOSE);
+    }
+}
+
+void operator_replace_seeds(struct trouble *t, const struct operator_seeds *seeds)
+{
+    for (uint64_t node = seeds->first; is_seed(seeds, node); node++) {
+        if (seeds->has_low_expect) {
+            world_node_at(t->w, node)->settings.checkpoint.expect = (uint32_t)seeds->count;
+        }
+        start_empty(t->w, node);
     }
 }
 
@@ -239,7 +308,7 @@ static void restart_empty(struct world *w, const struct commit_forget *lost)
 {
     for (size_t i = 0; i < lost->count; i++) {
         if (world_is_down(w, lost->ids[i])) {
-            world_restart(w, lost->ids[i], false);
+            start_empty(w, lost->ids[i]);
         }
     }
 }

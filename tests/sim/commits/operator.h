@@ -31,3 +31,18 @@ void operator_shrink(struct trouble *t);
 /* Destroys the disks of a majority of the voters, and forces a recovery. The disks are lost at a
  * moment when a surviving node knows the latest epoch, so no record may be lost or repeated. */
 void operator_recover(struct trouble *t);
+
+/* The cluster's only seeds, which are consecutive nodes. */
+struct operator_seeds {
+    uint64_t first;
+    uint64_t count;
+    /* Their replacements expect a cluster that consists of the seeds alone. */
+    bool has_low_expect;
+};
+
+/* Makes one or two nodes the only seeds of a cluster without faults. Returns false if it finds none
+ * whose disks the voters can spare. */
+bool operator_choose_seeds(struct trouble *t, struct operator_seeds *seeds);
+void operator_stop_seeds(struct trouble *t, const struct operator_seeds *seeds);
+/* Starts the stopped seeds with empty disks. They know of no other node than each other. */
+void operator_replace_seeds(struct trouble *t, const struct operator_seeds *seeds);

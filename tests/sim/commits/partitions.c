@@ -274,6 +274,9 @@ void partitions_run(struct partitions *p, uint64_t ms)
         uint64_t kind = below(p, 6 + node_faults);
 
         start_programs(p);
+        if (below(p, LASTING_ODDS) == 0) {
+            lasting_disturb(&p->trouble, &p->counts);
+        }
         if (kind < 3) {
             disturb_worker(p);
         } else if (kind < 5) {
@@ -294,6 +297,7 @@ static void end_faults(struct partitions *p)
 {
     for (size_t i = 0; i < p->all.count; i++) {
         p->all.items[i]->write_us = 0;
+        p->all.items[i]->sync_us = 0;
         world_recv_hang(p->w, p->all.items[i], false);
     }
     trouble_end(&p->trouble);

@@ -21,7 +21,7 @@
  *   recvs_close(&p.all); */
 #pragma once
 
-#include "tests/sim/commits/operator.h"
+#include "tests/sim/commits/lasting.h"
 
 enum {
     PARTITIONS_MAX = 5,
@@ -36,6 +36,7 @@ struct partitions {
     uint32_t count;
     /* Set this after partitions_begin to add operator_change to the faults. */
     bool changes_members;
+    struct lasting_counts counts;
 
     /* The directory that the service manager uses for each partition. */
     struct world_recv *workers[PARTITIONS_MAX];

@@ -5,32 +5,51 @@ static bool is_final(const char *name)
     return name[0] != '.';
 }
 
-static uint64_t count_records(const struct world *w, const char *stage)
+static uint64_t count_in_file(const struct progress *p, const struct world_file *file)
 {
-    const struct recvs *all = recvs_of(w);
+    uint64_t records = 0;
+
+    if (p->node == 0) {
+        return file->count;
+    }
+    for (size_t i = 0; i < file->count; i++) {
+        records += p->w->programs[file->records[i].source]->node == p->node ? 1 : 0;
+    }
+    return records;
+}
+
+static uint64_t count_records(const struct progress *p)
+{
+    const struct recvs *all = recvs_of(p->w);
     uint64_t records = 0;
 
     for (size_t i = 0; i < all->count; i++) {
         const struct world_entries *files = &all->items[i]->directory.now;
+        size_t count = strcmp(all->items[i]->stage, p->stage) == 0 ? files->count : 0;
 
-        for (size_t k = 0; k < files->count && strcmp(all->items[i]->stage, stage) == 0; k++) {
-            records += is_final(files->items[k].name) ? files->items[k].file->count : 0;
+        for (size_t k = 0; k < count; k++) {
+            records += is_final(files->items[k].name) ? count_in_file(p, files->items[k].file) : 0;
         }
     }
     return records;
 }
 
+struct progress progress_of_node(struct world *w, const char *stage, uint64_t node)
+{
+    struct progress p = {.w = w, .stage = stage, .node = node, .since_ms = world_now_ms(w)};
+
+    p.records = count_records(&p);
+    return p;
+}
+
 struct progress progress_of(struct world *w, const char *stage)
 {
-    return (struct progress){.w = w,
-            .stage = stage,
-            .records = count_records(w, stage),
-            .since_ms = world_now_ms(w)};
+    return progress_of_node(w, stage, 0);
 }
 
 uint64_t progress_update(struct progress *p)
 {
-    uint64_t records = count_records(p->w, p->stage);
+    uint64_t records = count_records(p);
 
     if (records != p->records) {
         p->records = records;

@@ -21,11 +21,14 @@ enum {
 struct progress {
     struct world *w;
     const char *stage; /* borrowed */
+    uint64_t node; /* Only the sources on this node count, unless it is 0. */
     uint64_t records; /* in files with final names */
     uint64_t since_ms; /* when the latest of them got there */
 };
 
 struct progress progress_of(struct world *w, const char *stage);
+/* The same for the records of the stage's sources on one node. They must have no names. */
+struct progress progress_of_node(struct world *w, const char *stage, uint64_t node);
 
 /* Returns the milliseconds since records were committed last, or since progress_of. */
 uint64_t progress_update(struct progress *p);

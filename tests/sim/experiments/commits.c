@@ -1,6 +1,7 @@
 /* Exactly-once stages while sources, sinks, nodes, hosts, connections and disks fail at random
  * (P14), while the members of the cluster change as well (P15), and with fixed partitions (P17).
- * The simulator checks each file, epoch and vote throughout the run. */
+ * The simulator checks each file, epoch and vote throughout the run. Each trial ends with faults
+ * that last, during which commits must continue (lasting.h). */
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/commits/partitions.h"
 #include "tests/sim/experiments/experiment.h"
@@ -19,6 +20,7 @@ static struct node_options any_settings(struct trial *t, uint64_t initial)
             commits_settings(prng_below(chance, 2) == 0 ? (uint32_t)initial : 0, ALIGN_MS);
 
     settings.voters_max = limits[prng_below(chance, 4)];
+    settings.is_cluster_new = false;
     return settings;
 }
 
@@ -31,9 +33,21 @@ static struct world_options options_of(struct trial *t, const struct node_option
             .node_template = settings};
 }
 
+static void check_lasting_faults(struct trial *t, struct trouble *trouble,
+        struct lasting_counts *counts, bool has_partitions)
+{
+    if (trouble->nodes > 1) {
+        lasting_check(trouble, counts, has_partitions, trial_row(t)->loss);
+    }
+    for (size_t i = 0; i < LASTING_EVENTS; i++) {
+        trial_count(t, i, counts->of[i]);
+    }
+}
+
 static void end(struct trial *t, struct commits *c)
 {
     commits_end(c);
+    check_lasting_faults(t, &c->trouble, &c->counts, false);
     trial_heal(t, c->w);
     recvs_check_end(&c->all);
     world_free(c->w);
@@ -88,6 +102,8 @@ static void run_partitions(struct trial *t)
     partitions_run(&p, row->ms);
     trial_measure(t, (double)partitions_interrupt(&p));
     partitions_end(&p);
+    check_lasting_faults(t, &p.trouble, &p.counts, true);
+    recvs_check_end(&p.all);
     world_free(p.w);
     recvs_close(&p.all);
 }
@@ -109,12 +125,16 @@ const struct experiment commit_experiments[] = {
                 .claim = "each record of an exactly-once stage is in one file, "
                          "in order, and commits resume after any fault",
                 .run = run_faults,
+                .events = lasting_event_names,
+                .events_count = LASTING_EVENTS,
                 EXPERIMENT_ROWS(rows)},
         {.name = "voters",
                 .promise = "P15",
                 .claim = "records stay exactly-once while nodes are added, "
                          "removed, emptied and given up",
                 .run = run_members,
+                .events = lasting_event_names,
+                .events_count = LASTING_EVENTS,
                 EXPERIMENT_ROWS(rows)},
         {.name = "partitions",
                 .promise = "P17",
@@ -123,6 +143,8 @@ const struct experiment commit_experiments[] = {
                 .unit = "ms",
                 .share = 1,
                 .run = run_partitions,
+                .events = lasting_event_names,
+                .events_count = LASTING_EVENTS,
                 EXPERIMENT_ROWS(partition_rows)},
         {.name = NULL},
 };

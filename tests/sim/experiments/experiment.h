@@ -31,6 +31,9 @@
 
 enum {
     SETTLING_MS = 120000, /* for a cluster to agree on its members */
+    EXPERIMENT_EVENTS_MAX = 16,
+    /* A row with this many trials holds only if each of the experiment's events has happened. */
+    EXPERIMENT_THOROUGH_TRIALS = 100,
 };
 
 /* Fields without a meaning for the experiment are 0. */
@@ -53,6 +56,9 @@ struct experiment {
     const char *unit; /* of the samples */
     double share; /* of the samples that must be within the bound; 1: all */
     void (*run)(struct trial *t);
+    /* The names of the faults and checks that its trials count, if any. */
+    const char *const *events;
+    size_t events_count;
     const struct experiment_row *rows;
     size_t rows_count;
 };
@@ -100,6 +106,9 @@ void trial_end(struct trial *t, struct world *w);
 
 /* Reports a sample. */
 void trial_measure(struct trial *t, double value);
+
+/* Reports how often the experiment's event with this index has happened. */
+void trial_count(struct trial *t, size_t event, uint64_t count);
 
 /* Fails the trial with this sentence if `is_so` is false. Returns `is_so`. */
 bool trial_claim(struct trial *t, bool is_so, const char *format, ...)

@@ -29,6 +29,7 @@ struct job_slot {
     char *printed;
     double samples[JOB_SAMPLES_MAX];
     size_t samples_count;
+    uint64_t counts[EXPERIMENT_EVENTS_MAX];
     double work_s; /* processor time */
 };
 
@@ -132,6 +133,15 @@ static void fail(struct job_slot *s, const char *why)
     s->has_failed = true;
 }
 
+static void take_count(struct job_slot *s)
+{
+    char *rest;
+    size_t event = (size_t)strtoull(s->line + 1, &rest, 10);
+
+    assert(event < EXPERIMENT_EVENTS_MAX);
+    s->counts[event] += strtoull(rest, NULL, 10);
+}
+
 static void take_line(struct job_slot *s)
 {
     s->line[s->line_size] = '\0';
@@ -140,6 +150,9 @@ static void take_line(struct job_slot *s)
         if (s->samples_count < JOB_SAMPLES_MAX) {
             s->samples[s->samples_count++] = strtod(s->line + 1, NULL);
         }
+        break;
+    case '#':
+        take_count(s);
         break;
     case '!':
         fail(s, s->line + 2);
@@ -250,6 +263,7 @@ bool jobs_next(struct jobs *j, struct job_result *result)
             .output = s->printed,
             .samples = s->samples,
             .samples_count = s->samples_count,
+            .counts = s->counts,
             .seconds = s->work_s};
     memcpy(result->why, s->why, sizeof(result->why));
     return true;

@@ -46,6 +46,9 @@ void tally_add(struct tally *t, const struct job_result *result)
         }
         add_sample(t, result->samples[i]);
     }
+    for (size_t i = 0; i < t->experiment->events_count; i++) {
+        t->counts[i] += result->counts[i];
+    }
     if (!result->has_held) {
         add_failure(t, result);
     }
@@ -76,12 +79,22 @@ double tally_at(const struct tally *t, double share)
     return t->samples[i < t->samples_count ? i : t->samples_count - 1];
 }
 
+static bool lacks_event(const struct tally *t)
+{
+    for (size_t i = 0; i < t->experiment->events_count; i++) {
+        if (t->counts[i] == 0) {
+            return t->done >= EXPERIMENT_THOROUGH_TRIALS;
+        }
+    }
+    return false;
+}
+
 bool tally_has_held(const struct tally *t)
 {
     bool is_bounded = t->row->bound > 0.0;
     bool has_samples = t->samples_count > 0;
 
-    return t->failed == 0 &&
+    return t->failed == 0 && !lacks_event(t) &&
            (!is_bounded || (has_samples && tally_at(t, t->experiment->share) <= t->row->bound));
 }
 
@@ -160,6 +173,10 @@ void tally_print(const struct tally *t, FILE *to)
             cell(bound, row->bound > 0.0, "%.1f", row->bound));
     print_verdict(t, to);
     fputc('\n', to);
+    for (size_t i = 0; t->done >= EXPERIMENT_THOROUGH_TRIALS && i < t->experiment->events_count;
+            i++) {
+        fprintf(to, "%12" PRIu64 " %s\n", t->counts[i], t->experiment->events[i]);
+    }
     if (!tally_has_held(t)) {
         print_again(t, to);
     }

@@ -18,6 +18,7 @@ struct tally {
     double *samples; /* sorted by tally_sort */
     size_t samples_count;
     size_t samples_capacity;
+    uint64_t counts[EXPERIMENT_EVENTS_MAX]; /* of each event, in the trials that ran to the end */
     double seconds; /* of work */
 };
 
@@ -29,7 +30,8 @@ void tally_sort(struct tally *t);
  * 0 without samples. */
 double tally_at(const struct tally *t, double share);
 
-/* No trial failed, and the samples are within the bound. Needs sorted samples. */
+/* No trial failed, the samples are within the bound, and a thorough run has seen every event. Needs
+ * sorted samples. */
 bool tally_has_held(const struct tally *t);
 
 /* The table: its head, and a row, with the replay command unless it has held. */

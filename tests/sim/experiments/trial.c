@@ -204,6 +204,12 @@ void trial_measure(struct trial *t, double value)
     say(t, '=', "%.17g", value);
 }
 
+void trial_count(struct trial *t, size_t event, uint64_t count)
+{
+    assert(event < t->experiment->events_count && event < EXPERIMENT_EVENTS_MAX);
+    say(t, '#', "%zu %" PRIu64, event, count);
+}
+
 bool trial_claim(struct trial *t, bool is_so, const char *format, ...)
 {
     va_list args;

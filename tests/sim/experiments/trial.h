@@ -14,7 +14,7 @@ struct trial_options {
 };
 
 /* Runs the experiment and writes its result to `report`, line by line: "= NUMBER" for a
- * sample, "! SENTENCE" for a failure, and "." at the end. A process that ends without
- * the last line has failed. */
+ * sample, "# EVENT COUNT" for a count, "! SENTENCE" for a failure, and "." at the end. A process
+ * that ends without the last line has failed. */
 void trial_run(const struct experiment *experiment, const struct experiment_row *row,
         const struct trial_options *options, FILE *report);
