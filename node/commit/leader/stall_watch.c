@@ -108,5 +108,10 @@ void commit_stall_watch_tick(struct commit *c, uint64_t now_ms)
     }
     if (c->lead.phase >= COMMIT_PHASE_IDLE) {
         probe_silent(c);
+    } else if (c->lead.phase == COMMIT_PHASE_FOLLOWING && c->blocked.silent_count > 0) {
+        /* A leader without a term cannot probe, so a member would stay silent for ever, and its
+         * sinks would never be placed. The next election finds out who answers. */
+        commit_blocked_clear_silent(c);
+        commit_agenda_add(c, COMMIT_DUE_PLAN);
     }
 }

@@ -228,6 +228,25 @@ static void expect_job(struct cluster *c, uint64_t node, uint64_t ms)
 
 /* --- one broken link or node --- */
 
+/* The leader loses its term just as the cluster becomes idle, which happens when it hears of an
+ * election that node 3 has tried during the split. */
+FIXTURE_TEST(leader_without_a_term_places_the_sink_of_a_member_that_was_silent)
+{
+    struct cluster *c = *state;
+    struct world_node *leader;
+
+    begin_idle(c, 3, 2, 1);
+    leader = world_node_at(c->w, 1);
+    world_isolate_tcp(c->w, 3);
+    expect_job(c, 2, PROMISE_MS);
+    world_run(c->w, 5000);
+    assert_int_equal(leader->core.commit.blocked.silent_count, 1);
+    commit_leadership_step_down(&leader->core.commit);
+    world_heal(c->w);
+    (void)world_recv(c->w, 3, events);
+    expect_exit(c->w, start_source(c, 3, events, 1), WORLD_DONE, HEALED_MS);
+}
+
 FIXTURE_TEST(leader_that_receives_nothing_is_passed_over)
 {
     struct cluster *c = *state;
