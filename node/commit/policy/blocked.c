@@ -224,7 +224,8 @@ void commit_blocked_on_cut_written(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0;
             now_ms < c->lead.phase_started_ms + SINK_TIMEOUT_MS && i < c->blocked.slow_count;) {
-        if (is_skipped(c, c->blocked.slow[i].stage)) {
+        /* A stage that has become ready since the cut began has not shown that it is quick. */
+        if (commit_skips_stage(&c->lead.value.decoded, bytes_text(c->blocked.slow[i].stage))) {
             i++;
         } else {
             c->blocked.slow[i] = c->blocked.slow[--c->blocked.slow_count];
