@@ -414,6 +414,10 @@ void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
 void commit_phases_on_accepted(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_accepted *accepted)
 {
+    /* This answer may have replaced the promise with which a silent member answers a probe. */
+    if (commit_compare_terms(accepted->term, c->lead.term) == 0) {
+        commit_blocked_on_answer(c, now_ms, from);
+    }
     if (c->lead.phase == COMMIT_PHASE_ACCEPTING && is_current(c, accepted->term, accepted->epoch) &&
             commit_participants_count_answer(&c->lead, from, accepted->disk) &&
             commit_quorum_is_reached(c)) {
