@@ -290,9 +290,20 @@ void operator_shrink(struct trouble *t)
     a->checks_departures = false;
 }
 
+static bool have_voters_their_disks(const struct agreement *a)
+{
+    for (size_t i = 0; i < a->roster.voters_count; i++) {
+        if (a->nodes[a->roster.voters[i].id].disk != a->roster.voters[i].disk) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A recovery would also have to name a voter that was emptied earlier and has no vote yet. */
 static bool knows_latest_epoch(struct world *w, uint64_t node)
 {
-    return operator_has_stable_voters(w, 0) &&
+    return operator_has_stable_voters(w, 0) && have_voters_their_disks(&recvs_of(w)->agreement) &&
            commit_log_head(&world_node(w, node)->commit.log) == recvs_of(w)->agreement.epoch;
 }
 
