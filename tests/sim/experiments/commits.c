@@ -116,7 +116,8 @@ static const struct experiment_row partition_rows[] = {
 static const struct experiment_row rows[] = {
         {"20 s of faults", 3, 0, 20000, 0, 20, false},
         {"20 s of faults", 5, 0.1, 20000, 0, 20, false},
-        {"a minute of faults", 7, 0, 60000, 0, 10, false},
+        {"10 s of faults", 7, 0, 10000, 0, 10, false},
+        {"a minute of faults", 7, 0, 60000, 0, 10, true},
 };
 
 const struct experiment commit_experiments[] = {
