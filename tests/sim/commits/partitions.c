@@ -376,6 +376,10 @@ uint64_t partitions_interrupt(struct partitions *p)
 
     end_faults(p);
     await(p, has_no_wrong_workers, start_programs, "a worker of the wrong kind is not refused");
+    if (p->counts.of[LASTING_SLOW_NODE] + p->counts.of[LASTING_SLOW_NODES] > 0) {
+        /* A write that began on a slow disk outlasts the fault by up to two syncs. */
+        run_calmly(p, 2 * LASTING_SYNC_MAX_MS);
+    }
     run_calmly(p, CALM_MS);
     await(p, are_all_held, start_programs, "a partition is not granted after the faults");
     world_recv_kill(p->w, p->workers[index]);
