@@ -57,7 +57,7 @@ def start(cluster: Any, weft: str, is_encrypted: bool) -> Nodes:
     from support import cluster as e2e
 
     directory = os.path.join(cluster.dir, str(len(cluster.nodes)))
-    settings = {"weft": weft, "admin.bind": "", "gossip.interval": "500ms"}
+    settings = {"weft": weft, "admin.bind": "", "gossip.interval": "500ms", "cluster.new": "yes"}
     if is_encrypted:
         settings["security.key_file"] = f"{directory}.key"
         with open(os.open(f"{directory}.key", os.O_WRONLY | os.O_CREAT, 0o600), "wb") as key:
