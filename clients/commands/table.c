@@ -79,7 +79,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0,
         "receive records exactly once, into files in DIR"},
     [CLI_COMMIT_INTERVAL] = {0, "commit-interval", "DURATION", CLI_DURATION, 0, 0,
-        "time between commits, from 1ms to 1h (default: 1s for recv, 7ms for pipe)"},
+        "time between commits, from 1ms to 1h (default: 1s for recv, 16ms for pipe)"},
     [CLI_SUFFIX] = {0, "suffix", "TEXT", CLI_TEXT, 0, 0,
         "with --commit-to, append an extension such as .csv to the file names"},
     [CLI_PARTITION] = {0, "partition", "I/N", CLI_TEXT, 0, 0,

@@ -23,6 +23,9 @@ enum {
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
     ANSWER_MS = 1000, /* How long a standby waits for its node before it reports that. */
     DRAIN_MS = 20, /* The pause between two checks for output that is not committed yet. */
+    /* The default commit interval. Each batch starts the program, so a pipe needs a longer pause
+     * than a batch reader. With shorter pauses, batches only wait for the processor. */
+    INTERVAL_MS = 16,
     /* Used in place of an exit code: the pipe must unlock its directory and wait for its node. */
     NODE_ABSENT = -1,
 };
@@ -152,6 +155,7 @@ static void open_batches(struct pipe *p)
     uint32_t sources = flag[CLI_FOLLOW].given    ? 0
                        : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
                                                  : 1;
+    uint32_t interval_ms = cli_commit_interval_ms(p->cli);
     struct status_subject subject = {.socket = p->socket,
             .stage = p->cli->arguments[0],
             .kind = "pipe",
@@ -160,7 +164,8 @@ static void open_batches(struct pipe *p)
             .to = p->cli->arguments[1],
             .partition = standby_partition(p->cli)};
 
-    p->dir.batches = batches_open_for_pipe(&subject, sources, cli_commit_interval_ms(p->cli));
+    p->dir.batches =
+            batches_open_for_pipe(&subject, sources, interval_ms != 0 ? interval_ms : INTERVAL_MS);
     weft_batches_set_timeout(p->dir.batches, 0);
     weft_batches_set_max_bytes(p->dir.batches, p->part_bytes);
 }
