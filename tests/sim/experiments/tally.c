@@ -14,6 +14,7 @@ void tally_close(struct tally *t)
 {
     free(t->samples);
     free(t->output);
+    free(t->failed_seeds);
 }
 
 static void add_sample(struct tally *t, double sample)
@@ -28,6 +29,9 @@ static void add_sample(struct tally *t, double sample)
 
 static void add_failure(struct tally *t, const struct job_result *result)
 {
+    t->failed_seeds = realloc(t->failed_seeds, (t->failed + 1) * sizeof(t->failed_seeds[0]));
+    assert(t->failed_seeds != NULL);
+    t->failed_seeds[t->failed] = result->job.options.seed;
     if (t->failed++ == 0) {
         t->worst_seed = result->job.options.seed;
         memcpy(t->why, result->why, sizeof(t->why));
@@ -143,15 +147,22 @@ static void print_last_lines(const char *text, FILE *to)
     fprintf(to, "%s", lines > OUTPUT_LINES ? from + 1 : from);
 }
 
+static void print_command(const struct tally *t, uint64_t seed, FILE *to)
+{
+    fprintf(to, "      again: ./dev sim --scenario %s --row %zu --seed %" PRIu64 " --trace\n",
+            t->experiment->name, t->row_number, seed);
+}
+
 static void print_again(const struct tally *t, FILE *to)
 {
     if (t->failed > 0) {
         fprintf(to, "      seed %" PRIu64 ": %s\n", t->worst_seed, t->why);
         print_last_lines(t->output, to);
+    } else if (t->worst_seed > 0) {
+        print_command(t, t->worst_seed, to);
     }
-    if (t->worst_seed > 0) {
-        fprintf(to, "      again: ./dev sim --scenario %s --row %zu --seed %" PRIu64 " --trace\n",
-                t->experiment->name, t->row_number, t->worst_seed);
+    for (size_t i = 0; i < t->failed; i++) {
+        print_command(t, t->failed_seeds[i], to);
     }
 }
 

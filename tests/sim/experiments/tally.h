@@ -10,6 +10,7 @@ struct tally {
     size_t started;
     size_t done;
     size_t failed;
+    uint64_t *failed_seeds; /* The seed of each failed trial. */
     /* of the first failure, or else of the largest sample */
     uint64_t worst_seed;
     char why[JOB_TEXT_BYTES];
@@ -34,7 +35,7 @@ double tally_at(const struct tally *t, double share);
  * sorted samples. */
 bool tally_has_held(const struct tally *t);
 
-/* The table: its head, and a row, with the replay command unless it has held. */
+/* The table: its head, and a row, with a replay command for each failed trial. */
 void tally_print_head(FILE *to);
 void tally_print(const struct tally *t, FILE *to);
 
