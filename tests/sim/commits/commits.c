@@ -554,6 +554,30 @@ static void expect_finish(struct commits *c, size_t source)
     }
 }
 
+/* No command is still using a connection that its node has closed. */
+static bool have_sinks_noticed(struct world *w, uint64_t unused)
+{
+    (void)unused;
+    for (size_t i = 0; i < recvs_of(w)->count; i++) {
+        const struct world_program *sink = recvs_of(w)->items[i]->sink;
+
+        if (sink != NULL && sink->is_cut_off) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Lets the programs of nodes that have exited end too, so that they do not count as survivors. A
+ * sink first completes a sync that began while its disk was slow. */
+static void await_exits(struct commits *c)
+{
+    world_run(c->w, SETTLE_MS);
+    if (!world_within(c->w, have_sinks_noticed, 0, LASTING_SYNC_MAX_MS)) {
+        world_fail(c->w, 0, "a sink does not notice that its connection is closed");
+    }
+}
+
 /* Wherever a sink has survived, the surviving sources must deliver the rest of their input, and so
  * must a new source. No program is restarted, and no sink may exit. */
 static void expect_resumption(struct commits *c)
@@ -591,7 +615,7 @@ void commits_perform(struct commits *c, void (*procedure)(struct trouble *t))
     start_all_programs(c);
     world_run(c->w, SETTLE_MS);
     procedure(&c->trouble);
-    world_run(c->w, SETTLE_MS); /* The programs of stopped nodes exit. */
+    await_exits(c);
     expect_resumption(c);
     c->w->options.store_fails = store_fails;
 }
@@ -676,7 +700,7 @@ static void leave_some_down(struct commits *c)
 void commits_end(struct commits *c)
 {
     end_faults(c);
-    world_run(c->w, SETTLE_MS); /* Programs notice that their node has exited. */
+    await_exits(c);
     expect_resumption(c);
     for (size_t i = 0; i < c->stages_count; i++) {
         for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
