@@ -285,6 +285,16 @@ void commits_begin(struct commits *c, struct world *w)
     expect(c, commits_have_begun, "the first epoch is decided");
 }
 
+/* A command that was paused before it attached can outlive its node. It must not continue on an
+ * empty node on which the operator would not start it. */
+static void set_paused(struct commits *c, struct world_recv *r, bool is_paused)
+{
+    if (r->hangs && !is_paused && r->sink == NULL && !operator_may_use(c->w, r->node)) {
+        world_recv_kill(c->w, r);
+    }
+    world_recv_hang(c->w, r, is_paused);
+}
+
 /* --- faults ---------------------------------------------------------------------- */
 
 static void disturb_recv(struct commits *c)
@@ -302,7 +312,7 @@ static void disturb_recv(struct commits *c)
     } else if (r != NULL && kind < 5) {
         world_recv_kill(c->w, r);
     } else if (r != NULL) {
-        world_recv_hang(c->w, r, kind < 7);
+        set_paused(c, r, kind < 7);
     }
 }
 
@@ -380,7 +390,7 @@ static void end_faults(struct commits *c)
         c->all.items[i]->write_us = 0;
         c->all.items[i]->mark_us = 0;
         c->all.items[i]->sync_us = 0;
-        world_recv_hang(c->w, c->all.items[i], false);
+        set_paused(c, c->all.items[i], false);
     }
     trouble_end(&c->trouble);
 }
