@@ -347,6 +347,9 @@ void shuffle_cut_send_mark(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
     shuffle_notify_mark(st, sink->program.client, *mark, &sink->cut.outcomes);
+    if (sink->cut.echoes.count == 0) {
+        sink->cut.awaited_ms = st->now_ms;
+    }
     shuffle_pending_echoes_add(&sink->cut.echoes, mark);
 }
 

@@ -56,6 +56,7 @@ static bool sink_echoed(
     if (shuffle_own_mark_on_echo(st, sink, mark)) {
         shuffle_pace_on_own_mark_echo(st, sink);
     }
+    shuffle_pace_on_any_echo(st, sink);
     return true;
 }
 

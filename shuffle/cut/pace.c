@@ -179,6 +179,14 @@ void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_si
     }
 }
 
+void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    /* One delay can hold up the echoes of several aborted cuts, and must count only once. */
+    if (sink->stage->slow_marks == 0 && st->now_ms >= sink->cut.awaited_ms + SLOW_MS) {
+        sink->stage->slow_marks = 1;
+    }
+}
+
 /* --- time --- */
 
 /* Leaves FILLING once the sink has received records for as long as its previous backlog took to

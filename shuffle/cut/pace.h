@@ -42,6 +42,10 @@ void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *s
 /* Called when the client has echoed the node's own mark. */
 void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
 
+/* Called last for every echo, even if its cut was aborted. The first node whose sink is late aborts
+ * the cut, so the other nodes have only this echo to learn that their sinks are slow too. */
+void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_sink *sink);
+
 /* Advances the states that end after a time, evicts sinks that are stuck, and passes a changed
  * commit interval on to the sources. Called at the end of each turn. */
 void shuffle_pace_end_turn(struct shuffle_streams *st);

@@ -2,6 +2,7 @@
  * 2 has its sink. */
 #include "node/commit/state/leadership.h"
 #include "node/core/cluster/health.h"
+#include "shuffle/flow/sink_state.h"
 #include "tests/cmocka.h"
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/commits/progress.h"
@@ -201,6 +202,45 @@ FIXTURE_TEST(sink_with_a_slow_disk_is_evicted_at_most_once)
     expect_commits(c, orders, 5, SLOW_COMMIT_MS);
     assert_in_range(c->sink->number, number, number + 1);
     assert_healthy_but(c, SINK, "the sink of stage orders is slow");
+}
+
+static bool is_writing_a_cut(struct world *w, uint64_t node)
+{
+    const struct shuffle_streams *streams = &world_node(w, node)->streams;
+
+    return shuffle_stage_find(streams, bytes_text(orders))->sink->cut.echoes.count > 0;
+}
+
+/* The loss of the other partition's sink aborts the cut before the slow sink is late for it. */
+FIXTURE_TEST(sink_that_was_slow_in_an_aborted_cut_is_not_evicted)
+{
+    struct cluster *c = *state;
+    struct world_recv *other;
+    size_t program;
+
+    start_nodes(c, 3);
+    other = world_recv_add(c->w, orders, 0, 2);
+    c->sink = world_recv_add(c->w, orders, 1, 2);
+    world_recv_start(c->w, other, 1);
+    world_recv_start(c->w, c->sink, SINK);
+    world_recv_check_source(c->w, world_source(c->w, &(struct world_source_options){.node = SOURCE,
+                                                             .stage = orders,
+                                                             .sinks = 1,
+                                                             .pace_us = 50000,
+                                                             .keys = 20}));
+    expect_commits(c, orders, 3, 15000);
+    world_run(c->w, STEP_MS);
+    program = c->sink->sink->number;
+    c->sink->sync_us = SYNC_MS * 1000;
+    world_recv_hang(c->w, other, true);
+    assert_true(world_within(c->w, is_writing_a_cut, SINK, 5000));
+    world_run(c->w, STEP_MS);
+    world_recv_kill(c->w, other);
+    world_run(c->w, 4 * SYNC_MS);
+    world_recv_hang(c->w, other, false);
+    world_recv_start(c->w, other, 1);
+    expect_commits(c, orders, 3, SLOW_COMMIT_MS);
+    assert_false(world_has_ended(world_program(c->w, program)));
 }
 
 FIXTURE_TEST(two_stages_commit_when_both_sinks_are_slow)
