@@ -155,15 +155,15 @@ FIXTURE_TEST(slow_voters_keep_their_votes_and_do_not_delay_an_election)
 FIXTURE_TEST(sink_on_a_node_with_a_slow_disk_is_not_declared_lost)
 {
     struct cluster *c = *state;
-    uint32_t number;
+    size_t program;
 
     begin(c, 3);
-    number = c->sink->number;
+    program = c->sink->sink->number;
     world_slow_disk(c->w, 1, SYNC_MS);
     world_slow_disk(c->w, SINK, SYNC_MS);
     expect_commits(c, orders, 4, SLOW_COMMIT_MS);
     assert_true(is_leader(c->w, SOURCE));
-    assert_int_equal(c->sink->number, number);
+    assert_false(world_has_ended(world_program(c->w, program)));
 }
 
 FIXTURE_TEST(cluster_commits_when_all_disks_become_slow)
@@ -194,13 +194,14 @@ FIXTURE_TEST(cluster_founds_its_history_on_slow_disks)
 FIXTURE_TEST(sink_with_a_slow_disk_is_evicted_at_most_once)
 {
     struct cluster *c = *state;
-    uint32_t number;
+    size_t program;
 
     begin(c, 3);
-    number = c->sink->number;
     c->sink->sync_us = SYNC_MS * 1000;
+    world_run(c->w, 3 * SYNC_MS); /* The first slow mark gets the sink evicted. */
+    program = c->sink->sink->number;
     expect_commits(c, orders, 5, SLOW_COMMIT_MS);
-    assert_in_range(c->sink->number, number, number + 1);
+    assert_false(world_has_ended(world_program(c->w, program)));
     assert_healthy_but(c, SINK, "the sink of stage orders is slow");
 }
 
