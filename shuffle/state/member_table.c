@@ -118,9 +118,15 @@ void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member 
 {
     struct shuffle_member_entry *entry = shuffle_members_entry(m, member->id);
     uint8_t *replaced = entry->memory;
+    uint64_t history = entry->facts.epochs.history;
 
     copy_facts(entry, member);
     free(replaced);
+    /* A history outlives a restart, so it is kept until the new process's KV entries arrive.
+     * Otherwise an empty node could forget that the history exists, and found a second one. */
+    if (!member->epochs.is_known && !member->active && member->epochs.history == 0) {
+        entry->facts.epochs.history = history;
+    }
     entry->is_member = true;
     if (member->live) {
         entry->last_live_generation = member->generation;

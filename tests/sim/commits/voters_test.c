@@ -400,6 +400,34 @@ TEST(histories_with_cuts_stay_separate_until_one_is_deleted)
     destroy(&c);
 }
 
+/* Node 2 receives the heartbeats of the restarted node, but none of its KV entries. */
+TEST(empty_node_remembers_the_history_of_a_restarted_node)
+{
+    struct cluster c;
+    size_t source;
+
+    create(&c, 2, 1, 1);
+    world_hold(c.w, 2);
+    await(&c, is_active, 1);
+    (void)world_recv(c.w, 1, "orders");
+    expect_commit(&c, 1, "orders");
+    world_isolate_tcp(c.w, 2);
+    world_restart(c.w, 2, false);
+    await(&c, operator_may_use, 2);
+    assert_false(has_history(c.w, 2));
+    world_set_cut(c.w, 2, 1, true);
+    world_apply(c.w, 1, WORLD_KILL);
+    world_restart(c.w, 1, true);
+    world_run(c.w, STALLED_MS);
+    (void)world_recv(c.w, 2, "events");
+    source = start_source(&c, 2, "events", RECORDS);
+    assert_false(world_within(c.w, has_history, 2, STALLED_MS));
+    world_heal(c.w);
+    expect_exit(c.w, source, WORLD_DONE, PATIENCE_MS);
+    await(&c, share_history, 0);
+    destroy(&c);
+}
+
 /* --- a new cluster --- */
 
 TEST(new_cluster_starts_with_a_majority_of_expect)
