@@ -1,6 +1,5 @@
 """The voters as an operator sees them: lost machines, `weft forget node`, and reported faults."""
 
-import contextlib
 import os
 import re
 import shutil
@@ -242,26 +241,21 @@ class Faults(VotersTest):
         sink, source = self.recv(node, "--commit-to", files), self.source(node)
         mounted = f"/proc/{node.process.pid}/root{data_dir}"
         filler = f"{mounted}/filler"
+        # The node needs room only for a new journal, which it begins when the current one is
+        # deleted. The open file keeps the space of the deleted journal in use.
+        self.enterContext(open(f"{mounted}/commits", "rb"))
+        with self.assertRaises(OSError), open(filler, "wb") as f:
+            f.write(bytes(1 << 20))
+        os.unlink(f"{mounted}/commits")
 
-        def is_failing():
-            """The node needs room only for a new journal, which it begins when the current one is
-            deleted. That also frees space, so the disk is filled repeatedly."""
-            with contextlib.suppress(FileNotFoundError):
-                os.unlink(f"{mounted}/commits")
-            with contextlib.suppress(OSError), open(filler, "ab") as f:
-                f.write(bytes(1 << 20))
-            source.write([b"%d" % len(sent)])
-            sent.append(b"%d" % len(sent))
-            return "cannot store commit decisions" in node.log()
-
-        sent = []
-        wait_until("a write fails", is_failing)
+        source.write([b"second"])
+        wait_until("a write fails", lambda: "cannot store commit decisions" in node.log())
         fault = "cannot commit: this node cannot write to its node.data_dir"
         self.assert_reports(node, "disk", fault)
         os.unlink(filler)
         source.stdin.close()
         self.end_well(source, sink)
-        self.assertCountEqual(lines_in(files), sent)
+        self.assertEqual(lines_in(files), [b"second"])
         self.assert_repaired(node, fault, "this node can write to its data directory again")
 
     def test_second_history_is_reported_until_its_file_is_deleted(self):
