@@ -123,7 +123,7 @@ class Releases(ClusterTest, Stories, Voters):
         """Prepares crashed nodes for a rollback, as docs/upgrading.md describes. Each node runs
         alone, so the voters stay the same."""
         for node in nodes:
-            self.assertEqual(self.start_node(node.number).run("leave").returncode, DONE)
+            self.assertEqual(self.start_node(node.number).stop(), DONE)
 
     def run_job(self, node, lines, *args):
         sink = self.recv(node, "--commit-to", self.files)

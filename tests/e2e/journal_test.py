@@ -89,7 +89,8 @@ class Journal(ClusterTest, Stories, Voters):
 
         nodes[2] = self.start_node(3)
         wait_until("the damage is reported", lambda: INCOMPLETE in nodes[2].log())
-        self.assertNotEqual(json.loads(nodes[2].get("weft:epochs"))["disk"], disk)
+        published = wait_until("the disk id is published", lambda: nodes[2].get("weft:epochs"))
+        self.assertNotEqual(json.loads(published)["disk"], disk)
         self.commit_record(nodes[2], b"fourth")
         voters_are(nodes, 1, 2, 3)
         self.assertEqual(records_of(nodes[2], "third"), 1)

@@ -43,10 +43,11 @@ class SlowDisks(ClusterTest, Stories, Voters):
         self.assertEqual(sent.returncode, 0, sent.stderr)
         wait_until("the record is in a file", lambda: lines_in(directory) == [b"first"], TIMEOUT_S)
 
-        self.assertRegex(nodes[1].run("health", text=True).stdout,
-                         r"^healthy: .*the disks? of nodes? 1\b.* slow")
-        self.assertIn(f"the sink of stage {self.stage()} is slow",
-                      nodes[2].json("health")["reason"])
+        wait_until("weft health names the disk", lambda: re.search(
+            r"^healthy: .*the disks? of nodes? 1\b.* slow",
+            nodes[1].run("health", text=True).stdout))
+        wait_until("weft health names the sink", lambda: (
+            f"the sink of stage {self.stage()} is slow" in nodes[2].json("health")["reason"]))
         wait_until("weft stages names both disks", lambda: re.search(
             r"the sink on node 3 is slow to write to its disk; the disks? of nodes? 1\b",
             nodes[1].run("stages", text=True).stdout))
