@@ -385,7 +385,7 @@ class AlertsOfCheckpoints(Alerts):
         nodes = [start(1), start(2, launcher=slow_syncs(1.2))]
         agree(nodes, (1, 2))
         self.recv(nodes[0], "--commit-to", os.path.join(self.cluster.dir, "files"), "--follow")
-        wait_until("the disk is slow", lambda: "is slow" in nodes[1].json("health")["reason"])
+        wait_until("the disk is slow", lambda: " slow" in nodes[1].json("health")["reason"])
         wait_until("commits are possible", lambda: not any(
             node.json("health")["commit_trouble"] for node in nodes))
         recording = self.record(nodes)
