@@ -1,5 +1,6 @@
 """File systems that lose everything that was not synced, as a disk does in a power cut."""
 
+import contextlib
 import ctypes
 import fcntl
 import functools
@@ -30,6 +31,16 @@ def hide_mounts():
     return True
 
 
+@functools.cache
+def reserve_loop_devices():
+    """The kernel adds loop devices on demand, but they appear only in a devtmpfs. A container has
+    a copy of /dev, usually with eight of them, so there the tests take turns until they exit."""
+    with open("/proc/self/mounts", encoding="utf-8") as mounts:
+        if not any(line.split()[1:3] == ["/dev", "devtmpfs"] for line in mounts):
+            with contextlib.suppress(OSError):
+                fcntl.flock(os.open("/dev/loop-control", os.O_RDONLY), fcntl.LOCK_EX)
+
+
 class Disk:
     """An ext4 file system on a loop device, which is mounted at `path` until the test ends.
 
@@ -45,6 +56,7 @@ class Disk:
         os.mkdir(path)
         subprocess.run(["mkfs.ext4", "-q", "-b", "4096", f"{path}.img", "64M"], check=True,
                        capture_output=True)
+        reserve_loop_devices()
         if not hide_mounts() or not self.mount():
             test.skipTest("loop devices are unavailable")
         test.addCleanup(self.unmount)
