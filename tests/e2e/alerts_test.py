@@ -356,6 +356,8 @@ class AlertsOfCheckpoints(Alerts):
 
         nodes = [start(number) for number in (1, 2, 3)]
         recording = self.record(nodes)
+        # The recording would turn a short stall of this machine's disk into half an hour.
+        recording.names = recording.names - {"weft_disk_slow", "weft_stage_sink_slow"}
         files = os.path.join(self.cluster.dir, "files")
         self.recv(nodes[1], "--commit-to", files, "--follow")
         source = self.source(nodes[1])

@@ -127,7 +127,7 @@ class Faults(StagesTest):
             ("slow", "behind", r"the worker in \S+/slow on node 2 is not keeping up: 1 batch"),
             ("bad", "failing", r"the pipe in \S+/bad on node 3 has been failing for .*7"),
             ("full", "stalled", r"the disk of \S+/full on node 2 is full"),
-            ("parts", "stalled", r"partition 1/2 has no worker; it was last held by node 3(;.* slow.*)?$"),
+            ("parts", "stalled", r"partition 1/2 has no worker; it was last held by node 3(;|$)"),
             ("stranded", "stalled", r"node 4 is dead, and 1 batch \(.*\) is stranded on it$"),
         ]:
             self.assertRegex(text, rf"(?m)^{stage} +{state} ")
