@@ -207,7 +207,7 @@ if(NOT PROJECT_IS_TOP_LEVEL OR WEFT_STATIC)
 endif()
 
 include(GNUInstallDirs)
-set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME weft) # the others are those of packaging/package.cmake
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME weft) # packaging/package.cmake defines the others
 
 # libweft.so, of the objects that the program has too.
 if(NOT WEFT_SHARED)

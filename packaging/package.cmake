@@ -1,5 +1,5 @@
 # The Debian packages: `./dev package`, or cpack in a build directory. Each is a component of
-# the installation. packaging/debian/ has the maintainer scripts, which follow those of debhelper.
+# the installation. packaging/debian/ has the maintainer scripts, which follow debhelper's scripts.
 set(debian ${PROJECT_SOURCE_DIR}/packaging/debian)
 
 set(CPACK_GENERATOR DEB)

@@ -22,7 +22,7 @@
 
 enum {
     DIRECTORY_NAME_BYTES = 256, /* The longest name of an entry, including its NUL. */
-    DIRECTORY_EXISTS = -100, /* An error code that differs from those of base/error.h. */
+    DIRECTORY_EXISTS = -100, /* An error code that differs from all codes in base/error.h. */
 };
 
 struct file_status {

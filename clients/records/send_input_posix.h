@@ -32,7 +32,7 @@ struct send_input {
     uint64_t committed_skipped;
     /* How many of those have been verified by a position. */
     uint64_t committed_verified;
-    /* Positions are computed for every named source, except that of a pipe, which has its own. */
+    /* Positions are computed for every named source, unless a pipe supplies its own. */
     bool has_positions;
     struct resume resume;
     /* Bytes after the end of the row buffer that wait for the verification. */

@@ -391,7 +391,7 @@ static void put_word(struct writer *w, enum kind kind, const void *at)
     json_write_text(w, bytes_text(WORDS[kind][i]));
 }
 
-/* --- values of any kind; `count` is that of a list --- */
+/* --- values of any kind; `count` is the length of a list --- */
 
 bool codec_read_value(
         struct control_memory *m, enum kind kind, struct bytes value, void *at, size_t *count)

@@ -65,7 +65,7 @@ enum {
     CONTROL_VOTERS_MAX = 5,
     CONTROL_LEAVING_MAX = 256,
 
-    /* The most lists that one message contains. */
+    /* The maximum number of lists in one message. */
     CONTROL_LISTS_MAX = 8,
 };
 

@@ -31,8 +31,8 @@
  * This file checks invariants 1 to 4, 8, 12, 14 and 15, except that network.c checks the size of
  * datagrams. check_checkpoints.c checks 5 to 7 and 9, and check_gossip.c checks 10 and 11.
  * Scenarios have no exactly-once stages, so 13 is checked in tests/sim/commits/check.c. In the same
- * folder, agreement.h lists the invariants of the voters, and check_partitions.c those of fixed
- * partitions.
+ * folder, agreement.h lists the invariants of the voters, and check_partitions.c lists the
+ * invariants of fixed partitions.
  *
  * Above WORLD_SMALL_NODES nodes, invariant 1 is checked once per gossip interval and node. Checks
  * 10 and 11 use tables of fixed size: an evicted entry can hide a violation, but never causes a

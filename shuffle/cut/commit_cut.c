@@ -92,7 +92,7 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
 }
 
 /* Returns the time after which a sink is late for the running cut. If the leader has granted the
- * most time that it can, the node also waits for the sinks that it knows to be slow. Its keepalives
+ * maximum time, the node also waits for the sinks that it knows to be slow. Its keepalives
  * then prolong the cut. */
 static uint64_t sink_deadline_ms(const struct shuffle_streams *st)
 {

@@ -18,7 +18,8 @@ enum {
     QUICK_MS = 250, /* other stages can afford to wait this long for a sink */
     /* The pause between two cuts of a slow sink, as a multiple of the delay that it caused. */
     TURN_SHARE = 4,
-    /* A sink counts as slow after a mark of SLOW_MS, and until records take less than FAST_MS. */
+    /* A sink becomes slow when it needs SLOW_MS for a mark. It becomes fast again when it commits
+     * records in less than FAST_MS. */
     SLOW_MS = 2000,
     FAST_MS = 1000,
     /* The time that a slow sink gets. A directory needs up to five syncs between two echoes. */

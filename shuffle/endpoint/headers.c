@@ -16,8 +16,8 @@ static struct bytes header_of(const struct shuffle_instream *in)
     return bytes_of(in->header, in->header_bytes);
 }
 
-/* True if the sink has uncommitted records of `other` with which those of `in` cannot share a
- * file. */
+/* True if the sink has uncommitted records of `other` that cannot share a file with the
+ * records of `in`. */
 static bool conflicts(const struct shuffle_instream *in, const struct shuffle_instream *other)
 {
     return other->delivered_records > other->committed_records &&

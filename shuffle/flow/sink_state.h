@@ -102,7 +102,7 @@ struct shuffle_sink_cut {
     enum shuffle_sink_cut_state state;
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
     struct shuffle_pending_echoes echoes; /* marks that the client has not echoed yet */
-    uint64_t awaited_ms; /* when `echoes` last ceased to be empty */
+    uint64_t awaited_ms; /* When `echoes` last became non-empty. */
 };
 
 /* How many of the delivered records of an exactly-once sink are committed. */

@@ -62,8 +62,8 @@ struct shuffle_stage {
     uint64_t last_commit_epoch;
     uint64_t last_commit_ms;
     struct shuffle_stage_demand demand;
-    /* For how many marks the local sink and its predecessors have been slow, since one of them was
-     * last fast. Written by pace.c. */
+    /* The number of marks for which the local sink and its predecessors have been slow since one
+     * of them was last fast. Written by pace.c. */
     uint64_t slow_marks;
     /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
      * its count of ended sources and its `want`. */

@@ -31,7 +31,7 @@ struct shuffle_stage_info {
     const char *mode; /* "exactly-once", "at-most-once", or "" if no local program shows which */
     uint64_t last_commit_epoch; /* the latest epoch that committed local records, or 0 */
     uint64_t last_commit_ms; /* when this node learned of that commit */
-    bool has_slow_sink; /* the local sink has repeatedly needed seconds to write to disk */
+    bool has_slow_sink; /* The local sink has repeatedly needed seconds to write to disk. */
 };
 
 /* Advances `info` to the next stage, in the order of their creation and with `laminar` last. Start

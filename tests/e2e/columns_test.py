@@ -36,7 +36,7 @@ class Columns(ClusterTest, Stories):
             "node.data_dir": os.path.join(self.cluster.dir, f"data{number}"),
             "checkpoint.expect": str(self.nodes_count)}).start() for number in numbers]
         for node in self.nodes:
-            node.weft = WEFT  # The commands are those of this release.
+            node.weft = WEFT  # The commands use this release.
         agree(self.nodes, numbers)
         self.out = os.path.join(self.cluster.dir, "out")
 

@@ -168,7 +168,7 @@ enum lease_verdict batch_sink_renew_lease(struct batch_sink *s)
             .stage = s->dir.stage,
             .partition = s->dir.partition,
             .holder = s->holds_partition ? l->node.id : 0,
-            /* The epochs of a lost history cannot be compared with those of the cluster. */
+            /* The epochs of a lost history cannot be compared with the cluster's epochs. */
             .latest = l->has_lost_history ? UINT64_MAX : s->dir.latest.epoch};
     enum lease_verdict verdict;
 

@@ -64,7 +64,7 @@ static bool is_foreign_batch(struct bytes stage, const char *name)
            shuffle_wire_is_stage(named) && commit_files_parse_final(&file, named, name);
 }
 
-/* Hidden files, such as those of an editor, do not count unless they are named after the stage. */
+/* Hidden files, such as an editor's backups, are ignored unless they are named after the stage. */
 static bool is_set_aside(struct bytes stage, const char *name)
 {
     return name[0] != '.' || bytes_equal(without_last_part(bytes_text(name)), stage);

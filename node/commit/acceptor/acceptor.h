@@ -28,7 +28,7 @@ void commit_acceptor_on_accept(
 void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *cancel);
 
 /* Sends STORING to the leader at intervals while a PROMISE or an ACCEPTED waits for a disk that is
- * not failing, so that the leader does not take this node for silent. */
+ * not failing, so that the leader does not consider this node silent. */
 void commit_acceptor_keep_alive(struct commit *c, uint64_t now_ms);
 
 /* Sends an answer that has waited for the disk, unless it has become obsolete. */

@@ -1,7 +1,7 @@
 /* Piggybacking of decisions for members that had no part in a commit.
  *
  * A stage with a short interval commits up to a hundred times a second, and each commit would wake
- * every member twice. The leader therefore keeps DECIDED back from the members that do not need it.
+ * every member twice. The leader therefore delays DECIDED for the members that do not need it.
  * It sends the decision directly before its next message to one of them, usually PREPARE_CUT, so
  * that both share a packet. If there is no such message, it sends the decision after
  * COMMIT_POSTPONE_MS.

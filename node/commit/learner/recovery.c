@@ -89,7 +89,7 @@ bool commit_recovery_restore(struct commit *c, struct bytes file)
     c->disk.has_journal = reader.file_bytes != 0;
     c->startup.may_be_stale = c->placements_count > 0 || c->partitions.changed_epoch != 0;
     while (actions_pop(&c->actions) != NULL) {
-        /* The changes of names are not news, and no source is attached yet. */
+        /* No source is attached yet, so the changes of names need not be reported. */
     }
     commit_journal_reader_close(&reader);
     control_memory_close(&memory);

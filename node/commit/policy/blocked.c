@@ -24,8 +24,8 @@ enum {
     REVIEW_MS = 10000,
     /* How long the other stages normally wait for the sinks of one stage. */
     SINK_TIMEOUT_MS = 500,
-    /* The most time that keepalives add to a cut. It covers a slow sink and a slow disk, for each
-     * of which the member has a limit of its own. */
+    /* The maximum time that keepalives add to a cut. It covers a slow sink and a slow disk, for
+     * each of which the member has a limit of its own. */
     PROLONG_MAX_MS = 120000,
 };
 

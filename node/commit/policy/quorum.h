@@ -2,7 +2,7 @@
  *
  * Epoch n + 1 is decided by a majority of the voters in the state after epoch n. There are two
  * epochs for which no such majority exists, and each of them starts a new history: the first epoch
- * of a cluster, and that of a forced recovery. They need every participant that responds. */
+ * of a cluster, and the epoch of a forced recovery. They need every participant that responds. */
 #pragma once
 
 #include "node/commit/state/state.h"

@@ -39,7 +39,7 @@ static uint64_t find_leader_as_released(const struct commit *c)
     return leader != 0 ? leader : find_leader(c, is_active);
 }
 
-/* What speaks against a node as the leader, in descending order of weight. */
+/* The drawbacks of a node as the leader, in descending order of importance. */
 struct handicap {
     bool cannot_lead;
     struct commit_reports reports;

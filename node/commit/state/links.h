@@ -18,7 +18,7 @@
 enum {
     /* A node is unreachable when more probes than this have been sent to it without a reply. */
     COMMIT_PROBES_MISSED_MAX = 4,
-    /* The most nodes that one node reports. Further unreachable nodes are not published. */
+    /* The maximum number of reports per node. Further unreachable nodes are not published. */
     COMMIT_REPORTS_MAX = 64,
 };
 

@@ -66,7 +66,7 @@ struct commit_options {
     uint64_t seed;
     /* The node has a data_dir. Without one, it takes no part in commits. */
     bool has_disk;
-    /* The least room for entries in a new journal, or 0 for COMMIT_JOURNAL_ROOM_BYTES. */
+    /* The minimum room for entries in a new journal, or 0 for COMMIT_JOURNAL_ROOM_BYTES. */
     size_t journal_room_bytes;
     /* The file `commits` that an earlier run has left. Its `data` is NULL if there is none. */
     struct bytes stored;

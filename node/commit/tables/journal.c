@@ -23,7 +23,7 @@ enum {
     FRAME_HEAD_BYTES = CHECKSUM_BYTES + 8 + 8 + 4,
     TAG_DECIDED = 'D',
     TAG_ACCEPTOR = 'A',
-    /* The most that an item needs in addition to its value. */
+    /* The maximum size of an item, without its value. */
     ITEM_OVERHEAD_BYTES = 1 + 4 * 8 + COMMIT_DELTA_OVERHEAD_BYTES,
     ROOM_PER_SNAPSHOT_BYTE = 4,
 };

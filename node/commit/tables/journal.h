@@ -27,7 +27,7 @@
 
 enum {
     COMMIT_JOURNAL_SECTOR_BYTES = 512,
-    /* The least room for entries in a new file. A large snapshot gets four times its own size. */
+    /* The minimum room for entries in a new file. A large snapshot gets four times its size. */
     COMMIT_JOURNAL_ROOM_BYTES = 256 * 1024,
     /* The size limit of a value. */
     COMMIT_JOURNAL_VALUE_BYTES = 1 << 20,

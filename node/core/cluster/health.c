@@ -342,7 +342,7 @@ static bool exceeds_expect(const struct node *n)
     return n->options.checkpoint.expect > 0 && node_active_count(n) > n->options.checkpoint.expect;
 }
 
-/* This is not a fault. But a majority of too few expected nodes is no majority of the cluster. */
+/* This is not a fault, but if `expect` is too low, its majority may be a minority of the nodes. */
 static void log_excess(struct node *n)
 {
     bool was_exceeded = n->health.exceeds_expect;

@@ -312,7 +312,7 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_vi
     }
 }
 
-/* A slow disk is no fault of a stage, but it explains why commits are rare. */
+/* A slow disk is not a fault of the stage, but it explains why commits are rare. */
 static void describe_slow_disks(
         struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
 {

@@ -5,7 +5,7 @@
 
 enum {
     STAGES_MAX = 2,
-    SOURCES_MAX = 2, /* of one stage */
+    SOURCES_MAX = 2, /* The limit for one stage. */
     SINKS_MAX = 3,
     LAYOUT_ATTEMPTS = 30,
     KEYS = 8,
@@ -39,7 +39,7 @@ const char *const lasting_event_names[LASTING_EVENTS] = {
 /* A source that is restarted on its node whenever it has ended. */
 struct feed {
     uint64_t node;
-    uint64_t records; /* of each run, or 0 for an endless input */
+    uint64_t records; /* The number in each run, or 0 for an endless input. */
     const struct world_program *program; /* NULL before the first run */
     struct progress progress;
 };

@@ -44,5 +44,5 @@ struct operator_seeds {
  * whose disks the voters can spare. */
 bool operator_choose_seeds(struct trouble *t, struct operator_seeds *seeds);
 void operator_stop_seeds(struct trouble *t, const struct operator_seeds *seeds);
-/* Starts the stopped seeds with empty disks. They know of no other node than each other. */
+/* Starts the stopped seeds with empty disks. They know only each other. */
 void operator_replace_seeds(struct trouble *t, const struct operator_seeds *seeds);

@@ -6,7 +6,7 @@ enum shape {
     SHAPE_LINK, /* Two nodes cannot reach each other. */
     SHAPE_HALF_LINK, /* The same link is cut in one direction. */
     SHAPE_STAR, /* Only the links of one node work. */
-    SHAPE_RANDOM, /* Half a link is cut, and so is a quarter of the others. */
+    SHAPE_RANDOM, /* One link is cut in one direction, and so is a quarter of the others. */
     SHAPES,
 };
 

@@ -24,7 +24,7 @@ struct job_result {
     char *output; /* its output if it failed, else NULL */
     const double *samples;
     size_t samples_count;
-    const uint64_t *counts; /* of each event of the experiment */
+    const uint64_t *counts; /* How often each event of the experiment has happened. */
     double seconds;
 };
 

@@ -19,7 +19,7 @@ struct tally {
     double *samples; /* sorted by tally_sort */
     size_t samples_count;
     size_t samples_capacity;
-    uint64_t counts[EXPERIMENT_EVENTS_MAX]; /* of each event, in the trials that ran to the end */
+    uint64_t counts[EXPERIMENT_EVENTS_MAX]; /* The totals of the trials that ran to the end. */
     double seconds; /* of work */
 };
 

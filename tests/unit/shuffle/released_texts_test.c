@@ -1,4 +1,4 @@
-/* The sentences here are those of the releases, so they must never be changed. */
+/* The sentences here come from the releases, so they must never be changed. */
 #include "base/macros.h"
 #include "shuffle/wire/released_texts.h"
 #include "tests/cmocka.h"

@@ -136,7 +136,7 @@ class PartitionSink(CommittingSink):
     # --- the directory ---
 
     def _open_storage(self) -> None:
-        """Sends no reports yet, because they would replace those of the partition's holder."""
+        """Sends no reports yet, because they would replace the partition holder's reports."""
         if not self._storage.try_lock():
             self._stand_by()
         self._grants_at_open = self._grants
@@ -292,7 +292,7 @@ class PartitionSink(CommittingSink):
         return verdict
 
     def _lacks_commit(self, epoch: int) -> bool:
-        """The epochs of a lost history cannot be compared with those of the cluster."""
+        """The epochs of a lost history cannot be compared with the cluster's epochs."""
         return (epoch > 0 and not isinstance(self._error, HistoryLost)
                 and epoch > _partition.latest_epoch(self._storage.directory))
 

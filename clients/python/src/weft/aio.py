@@ -510,8 +510,8 @@ class Batches:
         self._in_thread = threading.Lock()
 
     async def _run_in_thread(self, function: Callable[[], None], is_optional: bool) -> None:
-        """Cancelling a call does not stop its thread. The function therefore waits for that of any
-        earlier call, and an optional function is skipped if a later call has already begun."""
+        """Cancelling a call does not stop its thread. The function therefore waits for the thread
+        of any earlier call, and an optional function is skipped if a later call has begun."""
         self._calls = call = self._calls + 1
 
         def run() -> None:
