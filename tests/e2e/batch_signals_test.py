@@ -53,8 +53,8 @@ class Closing(ClusterTest):
             env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")},
             capture_output=True, timeout=120, check=False)
         self.assertEqual((result.returncode, result.stderr), (0, ""))
-        # The program holds a lock during `_admit`, and the thread needs that lock in order to end.
-        self.assertLessEqual({"<lambda>", "remove", "_admit", "close"}, set(result.stdout.split()))
+        # The signal must have arrived in these functions, which share state with the sink's thread.
+        self.assertLessEqual({"<lambda>", "remove", "admit", "close"}, set(result.stdout.split()))
 
 
 if __name__ == "__main__":
