@@ -12,8 +12,8 @@ from totals import Totals
 def main(socket: str, stage: str, sources: str, name: str, mode: str = "") -> None:
     # Weft deletes a batch once it has been processed, so each transaction must be on disk.
     totals = Totals(name, "FULL", mode == "timed")
-    with weft.connect(socket).batches(stage, f"{name}.batches", after=totals.last_batch,
-                                      sources=int(sources)) as batches:
+    with weft.connect(socket).batches(stage, f"{name}.batches", sources=int(sources),
+                                      after=lambda: totals.last_batch) as batches:
         print("ready", flush=True)
         for batch in batches:
             totals.add(batch.number, batch.csv(header=False))

@@ -234,11 +234,11 @@ class Markers(unittest.TestCase):
 
 
 class Removals(unittest.TestCase):
-    def setUp(self):
+    def setUp(self, after=lambda: 0):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         with mock.patch("threading.Thread"):  # The test takes the place of the sink.
-            self.reader = _batches.BatchReader("socket", "s", directory.name, 0, 1, 100, None, 1)
+            self.reader = _batches.BatchReader("node", "s", directory.name, after, 1, 100, None, 1)
         self.directory = self.reader.shared.directory = _files.Directory(directory.name, "s")
         self.synced = []  # The names in the directory at each sync.
         self.directory.sync = lambda: self.synced.append(sorted(os.listdir(directory.name)))
@@ -253,6 +253,11 @@ class Removals(unittest.TestCase):
     def test_removal_is_synced_if_the_next_batch_is_waiting(self):
         self.process_first_of(2)
         self.assertEqual(self.synced, [[".s-000000000001-1.0.removed", "s-000000000002-1"]])
+
+    def test_removal_is_synced_if_the_program_may_store_no_number(self):
+        self.setUp(after=0)
+        self.process_first_of(1)
+        self.assertEqual(self.synced, [[".s-000000000001-1.0.removed"]])
 
     def test_last_removal_is_synced_only_before_the_run_ends(self):
         marker = ".s-000000000000-1.5" + _files.SINCE

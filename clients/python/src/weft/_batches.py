@@ -83,6 +83,7 @@ class BatchReader:
         self.shared = shared = Shared(_first_number(after, self._partition is not None))
         self.has_ended = False  # The program has read all batches.
         self._read_after = after if callable(after) else None
+        self._stores_number = bool(after)  # A program that passes 0 may always do so.
         # The value of `shared.gaps` when the program began to read its stored number, and when it
         # last listed the directory.
         self._reading_gaps = self._listed_gaps = 0
@@ -125,13 +126,13 @@ class BatchReader:
     def remove_previous(self) -> None:
         """Removes the previous batch, which the program has finished processing.
 
-        The sink syncs the directory for each new batch, so a program that keeps up needs no sync of
-        its own. If a power failure undoes the removal, the program's stored number shows that the
-        batch was processed, as after a crash just before this call."""
+        The sink syncs the directory for each new batch, so a program that keeps up and stores its
+        batch number needs no sync of its own. If a power failure undoes the removal, that number
+        shows that the batch was processed, as after a crash just before this call."""
         directory = self.shared.directory
         if self._current and directory is not None:
             directory.remove(self._current)
-            if self.shared.ready > self.shared.taken:
+            if self.shared.ready > self.shared.taken or not self._stores_number:
                 directory.sync()
             self._current = []
         self.shared.is_busy = False
