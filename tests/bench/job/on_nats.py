@@ -14,6 +14,7 @@ import os
 import sys
 import time
 import zlib
+from typing import Any, Awaitable, Callable
 
 import nats
 from nats.js import JetStreamContext, api
@@ -24,18 +25,21 @@ FETCH_MAX = 100  # The most messages that a worker adds up in one transaction.
 TIMEOUT_S = 60
 
 
-async def create(js: JetStreamContext) -> None:
-    """Creates the streams, which succeeds only once the servers have elected a leader."""
+async def retry(request: Callable[[], Awaitable[Any]]) -> Any:
+    """Repeats a request. New servers drop requests until their routes and leaders are settled."""
     until = time.monotonic() + TIMEOUT_S
+    while True:
+        try:
+            return await asyncio.wait_for(request(), 1)
+        except (nats.errors.Error, asyncio.TimeoutError):
+            if time.monotonic() > until:
+                raise
+            await asyncio.sleep(0.05)
+
+
+async def create(js: JetStreamContext) -> None:
     for partition in range(PARTITIONS):
-        while True:
-            try:
-                await asyncio.wait_for(js.add_stream(name=f"orders{partition}", num_replicas=1), 1)
-                break
-            except (nats.errors.Error, asyncio.TimeoutError):
-                if time.monotonic() > until:
-                    raise
-                await asyncio.sleep(0.05)
+        await retry(lambda: js.add_stream(name=f"orders{partition}", num_replicas=1))
 
 
 async def send(js: JetStreamContext) -> None:
@@ -61,8 +65,9 @@ async def work(js: JetStreamContext, partition: str, name: str, mode: str = "") 
 
     # The stream keeps its messages, so a transaction that is lost could be repeated.
     totals = Totals(name, "NORMAL", mode == "timed")
-    consumer = await js.pull_subscribe(f"orders{partition}", "totals", f"orders{partition}",
-                                       api.ConsumerConfig(ack_policy=api.AckPolicy.ALL))
+    consumer = await retry(lambda: js.pull_subscribe(
+        f"orders{partition}", "totals", f"orders{partition}",
+        api.ConsumerConfig(ack_policy=api.AckPolicy.ALL)))
     print("ready", flush=True)
     has_ended = False
     while not has_ended:
