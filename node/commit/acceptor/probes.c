@@ -55,6 +55,19 @@ static void watch_candidates(struct commit *c)
     }
 }
 
+/* A node publishes its reports only while another node replies to it. If it stopped probing that
+ * node when it is no longer in use, its reports would vanish, and leadership would return to the
+ * broken link. */
+static void keep_replying_node(struct commit *c)
+{
+    for (size_t i = 0; i < c->links.count; i++) {
+        if (commit_link_is_replying(&c->links.items[i])) {
+            c->links.items[i].is_watched = true;
+            return;
+        }
+    }
+}
+
 static bool has_missed_probe(const struct commit *c)
 {
     for (size_t i = 0; i < c->links.count; i++) {
@@ -83,6 +96,9 @@ static void choose_nodes(struct commit *c, uint64_t now_ms, bool is_in_use)
     }
     if (is_in_use && is_suspicious) {
         watch_candidates(c);
+    }
+    if (commit_self(c)->epochs.unreachable_count > 0) {
+        keep_replying_node(c);
     }
     for (size_t i = 0; is_suspicious && i < c->roster.voters_count; i++) {
         watch(c, c->roster.voters[i].id);

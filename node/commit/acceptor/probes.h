@@ -6,6 +6,7 @@
  *   a node that is in use         the leader; and the voters and the candidates with the lowest
  *                                 ids after a missed probe, or while any node is reported
  *   a node with a stalled stream  the node at its other end
+ *   a node that has reports       one node that replies
  *   a leader that waits           the voters and its silent members
  *   every node                    the voters, while any node is reported or isolated
  *

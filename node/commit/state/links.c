@@ -145,7 +145,7 @@ void commit_links_on_members_changed(struct commit *c)
 static bool can_be_served(const struct commit *c)
 {
     for (size_t i = 0; i < c->links.count; i++) {
-        if (c->links.items[i].has_replied && c->links.items[i].unanswered <= 1) {
+        if (commit_link_is_replying(&c->links.items[i])) {
             return true;
         }
     }

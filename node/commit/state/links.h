@@ -37,6 +37,11 @@ static inline bool commit_link_is_broken(const struct commit_link *link)
     return link->unanswered > COMMIT_PROBES_MISSED_MAX;
 }
 
+static inline bool commit_link_is_replying(const struct commit_link *link)
+{
+    return link->has_replied && link->unanswered <= 1;
+}
+
 /* Returns whether gossip lists the node as a participant, but it does not reply to probes. */
 bool commit_links_is_unreachable(const struct commit *c, uint64_t id);
 

@@ -109,13 +109,13 @@ FIXTURE_TEST(same_order_applies_if_no_node_can_lead)
 
 /* Runs for ten rounds, in which only the nodes from `first` on reply. Returns the number of
  * probes. */
-static size_t probe(struct view *v, uint64_t first)
+static size_t run_rounds(struct view *v, uint64_t first, bool is_in_use)
 {
     struct commit_action action;
     struct epoch_message msg;
     size_t probes = 0;
 
-    commit_set_stream_use(&v->commit, true, &(struct stage_reasons){.items = NULL});
+    commit_set_stream_use(&v->commit, is_in_use, &(struct stage_reasons){.items = NULL});
     commit_set_node_state(&v->commit, v->now_ms, true, false);
     for (int round = 0; round < 10; round++) {
         v->now_ms += ROUND_MS;
@@ -134,6 +134,21 @@ static size_t probe(struct view *v, uint64_t first)
         }
     }
     return probes;
+}
+
+static size_t probe(struct view *v, uint64_t first)
+{
+    return run_rounds(v, first, true);
+}
+
+FIXTURE_TEST(report_stays_when_this_node_is_no_longer_in_use)
+{
+    struct view *v = *state;
+
+    (void)probe(v, 2);
+    assert_int_equal(leader(v), 2);
+    (void)run_rounds(v, 2, false);
+    assert_int_equal(leader(v), 2);
 }
 
 FIXTURE_TEST(report_is_withdrawn_when_the_node_replies)
