@@ -47,7 +47,7 @@ class Batch:
         Raises WeftError if the header is wanted but none was sent, or if a record is not exactly
         one CSV row."""
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
-        files = list(map(read_parts, self._paths))
+        files = self._read_files()
         headers = list(filter(None, map(_read_header, files)))
         if len(headers) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
                                      for found in headers}) > 1:
@@ -62,9 +62,12 @@ class Batch:
         blocks = itertools.chain([headers[:1]] if header else [], blocks)
         return _join(map(convert, blocks), b"\r\n" if first.endswith(b"\r") else b"\n")
 
+    def _read_files(self) -> list[Iterator[list[bytes]]]:
+        """Returns the contents of each file, in the form of `read_parts`."""
+        return list(map(read_parts, self._paths))
+
     def _blocks(self) -> Iterator[list[bytes]]:
-        for path in self._paths:
-            parts = read_parts(path)
+        for parts in self._read_files():
             next(parts)
             yield from parts
 
@@ -89,7 +92,7 @@ class Batch:
     @property
     def header(self) -> bytes:
         """The CSV header that `weft send --csv` has sent, or empty bytes if there is none."""
-        return _read_header(read_parts(self._paths[0]))
+        return _read_header(self._read_files()[0])
 
 
 def _read_header(parts: Iterator[list[bytes]]) -> bytes:

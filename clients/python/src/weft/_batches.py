@@ -20,6 +20,7 @@ import weakref
 from typing import Callable, Optional, Union
 
 from . import _partition
+from ._arguments import check_number, interval_ms_of
 from ._batch import Batch
 from ._blocking import deadline_of
 from ._committing import CommittingSink, Options
@@ -28,34 +29,10 @@ from ._files import File
 from ._link import left_to_parent
 from ._partition_sink import PartitionSink
 from ._protocol import SinkStream, StreamError, WeftError
-from ._reporter import Reporter
+from ._reporter import Reporter, directory_subject
 from ._shared import Result, Shared
 from ._steps import summarize_losses
 from ._threads import Wakeup
-
-MAX_BYTES = 4 << 30  # The default limit for the size of the directory.
-# The default commit interval. Commits that follow each other without a pause take the processor
-# away from the programs, whose batches then wait longer than this pause.
-INTERVAL_S = 0.007
-INTERVAL_MAX_S = 3600  # The longest commit interval.
-
-
-def _check_number(name: str, value: object, least: int) -> int:
-    if not isinstance(value, int):
-        raise TypeError(f"{name} is {value!r}, and must be an int")
-    if value < least:
-        raise ValueError(f"{name} is {value}, and must be {least} or more")
-    return value
-
-
-def _interval_ms_of(seconds: object) -> int:
-    """Converts `commit_interval`. The shortest interval, 1 ms, means as soon as possible."""
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
-        raise TypeError(f"commit_interval is {seconds!r}, and must be a number of seconds")
-    if not 0 <= seconds <= INTERVAL_MAX_S:
-        raise ValueError(f"commit_interval is {seconds}, and must be between 0 and "
-                         f"{INTERVAL_MAX_S} seconds")
-    return max(1, round(seconds * 1000))
 
 
 def _first_number(after: object, has_partition: bool) -> int:
@@ -65,7 +42,7 @@ def _first_number(after: object, has_partition: bool) -> int:
     if has_partition:
         raise TypeError(f"after is {after!r}, but with a partition it must be a function that "
                         "reads the stored batch number, or None if the program stores none")
-    return _check_number("after", after, 0)
+    return check_number("after", after, 0)
 
 
 class BatchReader:
@@ -79,7 +56,7 @@ class BatchReader:
                  partition: Optional[tuple[int, int]], commit_interval: float) -> None:
         SinkStream(stage, sources, None, None)  # This only validates the arguments.
         self._partition = _partition.parse(partition)
-        options = Options(path, stage, sources, _interval_ms_of(commit_interval))
+        options = Options(path, stage, sources, interval_ms_of(commit_interval))
         self.shared = shared = Shared(_first_number(after, self._partition is not None))
         self.has_ended = False  # The program has read all batches.
         self._read_after = after if callable(after) else None
@@ -92,10 +69,12 @@ class BatchReader:
         self._is_inherited = False
 
         storage = DirectoryStorage(os.path.abspath(directory), stage, self._partition,
-                                   _check_number("max_bytes", max_bytes, 1), callable(after),
+                                   check_number("max_bytes", max_bytes, 1), callable(after),
                                    shared)
-        self._reporter = Reporter(path, stage, storage, self._partition)
-        sink = (CommittingSink(options, storage, shared, self._reporter) if self._partition is None
+        self._reporter = Reporter(path, stage, directory_subject(storage.name, self._partition),
+                                  storage.backlog)
+        sink = (CommittingSink(options, storage, shared, self._reporter, runs=storage)
+                if self._partition is None
                 else PartitionSink(options, storage, shared, self._reporter, self._partition))
         left_to_parent.add(self)
         self._thread = threading.Thread(target=sink.run, name="weft-batches", daemon=True)
@@ -119,7 +98,7 @@ class BatchReader:
 
     def resume(self, after: object) -> None:
         shared = self.shared
-        shared.taken = max(shared.taken, _check_number("the result of after()", after, 0))
+        shared.taken = max(shared.taken, check_number("the result of after()", after, 0))
         shared.read_gaps = self._reading_gaps
         shared.wake_sink()
 

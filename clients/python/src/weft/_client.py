@@ -14,7 +14,8 @@ from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVa
 
 from . import _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
-from ._batches import INTERVAL_S, MAX_BYTES, Batches, BatchReader
+from ._arguments import INTERVAL_S, MAX_BYTES
+from ._batches import Batches, BatchReader
 from ._blocking import deadline_of, run
 from ._link import socket_path
 from ._protocol import (

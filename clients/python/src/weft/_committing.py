@@ -17,9 +17,9 @@ from . import _steps
 from ._blocking import run
 from ._encoded import EncodedSinkStream
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
-from ._reporter import Reporter, StatusText
+from ._reporter import DISK, Reporter, StatusText
 from ._shared import PAUSE_S, POLL_S, Closed, Result, Shared
-from ._storage import Ask, AtLimit, Storage
+from ._storage import Ask, AtLimit, Runs, Storage
 
 SETTLE_S = 0.5  # The pause between two requests for the same outcome.
 COUNT_S = 0.01  # How long the acknowledgement of a frame may wait for the next frame.
@@ -54,6 +54,7 @@ class HistoryLost(WeftError):
     def __init__(self, evidence: str) -> None:
         super().__init__(f"{evidence}, so it has lost its commit history; start again with a new "
                          "directory, and if your program stores the last batch number, reset it")
+        self.evidence = evidence
 
 
 class Options(NamedTuple):
@@ -130,10 +131,12 @@ class CommittingSink:
     storage reaches its limit, the sink detaches until the program has removed half of the batches.
     On a full disk it does the same, and also retries after growing pauses."""
 
-    def __init__(self, options: Options, storage: Storage, shared: Shared,
-                 reporter: Reporter) -> None:
+    def __init__(self, options: Options, storage: Storage, shared: Shared, reporter: Reporter,
+                 runs: Optional[Runs]) -> None:
+        """`runs` may be None if the sink does not wait for the end of its sources."""
         self._options = options
         self._storage = storage
+        self._runs = runs if options.sources > 0 else None
         self._shared = shared
         self._reporter = reporter
         self._history = _HistoryCheck(storage, functools.partial(self._outcome, seconds=BEGIN_S))
@@ -241,12 +244,12 @@ class CommittingSink:
     def _attach(self) -> bool:
         """Attaches once, and stores the records. Returns True at the end of the input, and False if
         the sink must attach again."""
-        storage, lost, is_finite = self._storage, self._shared.lost, self._options.sources > 0
+        storage, runs, lost = self._storage, self._runs, self._shared.lost
         answer = self._ask_node()
         self._begin(answer)
         self._settle()
         storage.measure()
-        job = storage.find_run() if is_finite else None
+        job = None if runs is None else runs.find_run()
         if job is not None and job.has_ended:
             if job.has_lost_source:
                 lost.append("an earlier run of this job lost a source, so the output is incomplete")
@@ -255,10 +258,10 @@ class CommittingSink:
             return False
         if storage.has_uncommitted:
             raise WeftError("the node ended the input before the last records were committed")
-        if not is_finite:
+        if runs is None:
             self._disconnect()  # The node is shutting down, so wait for it to return.
             return False
-        storage.complete_run(has_lost_source=bool(lost))
+        runs.complete_run(has_lost_source=bool(lost))
         return True
 
     def _ask_node(self) -> dict[str, Any]:
@@ -277,16 +280,16 @@ class CommittingSink:
         if decided is not None:
             self._history.check(int(decided))
         self._storage.begin(node)
-        if decided is not None and self._options.sources > 0:
-            self._since = self._begin_run(node, int(decided))
+        if decided is not None and self._runs is not None:
+            self._since = self._begin_run(self._runs, node, int(decided))
 
-    def _begin_run(self, node: int, latest: int) -> Optional[int]:
+    def _begin_run(self, runs: Runs, node: int, latest: int) -> Optional[int]:
         """Resumes the unfinished run, or begins a new run at the latest epoch. Returns the epoch
         after which the run began, or None if the node does not learn the latest epoch in time.
 
         Sources may have ended in epochs that the node lacks, for example because it has just
         joined. Asking for the outcome of the next epoch makes the node fetch the missing epochs."""
-        unfinished = self._storage.find_run()
+        unfinished = runs.find_run()
         if unfinished is not None:
             return unfinished.since
         until = time.monotonic() + JOIN_S
@@ -294,7 +297,7 @@ class CommittingSink:
             with contextlib.suppress(WeftError, TimeoutError):
                 decided = int(self._ask(latest + 1, 0, BEGIN_S)["decided"])
                 if decided > latest:
-                    self._storage.begin_run(node, decided)
+                    runs.begin_run(node, decided)
                     return decided
             self._shared.waits_for = "waiting for the node to learn the latest epoch"
             self._shared.pause(PAUSE_S / 5)
@@ -348,7 +351,7 @@ class CommittingSink:
         self._full_s = min(2 * self._full_s or FULL_S, FULL_MAX_S)
         self._storage.measure()
         self._wait_for_room(self._full_s, f"the disk that holds {self._storage.name} is full")
-        self._reporter.end_full_disk(RECOVERY_S)
+        self._reporter.end_failures(DISK, RECOVERY_S)
 
     def _wait_for_room(self, seconds: float, reason: str) -> None:
         """Detaches the sink until the program has made room, but for at most `seconds`."""
@@ -425,7 +428,7 @@ class CommittingSink:
         records = self._count_records(outcome.checkpoint, outcome.state)
         if records > 0:
             self._committed_records += records
-            self._reporter.end_full_disk(0)
+            self._reporter.end_failures(DISK, 0)
         ready = self._storage.ready
         self._may_be_over = outcome.state == "committed"
         self._storage.outcome(outcome)

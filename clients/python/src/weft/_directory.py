@@ -31,8 +31,9 @@ _NEVER = 1 << 64  # This is greater than any epoch.
 
 
 class DirectoryStorage:
-    """Implements `Storage`. All state belongs to the sink's thread, except for the meter, which
-    belongs to the reporter's thread. The program sees `shared.directory` and `shared.ready`.
+    """Implements `Storage` and `Runs`. All state belongs to the sink's thread, except for the
+    meter, which belongs to the reporter's thread. The program sees `shared.directory` and
+    `shared.ready`.
 
     With `reads_after`, the program reads its stored batch number once the directory is locked. The
     sink's thread does not do that itself, because a database connection often belongs to the thread

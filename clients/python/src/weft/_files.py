@@ -312,10 +312,15 @@ def read_parts(path: str) -> Iterator[list[bytes]]:
         if file.read(len(MAGIC)) != MAGIC:
             raise _damaged(path)
         yield [_read_record(file, path)]
-        while block := file.read(_BLOCK_BYTES):
-            records, size = decode(block)
-            file.seek(size - len(block), os.SEEK_CUR)
-            yield records or [_read_record(file, path)]
+        yield from read_records(file, path)
+
+
+def read_records(file: BinaryIO, path: str) -> Iterator[list[bytes]]:
+    """Yields the encoded records from the file's current position to its end, in blocks."""
+    while block := file.read(_BLOCK_BYTES):
+        records, size = decode(block)
+        file.seek(size - len(block), os.SEEK_CUR)
+        yield records or [_read_record(file, path)]
 
 
 def _read_record(file: BinaryIO, path: str) -> bytes:

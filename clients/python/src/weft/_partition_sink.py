@@ -124,7 +124,7 @@ class PartitionSink(CommittingSink):
 
     def __init__(self, options: Options, storage: DirectoryStorage, shared: Shared,
                  reporter: Reporter, partition: Partition) -> None:
-        super().__init__(options, storage, shared, reporter)
+        super().__init__(options, storage, shared, reporter, runs=storage)
         self._partition = partition
         self._probe = _Probe(self._call, options.stage, partition, self._lacks_commit)
         self._node = ""  # The id of the sink's node.

@@ -7,7 +7,7 @@ import math
 import os
 import threading
 import time
-from typing import Any, Optional
+from typing import Any, Callable, NamedTuple, Optional
 
 from ._blocking import run
 from ._link import Link, connect
@@ -15,14 +15,33 @@ from ._partition import Partition
 from ._protocol import Answers, NoNodeError, WeftError, request
 from ._released_texts import DISK_FULL
 from ._steps import Changes, await_answer
-from ._storage import Backlog, Storage
+from ._storage import Backlog
 from ._threads import Wakeup
 
 TICK_S = 1.0  # The minimum time between two reports.
 REPEAT_S = 5.0  # The maximum time between two reports.
 STOP_S = 0.5  # How long a program that is stopping waits for its last report.
 SLICE_S = 0.05  # While it waits for an answer, the thread checks this often for a stop.
+DISK = "disk"  # The origin of failures that are caused by a full disk.
 
+Subject = Callable[[], dict[str, Any]]  # Returns the fields that identify a report.
+
+
+class _Trouble(NamedTuple):
+    """The latest series of failures of one origin."""
+
+    text: str
+    began: float
+    ends: float
+    failures: int  # This includes the failures of earlier series.
+
+
+def directory_subject(path: str, partition: Optional[Partition]) -> Subject:
+    name = os.fsencode(os.path.realpath(path)).decode(errors="replace")
+    fields: dict[str, Any] = {"directory": name, "kind": "batches"}
+    if partition is not None:
+        fields.update(partition=partition.number, partitions=partition.total)
+    return fields.copy
 
 
 def _milliseconds(seconds: float) -> int:
@@ -70,23 +89,20 @@ class Reporter:
     five seconds old. It reconnects to a node that restarts. Reports are only informative, so errors
     are ignored, and a node that does not announce support for reports receives none."""
 
-    def __init__(self, path: str, stage: str, storage: Storage,
-                 partition: Optional[Partition]) -> None:
+    def __init__(self, path: str, stage: str, subject: Subject,
+                 backlog: Callable[[bool], Optional[Backlog]]) -> None:
+        """`backlog` is the method of `Storage`."""
         self._path = path
-        self._name = os.fsencode(os.path.realpath(storage.name)).decode(errors="replace")
-        self._subject: dict[str, Any] = {
-            "key": stage, "value": "", "directory": self._name, "kind": "batches"}
-        if partition is not None:
-            self._subject.update(partition=partition.number, partitions=partition.total)
-        self._storage = storage
+        self._stage = stage
+        self._subject = subject
+        self._backlog = backlog
         self._wakeup = Wakeup()
+        self._troubles: dict[str, _Trouble] = {}  # Each origin is written by only one thread.
 
         # Written by the sink's thread.
         self._thread: Optional[threading.Thread] = None
         self._is_paused = False
         self._records = 0
-        self._failures = 0
-        self._full_disk = (0.0, -math.inf)  # When the series of failures begins and ends.
 
         # Written by the program.
         self._is_stopped = self._is_final = False
@@ -120,16 +136,24 @@ class Reporter:
 
     def add_full_disk(self) -> None:
         """Counts a failure, and reports it even if the sink has not reported anything yet."""
-        began, ends = self._full_disk
-        now = time.monotonic()
-        self._full_disk = (began if now < ends else now, math.inf)
-        self._failures += 1
+        self.add_failure(DISK, f"the disk that holds {self._subject()['directory']} {DISK_FULL}")
         self.start()
 
-    def end_full_disk(self, delay: float) -> None:
+    # --- for any thread ---
+
+    def add_failure(self, origin: str, text: str) -> None:
+        """Counts a failure, and reports its text until `end_failures` is called for the origin."""
+        now = time.monotonic()
+        last = self._troubles.get(origin, _Trouble("", now, now, 0))
+        self._troubles[origin] = _Trouble(text.encode(errors="replace").decode(),
+                                          last.began if now < last.ends else now, math.inf,
+                                          last.failures + 1)
+
+    def end_failures(self, origin: str, delay: float) -> None:
         """Ends the series of failures after `delay`, unless there is another failure by then."""
-        began, ends = self._full_disk
-        self._full_disk = (began, min(ends, time.monotonic() + delay))
+        last = self._troubles.get(origin)
+        if last is not None and last.ends > time.monotonic() + delay:
+            self._troubles[origin] = last._replace(ends=time.monotonic() + delay)
 
     # --- for the program ---
 
@@ -166,24 +190,29 @@ class Reporter:
             link = self._connect()
             if link is None:
                 return
-            backlog = self._storage.backlog(is_last)
+            backlog = self._backlog(is_last)
             now = time.monotonic()
-            values = (backlog, self._records, self._failures, now < self._full_disk[1])
+            troubles = self._troubles.copy()
+            values = (backlog, self._records, [(t, now < t.ends) for t in troubles.values()])
             if is_last or values != self._sent or now >= self._report_due:
                 self._sent, self._report_due = values, now + REPEAT_S - TICK_S / 2
-                self._call(link, "status", self._fields(backlog, is_last))
+                self._call(link, "status", self._fields(backlog, troubles, is_last))
         except (WeftError, OSError):
             self._disconnect()
 
-    def _fields(self, backlog: Optional[Backlog], is_last: bool) -> dict[str, Any]:
-        fields = dict(self._subject, records=self._records, failures=self._failures)
+    def _fields(self, backlog: Optional[Backlog], troubles: dict[str, _Trouble],
+                is_last: bool) -> dict[str, Any]:
+        """Of several current errors, the report contains the one whose series began last."""
+        fields = dict(self._subject(), key=self._stage, value="", records=self._records,
+                      failures=sum(trouble.failures for trouble in troubles.values()))
         if backlog is not None:
             fields.update(batches=backlog.batches, bytes=backlog.size,
                           oldest_ms=_milliseconds(time.time() - backlog.oldest))
-        began, ends = self._full_disk
-        if time.monotonic() < ends:
-            fields.update(error=f"the disk that holds {self._name} {DISK_FULL}", error_kind="disk",
-                          error_ms=_milliseconds(time.monotonic() - began))
+        now = time.monotonic()
+        for origin, trouble in sorted(troubles.items(), key=lambda item: item[1].began):
+            if now < trouble.ends:
+                fields.update(error=trouble.text, error_ms=_milliseconds(now - trouble.began),
+                              error_kind="disk" if origin == DISK else "program")
         if is_last and self._is_final:
             fields["is_final"] = True
         return fields

@@ -102,7 +102,9 @@ class Storage(Protocol):
         """Called by the reporter's thread. Returns None if the storage cannot be read. The result
         may be slightly outdated, except in the last report."""
 
-    # --- runs, which exist only if the sink waits for the end of its sources ---
+
+class Runs(Protocol):
+    """Remembers the run of a sink that waits for the end of its sources."""
 
     def find_run(self) -> Optional[Run]:
         """Returns the unfinished run, if there is one."""

@@ -17,7 +17,7 @@ from unittest import mock
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[3] / "clients/python/src"))
 
-from weft import _batches, _committing, _directory, _files, _shared, _storage
+from weft import _arguments, _batches, _committing, _directory, _files, _shared, _storage
 from weft._protocol import REFUSED, STATE, WORKER, LeftOutError, NoNodeError, WeftError, frame
 
 SOURCES = {"batches": 1, "endless": 0, "partition": 0}  # by driver
@@ -78,10 +78,10 @@ def replace_node_and_clock(script, stack):
         return {"node": "1", "decided": None if event == "no disk" else event.split()[1],
                 "partitions": not event.endswith("without partitions")}
 
-    def begin_run(sink, node, latest):
+    def begin_run(sink, runs, node, latest):
         if script.expect("begin run") == "complete":
-            sink._storage.begin_run(node, latest)
-            sink._storage.complete_run(has_lost_source=False)
+            runs.begin_run(node, latest)
+            runs.complete_run(has_lost_source=False)
 
     def receive(sink, steps, stream):
         event = script.expect("attach")
@@ -153,7 +153,7 @@ class Replay(unittest.TestCase):
             replace_node_and_clock(script, stack)
             reader = _batches.BatchReader(
                 "no socket", "s", directory, (lambda: after) if script.partition else after,
-                sources, _batches.MAX_BYTES, script.partition, _batches.INTERVAL_S)
+                sources, _arguments.MAX_BYTES, script.partition, _arguments.INTERVAL_S)
             while reader._thread.is_alive():
                 if reader.pending_after() is not None:
                     reader.resume(after)
