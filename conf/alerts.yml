@@ -82,6 +82,17 @@ groups:
           summary: >-
             Stage {{ $labels.stage }} is falling behind at {{ $labels.instance }}, where the oldest
             batch has waited for {{ $value | humanizeDuration }}; run `weft stages` to see why
+      # All nodes report the same backlog of a database.
+      - alert: WeftDatabaseBacklogGrowing
+        expr: >-
+          max by (job, cluster, stage) (weft_database_backlog_age_seconds) > 60 unless
+          max by (job, cluster, stage) (weft_database_backlog_bytes) <
+          max by (job, cluster, stage) (weft_database_backlog_bytes offset 5m)
+        for: 5m
+        annotations:
+          summary: >-
+            The workers of stage {{ $labels.stage }} are falling behind, and the oldest batch has
+            waited for {{ $value | humanizeDuration }}; run `weft stages` to see why
       - alert: WeftProgramFailing
         expr: weft_stage_failing == 1
         for: 2m

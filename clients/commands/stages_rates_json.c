@@ -33,14 +33,16 @@ static bool has_same(struct json_object *a, struct json_object *b, const char *f
     return bytes_equal(json_text(a, field), json_text(b, field));
 }
 
-/* Returns the row that has the same values as `wanted` in both identifying fields, or NULL. */
+/* Returns the row that has the same values as `wanted` in both identifying fields, and the same
+ * worker if it has one. Returns NULL if there is no such row. */
 static struct json_object *find_row(
         struct json_object *rows, struct json_object *wanted, const char *one, const char *other)
 {
     for (size_t i = 0; i < json_count(rows); i++) {
         struct json_object *row = json_item(rows, i);
 
-        if (has_same(row, wanted, one) && has_same(row, wanted, other)) {
+        if (has_same(row, wanted, one) && has_same(row, wanted, other) &&
+                json_number(row, "worker") == json_number(wanted, "worker")) {
             return row;
         }
     }

@@ -155,7 +155,8 @@ int request_read_report(
     /* Any kind of error other than "disk", including none, is an error of the program. */
     request_report_set_error(report, report->error, request_report_has_disk_error(report));
     report->is_final = json_flag(object, "is_final");
-    if (report->directory.size > 0 && report->directory.data[0] != '/') {
+    if (report->directory.size > 0 && report->directory.data[0] != '/' &&
+            !request_report_kind_is_database(report->kind)) {
         return error_set(err, ERR_INVALID, "\"directory\" must be an absolute path");
     }
     if (report->to.size > 0 && !shuffle_wire_is_stage(report->to)) {

@@ -23,7 +23,8 @@ static const struct request_report_field fields[] = {
         {"error_kind", REQUEST_REPORT_GOSSIP, TEXT(error_kind)},
         {"error_ms", REQUEST_REPORT_GOSSIP, NUMBER(progress.error_ms)},
         {"failures", REQUEST_REPORT_INFO, NUMBER(progress.failures)},
-        {"worker", REQUEST_REPORT_STATUS, NUMBER(worker)},
+        {"failed_records", REQUEST_REPORT_INFO, NUMBER(progress.failed_records)},
+        {"worker", REQUEST_REPORT_INFO, NUMBER(worker)},
         {"status_ms", REQUEST_REPORT_STATUS, NUMBER(status_ms)},
         {"reported_failures", REQUEST_REPORT_STATUS, NUMBER(reported_failures)},
 };
@@ -76,6 +77,11 @@ void request_report_set_error(struct request_report *report, struct bytes error,
 bool request_report_has_disk_error(const struct request_report *report)
 {
     return bytes_equal_text(report->error_kind, "disk");
+}
+
+bool request_report_kind_is_database(struct bytes kind)
+{
+    return bytes_equal_text(kind, "postgres");
 }
 
 static void write_name(struct writer *w, const char *name)

@@ -20,6 +20,7 @@ struct request_progress {
     uint64_t oldest_ms; /* The age of the oldest of those batches. */
     uint64_t error_ms; /* The time since the first failure of the current series. */
     uint64_t failures; /* Failures since the process started. */
+    uint64_t failed_records; /* Records that were set aside, and have not been dealt with. */
 };
 
 /* All texts are borrowed. */
@@ -68,6 +69,10 @@ struct request_report request_report_empty(void);
 /* Sets `error`, which may be empty, and the `error_kind` that belongs to it. */
 void request_report_set_error(struct request_report *report, struct bytes error, bool is_disk);
 bool request_report_has_disk_error(const struct request_report *report);
+
+/* Returns true for the kind of a worker that keeps its batches in a database. Its `directory` names
+ * that database, and its backlog is that of the whole stage. */
+bool request_report_kind_is_database(struct bytes kind);
 
 /* Appends the fields of a form to a JSON object that is open and already has a field. It omits
  * empty texts and unknown numbers. */

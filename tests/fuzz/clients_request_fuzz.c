@@ -35,7 +35,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (r.report.directory.size > 0) {
         const struct request_progress *p = &r.report.progress;
 
-        assert(r.report.directory.data[0] == '/');
+        assert(r.report.directory.data[0] == '/' || request_report_kind_is_database(r.report.kind));
         assert(bytes_is_utf8(r.report.directory) && bytes_is_utf8(r.report.error));
         assert(p->partition < p->partitions || p->partitions == REQUEST_UNKNOWN);
     }

@@ -6,7 +6,9 @@
  *
  * NODE_BACKLOG_KEY lists the oldest backlogs, so that they remain visible if the node dies.
  * NODE_FAULTS_KEY lists the sinks that cannot write to their disks, so that waiting sources on all
- * nodes can report the cause, and the programs that exited with an error. */
+ * nodes can report the cause, and the programs that exited with an error.
+ *
+ * Workers with a database appear in neither entry, because they leave nothing on their node. */
 #pragma once
 
 #include "node/core/state/state.h"

@@ -110,7 +110,9 @@ static uint64_t write_entry(
     size_t at;
 
     for (size_t i = 0; i < count; i++) {
-        ranks[i] = rank(n, &n->programs.reports[i]);
+        const struct node_report *report = &n->programs.reports[i];
+
+        ranks[i] = node_report_is_of_database(report) ? 0 : rank(n, report);
     }
     while ((at = find_highest(ranks, count)) < count) {
         const struct node_report *report = &n->programs.reports[at];

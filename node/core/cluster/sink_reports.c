@@ -32,8 +32,16 @@ bool node_report_is_stale(const struct node *n, const struct node_report *report
            n->now_ms >= report->received_ms + NODE_REPORT_STALE_MS;
 }
 
-static bool needs_attention(const struct node_report *report)
+bool node_report_is_of_database(const struct node_report *report)
 {
+    return request_report_kind_is_database(bytes_text(report->kind));
+}
+
+static bool needs_attention(const struct node *n, const struct node_report *report)
+{
+    if (node_report_is_of_database(report)) {
+        return report->error[0] != '\0' && n->now_ms < report->received_ms + NODE_REPORT_EXPIRY_MS;
+    }
     return node_report_has_backlog(&report->progress) || report->error[0] != '\0';
 }
 
@@ -44,7 +52,7 @@ const struct node_report *node_next_report(const struct node *n, size_t *next)
     while (*next < n->programs.count) {
         const struct node_report *report = &n->programs.reports[(*next)++];
 
-        if (needs_attention(report) || !node_report_is_stale(n, report)) {
+        if (needs_attention(n, report) || !node_report_is_stale(n, report)) {
             return report;
         }
     }
@@ -76,14 +84,21 @@ struct request_report node_report_now(const struct node *n, const struct node_re
     now.to = bytes_text(report->to);
     request_report_set_error(&now, bytes_text(report->error), report->is_disk_error);
     now.progress = node_age_progress(report->progress, age_ms(n, report->received_ms));
+    now.worker = report->worker;
+    if (node_report_is_of_database(report) && node_report_is_stale(n, report)) {
+        now.progress.batches = now.progress.bytes = now.progress.oldest_ms = REQUEST_UNKNOWN;
+        now.progress.failed_records = REQUEST_UNKNOWN;
+    }
     return now;
 }
 
 struct node_stage_backlog node_sum_reports(
         const struct node *n, const struct node_reported_stage *stage)
 {
-    struct node_stage_backlog sum = {.failures = stage->failures};
+    struct node_stage_backlog sum = {
+            .failures = stage->failures, .database = request_report_empty().progress};
     const struct node_report *report;
+    uint64_t newest_ms = 0;
     size_t next = 0;
 
     while ((report = node_next_report(n, &next)) != NULL) {
@@ -93,12 +108,19 @@ struct node_stage_backlog node_sum_reports(
             continue;
         }
         now = node_report_now(n, report).progress;
+        sum.failing |= report->error[0] != '\0' ? 1 : 0;
+        if (node_report_is_of_database(report)) {
+            if (now.batches != REQUEST_UNKNOWN && report->received_ms >= newest_ms) {
+                sum.database = now;
+                newest_ms = report->received_ms;
+            }
+            continue;
+        }
         sum.batches += known_or_zero(now.batches);
         sum.bytes += known_or_zero(now.bytes);
         if (known_or_zero(now.oldest_ms) > sum.oldest_ms) {
             sum.oldest_ms = now.oldest_ms;
         }
-        sum.failing |= report->error[0] != '\0' ? 1 : 0;
     }
     return sum;
 }
@@ -185,10 +207,13 @@ static void drop_predecessors(struct node_programs *table, const struct request 
     }
 }
 
-/* Finds or adds the report that a request replaces. Returns NULL if there is no room. */
+/* Finds or adds the report that a request replaces. Returns NULL if there is no room. The name of
+ * a database is not a part of the key, because it changes when the worker finds another server. */
 static struct node_report *report_of(struct node *n, const struct request *r)
 {
-    const uint64_t parts[] = {hash_xxh3(r->key), hash_xxh3(r->report.directory), r->report.worker};
+    bool is_database = request_report_kind_is_database(r->report.kind);
+    const uint64_t parts[] = {
+            hash_xxh3(r->key), is_database ? 0 : hash_xxh3(r->report.directory), r->report.worker};
     uint64_t key = hash_words(parts, COUNT_OF(parts));
     struct node_programs *table = &n->programs;
     struct node_report *report;
@@ -204,9 +229,9 @@ static struct node_report *report_of(struct node *n, const struct request *r)
     }
     table->reports = xreallocarray(table->reports, table->count + 1, sizeof(*report));
     report = &table->reports[table->count++];
-    *report = (struct node_report){.key = key, .client = LOCAL_NO_CLIENT};
+    *report =
+            (struct node_report){.key = key, .worker = r->report.worker, .client = LOCAL_NO_CLIENT};
     copy_text(report->stage, sizeof(report->stage), r->key);
-    copy_text(report->directory, sizeof(report->directory), r->report.directory);
     return report;
 }
 
@@ -267,6 +292,7 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
                 NODE_REPORTS_MAX);
     }
     stage_of(&n->programs, report->stage)->failures += new_failures(report, client, latest);
+    copy_text(report->directory, sizeof(report->directory), latest->directory);
     copy_text(report->kind, sizeof(report->kind), latest->kind);
     copy_text(report->to, sizeof(report->to), latest->to);
     copy_text(report->status, sizeof(report->status), r->value);
@@ -295,7 +321,7 @@ void node_release_reports(struct node *n, uint32_t client)
             continue;
         }
         report->client = LOCAL_NO_CLIENT;
-        if (!needs_attention(report)) {
+        if (!needs_attention(n, report)) {
             drop(&n->programs, i);
         }
     }
@@ -303,7 +329,7 @@ void node_release_reports(struct node *n, uint32_t client)
 
 static void log_forgotten_backlog(struct node *n, const struct node_report *report)
 {
-    uint64_t batches = known_or_zero(report->progress.batches);
+    uint64_t batches = known_or_zero(node_report_now(n, report).progress.batches);
     char directory[LOGGED_DIRECTORY_BYTES];
 
     if (batches > 0) {

@@ -5,6 +5,10 @@
  * silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog or an error,
  * in which case it stays until it is replaced or forgotten, or its partition moves to another node.
  *
+ * The backlog of a worker with a database belongs to its stage, and any other worker can process
+ * it. The newest such report of a stage therefore replaces the others' backlogs, and a stale report
+ * has none. Its error stays for NODE_REPORT_EXPIRY_MS, so that an operator can see why it exited.
+ *
  * The table holds NODE_REPORTS_MAX reports. When it is full, a new report replaces the stale report
  * that was received first, and is rejected if none is stale. The table is not stored on disk. */
 #pragma once
@@ -13,6 +17,7 @@
 
 enum {
     NODE_REPORT_STALE_MS = 15000,
+    NODE_REPORT_EXPIRY_MS = 60000,
 };
 
 /* Stores the report in a `status` request, or drops it if it is final. Returns ERR_FULL if there is
@@ -39,6 +44,7 @@ void node_programs_close(struct node *n);
 const struct node_report *node_next_report(const struct node *n, size_t *next);
 
 bool node_report_is_stale(const struct node *n, const struct node_report *report);
+bool node_report_is_of_database(const struct node_report *report);
 bool node_report_has_backlog(const struct request_progress *progress);
 
 /* Returns the numbers of a report as they are `elapsed_ms` later, if nothing else has changed. */
@@ -54,6 +60,9 @@ struct node_stage_backlog {
     uint64_t oldest_ms;
     uint64_t failures; /* Since the node started. */
     uint64_t failing; /* 1 if any report has an error, and otherwise 0. */
+    /* The newest known backlog of the stage's database, which the sums above do not include. Its
+     * numbers are REQUEST_UNKNOWN if there is none. */
+    struct request_progress database;
 };
 
 struct node_stage_backlog node_sum_reports(

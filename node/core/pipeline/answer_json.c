@@ -38,6 +38,7 @@ static void add_sink(
     json_add_bytes_or_null(row, "to", sink->to);
     json_add_number_or_null(row, "partition", sink->has_partition, sink->partition);
     json_add_bytes_or_null(row, "directory", sink->directory);
+    json_add_number_or_null(row, "worker", sink->has_worker, sink->worker);
     json_add_number_or_null(row, "records", sink->has_records, sink->records);
     json_add_number_or_null(row, "age_ms", sink->has_records, sink->age_ms);
     json_add_number_or_null(row, "batches", sink->has_backlog, sink->backlog.batches);
@@ -157,6 +158,8 @@ static void add_stage(struct json_object *object, const struct node *n,
     json_add_number_or_null(
             object, "last_commit_ms", stage->last_commit_epoch != 0, stage->last_commit_ms);
     add_backlog(object, stage);
+    json_add_number_or_null(
+            object, "failed_records", stage->has_failed_records, stage->failed_records);
     left_out += add_nodes(json_add_array(object, "nodes"), n, stage, limit);
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
     left_out += add_sources(

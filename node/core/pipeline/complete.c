@@ -38,8 +38,8 @@ static void add_announced_sink(struct pipeline_view *view, uint64_t node,
         return; /* An at-most-once sink leaves nothing behind. */
     }
     stage = pipeline_view_stage(view, announced->stage);
-    if (stage == NULL) {
-        return;
+    if (stage == NULL || (presence != PIPELINE_SILENT && stage->has_database)) {
+        return; /* Neither does a worker that keeps its batches in a database. */
     }
     stage->is_exactly_once |= announced->commits;
     if (stage->sinks_count == 0 || stage->sinks[stage->sinks_count - 1].node != node) {
@@ -153,7 +153,7 @@ static void add_broken_links(struct pipeline_view *view, const struct node *n)
 
 /* --- order --- */
 
-/* Sorts by partition, node and directory, so that rows keep their places from answer to answer. */
+/* Sorts by partition, node, directory and worker, so that rows keep their places. */
 static int compare_sinks(const void *a, const void *b)
 {
     const struct pipeline_sink *left = a;
@@ -167,6 +167,9 @@ static int compare_sinks(const void *a, const void *b)
     if (left->node != right->node) {
         return left->node < right->node ? -1 : 1;
     }
+    if (bytes_equal(left->directory, right->directory)) {
+        return (left->worker > right->worker) - (left->worker < right->worker);
+    }
     return bytes_compare(left->directory, right->directory);
 }
 
@@ -178,6 +181,9 @@ void pipeline_complete(struct pipeline_view *view, const struct node *n)
     for (size_t i = 0; i < view->stages_count; i++) {
         struct pipeline_stage *stage = view->stages[i];
 
+        if (stage->has_database) {
+            pipeline_view_add_database(stage);
+        }
         if (stage->nodes_count > 0) {
             qsort(stage->nodes, stage->nodes_count, sizeof(stage->nodes[0]), sort_compare_id);
         }

@@ -27,7 +27,7 @@ enum fault {
     FAULT_WAIT,
     FAULT_LAST_SINK,
     FAULT_MISSING,
-    FAULT_EXITED,
+    FAULT_DETACHED,
     FAULT_ABANDONED,
     FAULT_STRANDED,
     FAULT_DISK,
@@ -86,8 +86,8 @@ static enum fault fault_of(
     if (sink->backlog.batches > 0 && sink->is_stale && sink->presence == PIPELINE_ANSWERED) {
         return FAULT_ABANDONED;
     }
-    if (has_error && sink->is_stale && is_waiting) {
-        return FAULT_EXITED;
+    if (has_error && (sink->is_stale || sink->is_database) && is_waiting) {
+        return FAULT_DETACHED;
     }
     if (sink->is_missing && is_waiting) {
         return FAULT_MISSING;
@@ -166,7 +166,7 @@ static void say_program(struct pipeline_diagnosis *d, const struct pipeline_sink
             bytes_equal_text(sink->kind, "pipe")   ? "pipe"
             : bytes_equal_text(sink->kind, "recv") ? "sink"
                                                    : "worker");
-    say_text(d, " in ", sink->directory);
+    say_text(d, sink->is_database ? " of " : " in ", sink->directory);
     say(d, " on node %" PRIu64, sink->node);
 }
 
@@ -251,10 +251,15 @@ static void describe_behind(struct pipeline_diagnosis *d, const struct pipeline_
     const struct pipeline_stage *next = pipeline_view_find(view, sink->to);
     char age[FORMAT_TEXT_BYTES];
 
-    say_program(d, sink);
-    if (next != NULL && find_fault(next).fault >= FAULT_WAIT) {
+    if (sink->is_database) {
+        d->node = 0; /* Any of the workers may be the cause. */
+        say_text(d, "the workers of ", sink->directory);
+        say(d, " are not keeping up, or one of them is stuck in its transaction: ");
+    } else if (next != NULL && find_fault(next).fault >= FAULT_WAIT) {
+        say_program(d, sink);
         say(d, " is held up by the stalled stage %s: ", next->name);
     } else {
+        say_program(d, sink);
         say(d, " is not keeping up: ");
     }
     say_batches(d, &sink->backlog);
@@ -299,7 +304,7 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_vi
         describe_missing(d, stage, sink);
         break;
     case FAULT_DISK:
-    case FAULT_EXITED:
+    case FAULT_DETACHED:
     case FAULT_ERROR:
         describe_error(d, sink);
         break;
@@ -329,6 +334,15 @@ static void describe_slow_disks(
     if (d->node == 0) {
         d->node = stage->slow_sink_node != 0 ? stage->slow_sink_node : node;
     }
+}
+
+/* Records that were set aside do not hold the stage up, but someone must deal with them. */
+static void describe_failed_records(struct pipeline_diagnosis *d, uint64_t records)
+{
+    char count[FORMAT_TEXT_BYTES];
+
+    say(d, "%s%s %s in the table weft_failed", d->cause[0] == '\0' ? "" : "; ",
+            format_count(records, count), records == 1 ? "record is" : "records are");
 }
 
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
@@ -361,5 +375,8 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
     if (found.sink == NULL && stage->is_exactly_once &&
             stage->total.sources + stage->total.sinks > 0) {
         describe_slow_disks(result, n, stage);
+    }
+    if (stage->failed_records > 0) {
+        describe_failed_records(result, stage->failed_records);
     }
 }

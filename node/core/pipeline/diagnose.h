@@ -6,7 +6,8 @@
  *   stalled   a running program cannot write to its disk
  *   stalled   batches are stranded on a node that is dead or has left
  *   stalled   batches are stranded in the directory of a program that has gone
- *   stalled   the stage is waiting, and a program has exited with an error
+ *   stalled   the stage is waiting, and a program has exited with an error or cannot use its
+ *             database
  *   stalled   the stage is waiting, and a partition is missing
  *   stalled   the last sink of the stage was on a node that has died
  *   stalled   the stage has been waiting for some seconds, for any other reason

@@ -143,6 +143,9 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
             .to = json_text(row, "to"),
             .directory = json_text(row, "directory"),
             .error = json_text(row, "error"),
+            .is_database = request_report_kind_is_database(json_text(row, "kind")),
+            .has_worker = has_number(row, "worker"),
+            .worker = json_number(row, "worker"),
             .is_disk_error = bytes_equal_text(json_text(row, "error_kind"), "disk"),
             .error_ms = json_number(row, "error_ms"),
             .has_partition = has_number(row, "partition") &&
@@ -152,6 +155,7 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
             .records = json_number(row, "records"),
             .age_ms = json_number(row, "report_age_ms"),
             .has_backlog = has_number(row, "batches"),
+            .failed_records = json_number(row, "failed_records"),
             .is_stale = json_flag(row, "is_stale")};
     struct pipeline_stage *stage =
             sink.directory.size == 0 ? NULL : pipeline_view_stage(view, json_text(row, "stage"));

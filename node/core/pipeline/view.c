@@ -158,6 +158,14 @@ bool pipeline_sink_needs_attention(const struct pipeline_sink *sink)
     return sink->backlog.batches > 0 || sink->error.size > 0 || sink->is_missing;
 }
 
+static void add_backlog(struct pipeline_stage *stage, const struct pipeline_sink *sink)
+{
+    add_saturating(&stage->backlog.batches, sink->backlog.batches);
+    add_saturating(&stage->backlog.bytes, sink->backlog.bytes);
+    stage->backlog.oldest_ms = MAX(stage->backlog.oldest_ms, sink->backlog.oldest_ms);
+    stage->has_unknown_backlog |= !sink->has_backlog;
+}
+
 void pipeline_view_add_sink(
         struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_sink *sink)
 {
@@ -165,10 +173,11 @@ void pipeline_view_add_sink(
                                                        : PIPELINE_SINK_ROWS_MAX / 4 * 3;
     struct pipeline_sink *copy;
 
-    add_saturating(&stage->backlog.batches, sink->backlog.batches);
-    add_saturating(&stage->backlog.bytes, sink->backlog.bytes);
-    stage->backlog.oldest_ms = MAX(stage->backlog.oldest_ms, sink->backlog.oldest_ms);
-    stage->has_unknown_backlog |= !sink->has_backlog;
+    if (sink->is_database) {
+        stage->has_database = true;
+    } else {
+        add_backlog(stage, sink);
+    }
     if (view->sink_rows >= limit) {
         stage->rows_left_out++;
         view->is_truncated |= pipeline_sink_needs_attention(sink);
@@ -182,6 +191,27 @@ void pipeline_view_add_sink(
     copy->directory = copy_text(sink->directory);
     copy->error = copy_text(sink->error);
     view->sink_rows++;
+}
+
+void pipeline_view_add_database(struct pipeline_stage *stage)
+{
+    struct pipeline_sink newest = {.age_ms = UINT64_MAX};
+
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        const struct pipeline_sink *sink = &stage->sinks[i];
+
+        if (sink->is_database && sink->has_backlog && sink->age_ms <= newest.age_ms) {
+            newest = *sink;
+        }
+    }
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        if (stage->sinks[i].is_database && stage->sinks[i].has_backlog) {
+            stage->sinks[i].backlog = newest.backlog;
+        }
+    }
+    add_backlog(stage, &newest);
+    stage->has_failed_records = newest.has_backlog;
+    stage->failed_records = newest.failed_records;
 }
 
 void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,

@@ -49,6 +49,9 @@ struct pipeline_sink {
     struct bytes to;
     struct bytes directory;
     struct bytes error;
+    bool is_database; /* The backlog is shared with the stage's other workers of this kind. */
+    bool has_worker;
+    uint64_t worker; /* Distinguishes the sinks that share a directory or a database. */
     bool is_disk_error;
     uint64_t error_ms;
     bool has_partition;
@@ -59,6 +62,7 @@ struct pipeline_sink {
     uint64_t age_ms; /* The age of the report. Valid only if `has_records` is set. */
     bool has_backlog; /* If this is false, the backlog is unknown. */
     struct pipeline_backlog backlog;
+    uint64_t failed_records;
     bool is_stale; /* The program has exited or no longer reports. */
 };
 
@@ -90,6 +94,9 @@ struct pipeline_stage {
     uint64_t last_commit_ms;
     struct pipeline_backlog backlog; /* The total of the known backlogs. */
     bool has_unknown_backlog;
+    bool has_database; /* A worker of the stage keeps its batches in a database. */
+    bool has_failed_records; /* If this is false, `failed_records` is unknown. */
+    uint64_t failed_records;
     uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
     struct pipeline_wait wait; /* The longest wait. */
     struct pipeline_node *nodes;
@@ -136,6 +143,10 @@ void pipeline_view_add_node(
         struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_node *node);
 void pipeline_view_add_sink(
         struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_sink *sink);
+
+/* Adds the backlog of the stage's database to the totals, once all sinks have been added. The
+ * newest report of it replaces the backlog in the rows of the other running workers. */
+void pipeline_view_add_database(struct pipeline_stage *stage);
 
 /* Returns true if the sink has a backlog or an error, or is missing. */
 bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);

@@ -442,6 +442,15 @@ static const struct stage_metric backlog_metrics[] = {
                 SUM_AT(failures), 1},
         {"stage_failing", "gauge", "1 while a local program reports an error.", "", SUM_AT(failing),
                 1},
+        {"database_backlog_batches", "gauge",
+                "Unprocessed batches in the stage's database. All nodes report the same ones.", "",
+                SUM_AT(database.batches), 1},
+        {"database_backlog_bytes", "gauge", "Size of the unprocessed batches in the database.", "",
+                SUM_AT(database.bytes), 1},
+        {"database_backlog_age_seconds", "gauge", "Age of the oldest batch in the database.", "",
+                SUM_AT(database.oldest_ms), 1000},
+        {"database_failed_records", "gauge", "Records of the stage in the table weft_failed.", "",
+                SUM_AT(database.failed_records), 1},
 };
 
 /* A stage whose programs have never reported has no series, because its backlog is unknown. */
@@ -460,8 +469,10 @@ static void put_backlogs(struct writer *w, const struct node *n)
         put_family(w, metric->name, metric->type, metric->help);
         for (size_t i = 0; i < count; i++) {
             memcpy(&value, (const char *)&sums[i] + metric->at, sizeof(value));
-            put(w, "weft_%s{stage=\"%s\"} %.15g\n", metric->name, n->programs.stages[i].name,
-                    (double)value / metric->unit);
+            if (value != REQUEST_UNKNOWN) {
+                put(w, "weft_%s{stage=\"%s\"} %.15g\n", metric->name, n->programs.stages[i].name,
+                        (double)value / metric->unit);
+            }
         }
     }
     free(sums);

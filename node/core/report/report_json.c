@@ -60,6 +60,7 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     } else {
         json_object_object_add(object, "decided", NULL);
     }
+    json_add_digits_or_null(object, "history", n->commit.roster.history);
     json_add_digits(object, "node", n->options.id);
     /* This tells the client that the node supports SHUFFLE_ROLE_WORKER. */
     json_add_text(object, "sinks", "shared");

@@ -207,6 +207,7 @@ struct node_report {
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t key; /* Identifies the report: a hash of its stage, whole path and worker. */
     char directory[NODE_DIRECTORY_BYTES];
+    uint64_t worker; /* REQUEST_UNKNOWN if the report has no such field. */
     char kind[NODE_KIND_BYTES];
     char to[SHUFFLE_STAGE_MAX + 1];
     char status[NODE_REPORT_TEXT_BYTES];

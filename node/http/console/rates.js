@@ -13,7 +13,8 @@ let histories = new Map(); // By stage, its points as {time, rate, batches}.
 
 const nodeCounter = (stage, node, field) =>
   JSON.stringify([stage.name, node.node, node.generation, field]);
-const sinkCounter = (stage, row) => JSON.stringify([stage.name, row.node, row.directory]);
+const sinkCounter = (stage, row) =>
+  JSON.stringify([stage.name, row.node, row.directory, row.worker]);
 
 /* Returns the increase per second, or null until the counter has two samples. */
 function rateOf(counter) {
