@@ -208,6 +208,8 @@ class Reporter:
         if backlog is not None:
             fields.update(batches=backlog.batches, bytes=backlog.size,
                           oldest_ms=_milliseconds(time.time() - backlog.oldest))
+            if backlog.failed is not None:
+                fields["failed_records"] = backlog.failed
         now = time.monotonic()
         for origin, trouble in sorted(troubles.items(), key=lambda item: item[1].began):
             if now < trouble.ends:

@@ -34,8 +34,9 @@ from typing import (
 
 from . import _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
+from ._arguments import INTERVAL_S, MAX_BYTES
 from ._batch import Batch
-from ._batches import INTERVAL_S, MAX_BYTES, BatchReader
+from ._batches import BatchReader
 from ._blocking import deadline_of
 from ._link import Link, socket_path
 from ._protocol import (

@@ -1,0 +1,88 @@
+"""Exactly-once workers that keep their pending batches and their results in PostgreSQL.
+
+    import weft.postgres
+
+    def store(batch, db):
+        for line in batch.text():
+            db.execute("INSERT INTO lines VALUES (%s)", (line,))
+
+    weft.postgres.process("lines", "postgresql://db/shop", store)
+
+Such a worker keeps nothing on its own disk, so any worker can take over from any other. This module
+needs psycopg 3.1 or later, and PostgreSQL 14 or later. docs/postgres.md has the rules."""
+
+from __future__ import annotations
+
+import math
+import threading
+from typing import Optional
+
+try:
+    import psycopg  # noqa: F401
+except ImportError as error:
+    raise ImportError("weft.postgres needs psycopg 3; install it with "
+                      "`pip install 'psycopg[binary]'`") from error
+
+from .._arguments import INTERVAL_S, MAX_BYTES, check_number, interval_ms_of
+from .._client import Node, connect
+from .._committing import Options
+from .._protocol import SinkStream
+from . import _failed
+from ._database import Address, Database
+from ._transaction import Function
+from ._worker import Limits, Worker
+
+__all__ = ["process", "retry_failed"]
+
+
+def process(stage: str, database: Address, function: Function, *, max_failed: int = 0,
+            batch_timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
+            commit_interval: float = INTERVAL_S, stop: Optional[threading.Event] = None,
+            node: Optional[Node] = None) -> None:
+    """Calls `function(batch, db)` for the batches of a stage, until the worker is stopped.
+
+    `db` is a psycopg connection inside a transaction, which the function must not end. The changes
+    that it makes there are committed exactly once for each record. Records with the same key are
+    processed in the order in which their source sent them, and never by two workers at once. Any
+    worker may receive any key, so keep all state in the database.
+
+    `database` is a libpq connection string, or a function that returns a new connection and may be
+    called from any thread. Temporary database errors are logged and retried. If `function` raises
+    any other exception, its transaction is rolled back and the exception is raised here.
+
+    With `max_failed`, the records on which the function fails are moved to the table weft_failed
+    instead, as long as that table then holds at most this many records of the stage.
+
+    A transaction that lasts longer than `batch_timeout` seconds is ended and retried. While the
+    stage's unprocessed batches exceed `max_bytes`, its sources wait. `commit_interval` is the time
+    between two commits in seconds.
+
+    The call completes the running batch and returns when `stop` is set. In the main thread, SIGTERM
+    and Ctrl-C do the same, unless the program handles them itself, and a second signal rolls the
+    batch back. `node` is a result of `weft.connect`, and by default the local node."""
+    _check(stage, function)
+    if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
+        raise ValueError(f"batch_timeout is {batch_timeout}, and must be None or between 0.001 and "
+                         "86400 seconds")
+    limits = Limits(check_number("max_failed", max_failed, 0),
+                    check_number("max_bytes", max_bytes, 1), batch_timeout or math.inf)
+    interval_ms, target = interval_ms_of(commit_interval), Database(database)
+    options = Options((node or connect()).path, stage, 0, interval_ms)
+    Worker(options, target, function, limits, stop or threading.Event()).run()
+
+
+def retry_failed(stage: str, database: Address, function: Function) -> int:
+    """Calls `function(batch, db)` once for each record of the stage in weft_failed, oldest first,
+    and returns the number of records on which it has failed again. Those records stay in the table
+    with their new error, and the others are removed in the function's transaction.
+
+    This needs no node. Workers may keep running, and wait while a record is being processed. A
+    database error raises WeftError, and the call can then be repeated."""
+    _check(stage, function)
+    return _failed.retry(stage, Database(database), function)
+
+
+def _check(stage: str, function: Function) -> None:
+    SinkStream(stage, 0, None, None)  # This only validates the name.
+    if not callable(function):
+        raise TypeError(f"function is {function!r}, and must be callable")

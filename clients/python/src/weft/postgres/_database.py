@@ -1,0 +1,245 @@
+"""Connects to the user's database, creates the tables, and classifies its errors."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib.resources
+import os
+import socket
+import time
+import weakref
+from typing import Any, Callable, Iterator, Optional, Sequence, Union
+
+import psycopg
+from psycopg import conninfo, errors, pq
+from psycopg.rows import tuple_row
+
+from .._link import left_to_parent
+from .._protocol import WeftError
+
+FORMAT = 1  # The version of the tables in schema.sql.
+SERVER_VERSION_MIN = 140000
+# These parameters make a connection fail within about ten seconds if the server's machine vanishes.
+_DEFAULTS = {"connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "1",
+             "keepalives_count": "4", "tcp_user_timeout": "9000",
+             "fallback_application_name": "weft"}
+# A lost connection, a deadlock or serialization failure, a lack of resources, a shutdown, and the
+# timeouts that end a session.
+_TEMPORARY_STATES = ("08", "40", "53", "57P", "25P03", "25P04")
+# libpq reports no SQLSTATE for a rejected connection, so class 53 is known only by its text.
+_SERVER_IS_FULL = ("too many", "connection slots", "no more connections")
+
+Connection = psycopg.Connection[Any]
+Address = Union[str, Callable[[], Connection]]
+
+
+def read_schema() -> str:
+    return (importlib.resources.files(__package__) / "schema.sql").read_text(encoding="utf-8")
+
+
+def causes(error: Optional[BaseException]) -> Iterator[BaseException]:
+    """Yields the error, and the errors from which it was explicitly raised."""
+    for _ in range(100):
+        if error is None:
+            return
+        yield error
+        error = error.__cause__
+
+
+def has_state(error: BaseException, prefixes: Union[str, tuple[str, ...]]) -> bool:
+    return any(isinstance(cause, psycopg.Error) and (cause.sqlstate or "").startswith(prefixes)
+               for cause in causes(error))
+
+
+def has_temporary_state(error: BaseException) -> bool:
+    return has_state(error, _TEMPORARY_STATES)
+
+
+def is_temporary(error: psycopg.Error) -> bool:
+    """Classifies an error of one of the library's own statements. These statements may also meet a
+    timeout that was set for the role, or a server that has become a read-only replica."""
+    return (isinstance(error, (psycopg.OperationalError, errors.ReadOnlySqlTransaction))
+            or has_temporary_state(error))
+
+
+class Database:
+    """The user's database. All threads of a worker share this object."""
+
+    def __init__(self, address: Address) -> None:
+        self._parameters: dict[str, Any] = {}
+        if isinstance(address, str):
+            try:
+                self._parameters = {**_DEFAULTS, **conninfo.conninfo_to_dict(address)}
+            except psycopg.Error:  # The error's text may quote the password.
+                raise ValueError("database is not a valid connection string, such as "
+                                 "postgresql://user:password@host/name") from None
+        elif not callable(address):
+            raise TypeError("database must be a connection string, or a function that returns a "
+                            f"new connection, and not {type(address).__name__}")
+        self._address = address
+        self._password = self._parameters.get("password", "")
+        self._has_connected = False
+        self._returned: weakref.WeakSet[Connection] = weakref.WeakSet()
+        self._set_name(*(self._parameters.get(key, "") for key in ("host", "port", "dbname")))
+
+    def _set_name(self, host: str, port: object, name: str) -> None:
+        # An unescaped "@" in the password of a URL makes the rest of it a part of the host.
+        host = host.rpartition("@")[2]
+        self.name = f"postgresql://{host}{f':{port}' if port else ''}/{name}"
+
+    def describe(self, error: BaseException) -> str:
+        """Returns the text of an error on one line, without the password."""
+        text = error.diag.message_primary if isinstance(error, psycopg.Error) else None
+        text = text or str(error)
+        return " ".join((text.replace(self._password, "***") if self._password else text).split())
+
+    def failure(self, error: psycopg.Error) -> WeftError:
+        hint = f" ({error.diag.message_hint})" if error.diag.message_hint else ""
+        return WeftError(f"cannot use {self.name}: {self.describe(error)}{hint}")
+
+    def connect(self) -> Connection:
+        """Returns a new connection in autocommit mode, to a database that has the tables."""
+        connection = self._connect() if self._has_connected else self._connect_first()
+        try:
+            info = connection.info
+            self._password = info.password or self._password
+            self._set_name(info.host, info.port, info.dbname)
+            self._has_connected = True
+            connection.commit()  # The user's function may have left a transaction open.
+            connection.autocommit = True
+            connection.prepare_threshold = None  # PgBouncer may not support prepared statements.
+            self._check_tables(connection)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _connect(self) -> Connection:
+        if isinstance(self._address, str):
+            return psycopg.connect(**self._parameters)
+        connection = self._address()
+        if not isinstance(connection, psycopg.Connection):
+            raise TypeError("the database function must return a psycopg.Connection, and not "
+                            f"{type(connection).__name__}")
+        if connection in self._returned:
+            raise WeftError("the database function has returned the same connection twice; it must "
+                            "open a new connection for each call")
+        self._returned.add(connection)
+        return connection
+
+    def _connect_first(self) -> Connection:
+        """A server that is running and rejects the first connection will not change its mind. The
+        second attempt rules out that the server has only just finished starting."""
+        try:
+            return self._connect()
+        except psycopg.OperationalError as error:
+            if not _is_rejected(error):
+                raise
+        try:
+            return self._connect()
+        except psycopg.OperationalError as error:
+            if not _is_rejected(error):
+                raise
+            raise self.failure(error) from error
+
+    def _check_tables(self, connection: Connection) -> None:
+        if connection.info.server_version < SERVER_VERSION_MIN:
+            raise WeftError(f"{self.name} runs PostgreSQL {connection.info.server_version // 10000}"
+                            f", but Weft needs version {SERVER_VERSION_MIN // 10000} or later")
+        if fetch(connection, "SELECT to_regclass('weft_format')::text")[0] is None:
+            self._create_tables(connection)
+        (version,) = fetch(connection, "SELECT max(version) FROM weft_format")
+        if version != FORMAT:
+            raise WeftError(f"Weft's tables in {self.name} have format {version}, but this library "
+                            f"supports only format {FORMAT}; upgrade the library")
+
+    def _create_tables(self, connection: Connection) -> None:
+        try:
+            fetch(connection, read_schema())
+        except (errors.UniqueViolation, errors.DuplicateTable, errors.DuplicateObject):
+            connection.rollback()  # Another worker was faster.
+        except (errors.InsufficientPrivilege, errors.InvalidSchemaName) as error:
+            raise WeftError(f"cannot create Weft's tables in {self.name}: {self.describe(error)}; "
+                            "have an administrator run the SQL that `python3 -m weft.postgres` "
+                            "prints, and grant this user access to the tables") from error
+
+
+def _is_rejected(error: psycopg.OperationalError) -> bool:
+    """Returns True if the server that has refused a connection is accepting connections."""
+    failed = error.pgconn
+    if failed is None or any(text in str(error) for text in _SERVER_IS_FULL):
+        return False
+    address = conninfo.make_conninfo(
+        host=os.fsdecode(failed.host), port=os.fsdecode(failed.port), user=os.fsdecode(failed.user),
+        dbname=os.fsdecode(failed.db), connect_timeout=2)
+    return bool(pq.PGconn.ping(os.fsencode(address)) == pq.Ping.OK)
+
+
+def fetch(connection: Connection, statement: Any, values: Optional[Sequence[object]] = None,
+          is_binary: bool = False) -> tuple[Any, ...]:
+    """Returns the first row of the last result, or an empty tuple. Without `values`, the text may
+    consist of several statements. The user's row and cursor factories are not applied."""
+    cursor = psycopg.Cursor(connection, row_factory=tuple_row)
+    cursor.execute(statement, values, prepare=False, binary=is_binary)
+    while cursor.nextset():
+        pass
+    has_rows = cursor.pgresult is not None and cursor.pgresult.ntuples > 0
+    return (cursor.fetchone() if has_rows else None) or ()
+
+
+class Session:
+    """One thread's connection, which is opened on demand. Any thread may call `abort`."""
+
+    def __init__(self, database: Database, configure: Callable[[Connection], None]) -> None:
+        self.database = database
+        self.busy_since: Optional[float] = None  # When the running statement was sent.
+        self._configure = configure
+        self._connection: Optional[Connection] = None
+        self._socket: Optional[socket.socket] = None  # A copy of the connection's descriptor.
+        left_to_parent.add(self)
+
+    @property
+    def connection(self) -> Connection:
+        if self._connection is None:
+            connection = self._connection = self.database.connect()
+            self._socket = socket.socket(fileno=os.dup(connection.fileno()))
+            connection.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
+            self._configure(connection)
+        return self._connection
+
+    def fetch(self, statement: Any, values: Optional[Sequence[object]] = None,
+              is_binary: bool = False) -> tuple[Any, ...]:
+        return fetch(self.connection, statement, values, is_binary)
+
+    @contextlib.contextmanager
+    def timed(self) -> Iterator[Connection]:
+        connection = self.connection
+        self.busy_since = time.monotonic()
+        try:
+            yield connection
+        finally:
+            self.busy_since = None
+
+    def abort(self) -> None:
+        """Makes the running statement and all later statements fail."""
+        copy = self._socket
+        if copy is not None:
+            with contextlib.suppress(OSError):
+                copy.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        """Closes the connection, which rolls back its transaction."""
+        connection, copy, self._connection, self._socket = (
+            self._connection, self._socket, None, None)
+        if connection is not None:
+            connection.close()
+        if copy is not None:
+            copy.close()
+
+    def leave_to_parent(self) -> None:
+        """A forked child must not keep the connection and its locks alive. libpq would send a
+        farewell through a descriptor that it closes, so the descriptor is replaced instead."""
+        if self._connection is not None and self._socket is not None:
+            self._socket.close()
+            with contextlib.suppress(psycopg.Error), open(os.devnull, "rb") as null:
+                os.dup2(null.fileno(), self._connection.fileno(), inheritable=False)

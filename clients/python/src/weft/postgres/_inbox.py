@@ -1,0 +1,322 @@
+"""Stores the batches of a committing sink in PostgreSQL, as a transactional inbox.
+
+Uncommitted records stay in memory. At a mark, they are inserted under that mark's cut. Three rules
+make sure that each record is in the rows of only one committed cut:
+
+- The mark is returned only after the insert is durable.
+- An insert is never retried, because a second attempt could arrive after the first has been
+  processed. After any error, the sink detaches, and the sources send the records again.
+- A row belongs to its cut for good. After an abort, the records are inserted again with the next
+  mark, so any worker may delete the rows of an aborted cut."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import logging
+import math
+import secrets
+import time
+from typing import Any, NamedTuple, Optional, Sequence
+
+from .._committing import HistoryLost
+from .._files import columns_of
+from .._protocol import Mark, Outcome, WeftError
+from .._shared import lease_clock
+from .._storage import Ask, AtLimit, Backlog
+from ._database import Connection, Database, Session, fetch
+
+PART_BYTES = 16 << 20  # A row is full when its records have reached this size.
+HELD_BYTES = 64 << 20  # The memory for committed batches beyond the oldest two.
+HELD_MAX = 256  # The most committed batches that are kept in memory.
+SURVEY_S = 0.4  # The shortest pause between two surveys. The sink adds a little to it.
+SURVEY_BATCH_S = 0.00005  # A survey reads every batch, so each batch lengthens the pause.
+SWEEP_S = 60.0
+# weft_sweep deletes a worker's latest insert after 30 days, so the worker forgets it earlier.
+REMEMBER_S = 29 * 86400
+
+_log = logging.getLogger("weft")
+
+
+class Detach(Exception):
+    """The sink must detach, and check the database and the cluster's history again."""
+
+
+class Part(NamedTuple):
+    header: bytes
+    records: bytes  # The records are encoded (_encoded.py).
+
+
+class Held(NamedTuple):
+    """A batch of this worker whose records are still in memory."""
+
+    epoch: int
+    cut: int
+    attachment: int
+    parts: list[Part]
+
+
+class _Survey(NamedTuple):
+    """The result of weft_survey."""
+
+    history: Optional[str] = None
+    is_stopped: Optional[bool] = None
+    epoch: Optional[int] = None
+    cut: Optional[str] = None
+    batches: int = 0
+    size: int = 0
+    age_s: float = 0.0
+    failed: int = 0
+    unresolved: Sequence[str] = ()
+
+
+def stopped_error(stage: str, database: Database) -> WeftError:
+    return WeftError(
+        f"{database.name} has lost batches of stage {stage}, because it was restored or has failed "
+        "over to a replica that lagged; send the missing records again, and to continue, run "
+        f"SELECT weft_resume('{stage}')")
+
+
+def _configure(connection: Connection) -> None:
+    """Autocommit saves two round trips, but cannot choose the isolation level."""
+    (level,) = fetch(connection, "SHOW default_transaction_isolation")
+    connection.autocommit = level == "read committed"
+
+
+class Inbox:
+    """Implements `Storage`. Other workers leave rows behind at any time, so there is always
+    something to settle, and the sink surveys the table twice a second.
+
+    The sink's thread appends to `held`, and the program's thread removes from it. Other threads
+    only read the remaining attributes."""
+
+    must_settle = True
+
+    def __init__(self, database: Database, stage: str, max_bytes: int, timeout_s: float) -> None:
+        self.session = Session(database, _configure)
+        self.worker = secrets.randbits(52)  # A JSON number cannot hold more.
+        self.held: collections.deque[Held] = collections.deque()
+        self.sightings = 0  # Counts the surveys that have found committed batches.
+        self.survey = _Survey()
+        self.history = ""  # The history of the cluster, once it has been checked.
+        self._stage = stage
+        self._max_bytes = max_bytes
+        self._timeout_s = timeout_s
+        self._backlog: Optional[Backlog] = None
+        self._survey_at = self._sweep_at = 0.0
+        self._checked: Optional[_Survey] = None  # The survey that the history check is examining.
+        self._inserts = 0
+        self._inserted = (0, -math.inf)  # The number and time of the latest successful insert.
+        self._attachment = 0
+        self._header = ""
+        self._full: list[Part] = []  # The uncommitted records that precede `_frames`.
+        self._frames = bytearray()
+        self._marked: Optional[Held] = None
+
+    @property
+    def name(self) -> str:
+        return self.session.database.name
+
+    def open(self) -> None:
+        """Does nothing, because the connection is opened on demand."""
+
+    def close(self, is_rejected: bool) -> None:
+        self.session.close()
+
+    def disconnect(self) -> None:
+        """Closes the connection after an error, and forgets what was read through it."""
+        self.session.close()
+        self._backlog = self._checked = None
+        self._survey_at = 0.0
+
+    def _run(self, statement: str, *values: object) -> tuple[Any, ...]:
+        """Runs a statement in a transaction of its own. Its first value is the stage."""
+        with self.session.timed() as connection:
+            row = fetch(connection, statement, (self._stage, *values))
+            if not connection.autocommit:
+                connection.commit()
+        return row
+
+    # --- surveys ---
+
+    @property
+    def _previous_insert(self) -> int:
+        number, at = self._inserted
+        return number if lease_clock() < at + REMEMBER_S else 0
+
+    def measure(self) -> None:
+        """Surveys the stage if that is due."""
+        if time.monotonic() < self._survey_at:
+            return
+        self.survey = survey = _Survey(*self._run("SELECT * FROM weft_survey(%s, %s, %s, %s)",
+                                                  self.history, self.worker, self._previous_insert))
+        self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
+        oldest = time.time() - survey.age_s if survey.batches else math.inf
+        self._backlog = Backlog(survey.batches, survey.size, oldest, survey.failed)
+        if survey.is_stopped:
+            raise stopped_error(self._stage, self.session.database)
+        self.sightings += survey.batches > 0
+        if survey.age_s > self._timeout_s and self._run("SELECT weft_end_overdue(%s, %s)",
+                                                        float(self._timeout_s))[0]:
+            _log.warning("ended a transaction of stage %s that had exceeded the batch_timeout",
+                         self._stage)
+
+    def has_made_room(self) -> bool:
+        return self.survey.size <= self._max_bytes // 2
+
+    def backlog(self, is_last: bool) -> Optional[Backlog]:
+        return self._backlog
+
+    @property
+    def is_behind(self) -> bool:
+        return len(self.held) >= 2
+
+    # --- the history check ---
+
+    def begin_check(self) -> None:
+        """Chooses the commit that the cluster must know. Other workers keep committing, so a node
+        that lags slightly could never pass if each attempt examined the latest commit."""
+        self.measure()
+        self._checked = self._checked or self.survey
+
+    def latest_commit(self) -> tuple[int, int]:
+        checked = self._checked or self.survey
+        return checked.epoch or 0, int(checked.cut or 0)
+
+    @property
+    def ready(self) -> int:
+        return self.latest_commit()[0]
+
+    @property
+    def stored_history(self) -> Optional[str]:
+        """The history to which the stage belongs, or None if it has never stored a batch."""
+        return (self._checked or self.survey).history
+
+    def adopt(self, history: str) -> None:
+        """Hands the stage to a history that contains its latest commit."""
+        if not self._run(
+                "UPDATE weft_stages s SET history = v.new "
+                "FROM (VALUES (%s, %s, %s)) v (stage, new, epoch) WHERE s.stage = v.stage "
+                "AND v.epoch = (SELECT max(epoch) FROM weft_commits WHERE stage = v.stage) "
+                "RETURNING true", history, self.ready):
+            raise Detach
+
+    # --- attachments and their records ---
+
+    def begin(self, node: int) -> None:
+        self._attachment = secrets.randbits(63)
+        self._header = ""
+
+    def end_check(self, history: str) -> None:
+        self.history, self._checked = history, None
+
+    @property
+    def has_uncommitted(self) -> bool:
+        return bool(self._full or self._frames or self._marked)
+
+    def abandon(self) -> None:
+        self._full, self._frames, self._marked = [], bytearray(), None
+
+    def set_header(self, header: str) -> None:
+        if columns_of(header) != columns_of(self._header):
+            self._end_part()
+        self._header = header
+
+    def write(self, data: bytes) -> None:
+        """The limit is ignored while a mark awaits its outcome, which may end a source."""
+        if self.survey.size > self._max_bytes and self._marked is None:
+            raise AtLimit(f"the unprocessed batches in {self.name} have reached the limit of "
+                          f"{self._max_bytes:,} bytes")
+        self._frames += data
+        if len(self._frames) >= PART_BYTES:
+            self._end_part()
+
+    def _end_part(self) -> None:
+        if self._frames:
+            self._full.append(Part(self._header.encode(errors="surrogateescape"),
+                                   bytes(self._frames)))
+            self._frames = bytearray()
+
+    # --- marks and outcomes ---
+
+    def mark(self, mark: Mark) -> None:
+        if self._marked is not None:
+            raise WeftError(f"the node started epoch {mark.epoch} before reporting the outcome of "
+                            f"epoch {self._marked.epoch}")
+        self._end_part()
+        if self._full:
+            self._marked = Held(mark.epoch, mark.checkpoint, self._attachment, self._full)
+            self._full = []
+            self._insert(self._marked)
+
+    def _insert(self, batch: Held) -> None:
+        self._inserts += 1
+        with self.session.timed() as connection:
+            is_atomic = connection.autocommit and len(batch.parts) == 1
+            with contextlib.nullcontext() if is_atomic else connection.transaction():
+                for number, part in enumerate(batch.parts):
+                    (is_stored,) = fetch(
+                        connection,
+                        "SELECT weft_store(%s, %s, %s, %s, %s, %s, %s, %b, %b, %s, %s, %s)",
+                        (self._stage, self.history, batch.epoch, str(batch.cut), batch.attachment,
+                         number, len(batch.parts), *part, self.worker, self._previous_insert,
+                         self._inserts))
+                    if not is_stored:
+                        raise Detach
+        self._inserted = self._inserts, lease_clock()
+
+    def outcome(self, outcome: Outcome) -> None:
+        marked = self._marked
+        if marked is None or outcome.checkpoint != marked.cut or outcome.state == "unknown":
+            return
+        self._marked = None
+        if outcome.state == "committed":
+            self._record_commit(marked.epoch, marked.cut)
+            self._hold(marked)
+        else:
+            self._full[:0] = marked.parts
+            self._record_abort(marked.epoch, marked.cut)
+
+    def _hold(self, batch: Held) -> None:
+        """A batch that does not fit is read back from the database when its turn comes."""
+        batches = [*self.held.copy(), batch]
+        size = sum(len(part.records) for each in batches[2:] for part in each.parts)
+        if size <= HELD_BYTES and len(batches) <= HELD_MAX:
+            self.held.append(batch)
+
+    def _record_commit(self, epoch: int, cut: int) -> None:
+        if not self._run("SELECT weft_record_commit(%s, %s, %s, %s)",
+                         self.history, epoch, str(cut))[0]:
+            raise Detach
+
+    def _record_abort(self, epoch: int, cut: int) -> None:
+        self._run("SELECT weft_record_abort(%s, %s, %s, %s)", self.history, epoch, str(cut))
+
+    # --- the rows of other attachments ---
+
+    def settle(self, ask: Ask) -> None:
+        """Resolves all cuts and not only the oldest, because the node's log forgets old epochs."""
+        self.measure()
+        unresolved, self.survey = self.survey.unresolved, self.survey._replace(unresolved=())
+        for epoch, cut, history in map(str.split, unresolved):
+            if self._marked is None or int(cut) != self._marked.cut:
+                self._resolve(int(epoch), int(cut), history, ask(int(epoch), int(cut)))
+        if time.monotonic() >= self._sweep_at:
+            self._sweep_at = time.monotonic() + SWEEP_S
+            self._run("SELECT weft_sweep(%s, %s)", self.history)
+
+    def _resolve(self, epoch: int, cut: int, history: str, state: str) -> None:
+        if state == "committed":
+            self._record_commit(epoch, cut)
+            self.sightings += 1
+        elif state != "unknown" and history != self.history:
+            raise HistoryLost(f"{self.name} holds a batch of epoch {epoch} whose outcome only an "
+                              "earlier history of the cluster could tell")
+        elif state == "aborted":
+            self._record_abort(epoch, cut)
+        elif state == "forgotten":
+            values = f"'{self._stage}', '{history}', {epoch}, '{cut}'"
+            raise WeftError(
+                f"the cluster no longer knows whether a batch of epoch {epoch} in {self.name} was "
+                f"committed; run SELECT weft_record_commit({values}) if its records are missing "
+                f"from your results, or SELECT weft_record_abort({values}) to discard it")

@@ -1,0 +1,59 @@
+"""A thread that notices when a worker is too slow for its node.
+
+The node evicts a sink that needs about seven seconds for a mark, and the sources then send their
+records again. If that happens for every mark, the stage makes no progress, so the cause must be
+reported. The sink's own thread cannot do that while it is the one that is held up."""
+
+from __future__ import annotations
+
+import threading
+import time
+from typing import Callable, Optional
+
+from .._reporter import Reporter
+from .._threads import Wakeup
+from ._database import Session
+from ._trouble import Trouble
+
+TICK_S = 0.2
+SLOW_S = 5.0
+_CONSEQUENCE = "after about 7 s, the node evicts the worker and its records are sent again"
+
+
+class Watchdog:
+    def __init__(self, stage: str, reporter: Reporter, sink_session: Session,
+                 on_tick: Callable[[], None]) -> None:
+        self._session = sink_session
+        self._on_tick = on_tick
+        self._stalls = Trouble(reporter, "stalling", stage)
+        self._waits = Trouble(reporter, "waiting", stage)
+        self._wakeup = Wakeup()
+        self._is_stopped = False
+
+    def start(self) -> None:
+        threading.Thread(target=self._run, name="weft-watchdog", daemon=True).start()
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._wakeup.notify()
+
+    def _run(self) -> None:
+        ticked_at = time.monotonic()
+        explained: Optional[float] = None  # Identifies the statement whose delay has been reported.
+        while not self._is_stopped:
+            self._on_tick()
+            self._wakeup.wait(TICK_S)
+            now, busy_since = time.monotonic(), self._session.busy_since
+            if now - ticked_at >= SLOW_S:
+                self._stalls.add(f"the worker's threads could not run for {now - ticked_at:.0f} s, "
+                                 "because its function held Python's global interpreter lock or "
+                                 f"its process was paused; {_CONSEQUENCE}")
+                self._stalls.end(is_certain=False)
+                explained = busy_since
+            if busy_since is None or now - busy_since < SLOW_S:
+                self._waits.end(is_certain=False)
+            elif busy_since != explained:
+                self._waits.add(f"{self._session.database.name} needs more than {SLOW_S:.0f} s to "
+                                f"answer; {_CONSEQUENCE}")
+                explained = busy_since
+            ticked_at = now
