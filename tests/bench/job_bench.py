@@ -19,14 +19,10 @@ record to disk before a worker sees it. NATS keeps one copy, and does not wait f
 `./dev bench job` fetches NATS and the Python packages.
 """
 
-import collections
 import contextlib
 import functools
-import itertools
 import json
-import os
 import pathlib
-import random
 import socket
 import sqlite3
 import statistics
@@ -34,9 +30,20 @@ import subprocess
 import sys
 import tempfile
 import time
-from typing import Any, Callable, Iterable, Sequence
+from typing import Callable
 
 import rows
+from job.measuring import (
+    ROWS,
+    ROWS_PER_S,
+    WARM_UP_S,
+    Figures,
+    Orders,
+    compare,
+    feed,
+    interleave,
+    percentiles,
+)
 from job.systems import (
     AWK,
     NATS_SERVER,
@@ -52,75 +59,18 @@ from job.systems import (
     wait_until_ready,
 )
 
-ROWS = 2_000_000
 SMALL_ROWS = 1000
-CUSTOMERS = 100_000
-NOTE = b"please leave the parcel with the neighbour at number 12"
-ROWS_PER_S = 1000
-WARM_UP_S, MEASURED_S = 2, 4
+MEASURED_S = 4
 ADD_SUBTOTALS = ('{ orders[$1] += $2; cents[$1] += $3 } '
                  'END { for (c in orders) printf "%s,%d,%.0f\\n", c, orders[c], cents[c] }')
 
-Totals = dict[str, tuple[int, int]]
-Figures = tuple[float, ...]
 
-
-def add_up(subtotals: Iterable[Sequence[Any]]) -> Totals:
-    totals: Totals = collections.defaultdict(lambda: (0, 0))
-    for customer, orders, cents in subtotals:
-        before = totals[customer]
-        totals[customer] = (before[0] + int(orders), before[1] + int(cents))
-    return totals
-
-
-class Orders:
-    """Random orders of about 100 bytes. The nth customer orders 1/n as often as the first."""
-
-    def __init__(self, count: int) -> None:
-        chance = random.Random(1)
-        names = [f"c{n:06}" for n in range(CUSTOMERS)]
-        weights = list(itertools.accumulate(1 / (n + 1) for n in range(CUSTOMERS)))
-        self.customers = chance.choices(names, cum_weights=weights, k=count)
-        self.cents = chance.choices(range(1, 50_000), k=count)
-        self.totals = add_up(zip(self.customers, itertools.repeat(1), self.cents))
-
-    def row(self, n: int, sent_us: int = 1_000_000_000_000) -> bytes:
-        return b"%d,%s,%d,%d,article-%d,%s\n" % (n, self.customers[n].encode(), self.cents[n],
-                                                 sent_us, n % 9973, NOTE)
-
-    def write(self, path: pathlib.Path) -> pathlib.Path:
-        with open(path, "wb") as file:
-            file.writelines(map(self.row, range(len(self.cents))))
-            file.flush()
-            os.fsync(file.fileno())  # Otherwise the disk would write the file during a round.
-        return path
-
-    def check(self, subtotals: Iterable[Sequence[Any]]) -> None:
-        if add_up(subtotals) != self.totals:
-            raise AssertionError("the result of the job differs from the totals of its input")
-
-    def check_databases(self, system: System) -> None:
-        subtotals = []
-        for n in system.workers:
-            with contextlib.closing(sqlite3.connect(system.dir / f"worker{n}.db")) as db:
-                subtotals += db.execute("SELECT * FROM totals")
-        self.check(subtotals)
-
-
-def interleave(rounds: int, *runs: Callable[[], Figures]) -> list[list[Figures]]:
-    """Returns the figures of each run in each round. The order of the runs alternates."""
-    found: dict[Callable[[], Figures], list[Figures]] = {run: [] for run in runs}
-    for turn in range(rounds):
-        for run in runs[::-1] if turn % 2 else runs:
-            found[run].append(run())
-    return list(found.values())
-
-
-def compare(names: Sequence[str], unit: str, ours: list[Figures], beside: str,
-            theirs: list[Figures]) -> None:
-    for name, values, baselines in zip(names, zip(*ours), zip(*theirs)):
-        rows.tell(name, statistics.median(values), unit, beside, statistics.median(baselines),
-                  statistics.median(value / base for value, base in zip(values, baselines)))
+def check_databases(orders: Orders, system: System) -> None:
+    subtotals = []
+    for n in system.workers:
+        with contextlib.closing(sqlite3.connect(system.dir / f"worker{n}.db")) as db:
+            subtotals += db.execute("SELECT * FROM totals")
+    orders.check(subtotals)
 
 
 def bench_totals(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) -> None:
@@ -134,24 +84,11 @@ def bench_totals(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) 
             system.start_sender(file)
             system.finish()
             figures = time.monotonic() - began, system.cpu_seconds() - cpu
-            orders.check_databases(system)
+            check_databases(orders, system)
         return figures
 
     weft, nats = interleave(rounds, lambda: run(Weft), lambda: run(Nats))
     compare(["job with polars, time", "job with polars, CPU"], "s", weft, "NATS", nats)
-
-
-def feed(orders: Orders, sender: Any) -> int:
-    """Writes the orders at a steady rate, and returns the time at which the warm-up ended. A row
-    carries the time at which it was due, so a sender that blocks cannot hide its delay."""
-    began_us = time.monotonic_ns() // 1000
-    with sender.stdin:
-        for n in range(len(orders.cents)):
-            due_us = began_us + n * 1_000_000 // ROWS_PER_S
-            time.sleep(max(0, due_us / 1e6 - time.monotonic()))
-            sender.stdin.write(orders.row(n, due_us))
-            sender.stdin.flush()
-    return began_us + WARM_UP_S * 1_000_000
 
 
 def measure_latency(kind: type) -> Figures:
@@ -163,13 +100,12 @@ def measure_latency(kind: type) -> Figures:
         wait_until_ready(system.start_workers("timed") + ([sender] if kind is Nats else []))
         warm_us = feed(orders, sender)
         system.finish()
-        orders.check_databases(system)
+        check_databases(orders, system)
         delays_ms = [(stored_us - sent_us) / 1000 for n in system.workers for sent_us, stored_us
                      in json.loads((system.dir / f"worker{n}.json").read_text())
                      if sent_us >= warm_us]
     assert len(delays_ms) == MEASURED_S * ROWS_PER_S
-    percentiles = statistics.quantiles(delays_ms, n=100)
-    return percentiles[49], percentiles[98]
+    return percentiles(delays_ms)
 
 
 def measure_latencies(rounds: int, *kinds: type) -> list[list[Figures]]:

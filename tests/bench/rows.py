@@ -12,16 +12,18 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "e2e"))
 JSON = False
 
 
-def begin(description, groups=()):
+def begin(description, groups=(), by_name=()):
     """Reads the command line, and tells `support.cluster` which program to run. A benchmark with
-    `groups` of rows runs those that the command line selects, or all of them."""
+    `groups` of rows runs those that the command line selects, or all of them. The groups in
+    `by_name` run only if they are selected."""
     global JSON
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--weft", default="build/release/weft")
     parser.add_argument("--rounds", default=9, type=int)
     parser.add_argument("--json", action="store_true", help="rows as objects, for run.py")
+    usual, groups = groups, (*groups, *by_name)
     if groups:
-        parser.add_argument("groups", nargs="*", metavar="GROUP", default=groups,
+        parser.add_argument("groups", nargs="*", metavar="GROUP", default=usual,
                             help="one of " + ", ".join(groups))
     arguments = parser.parse_args()
     if groups and not set(arguments.groups) <= set(groups):

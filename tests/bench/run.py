@@ -63,15 +63,19 @@ BENCHES = {
     "job-awk": ("the job with weft pipe and awk", nodes("job", "awk")),
     "job-start": ("starting a cluster, a small job, and a node that returns",
                   nodes("job", "start")),
+    "job-postgres": ("the job with its totals in PostgreSQL", nodes("postgres")),
+    "job-postgres-soak": ("PostgreSQL workers for an hour, and during a long snapshot",
+                          nodes("postgres", "soak")),
     "static": ("processor time and memory of the static executable, beside the dynamic one",
                nodes("static")),
     "laminar": ("one process to another, beside LaminarDB's own shuffle",
                 nodes("laminar")),
 }
 
-# These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, and the
-# others are parts of "job".
-BY_NAME = {"laminar", "static", "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
+# These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, the soak
+# takes an hour, and the others are parts of "job".
+BY_NAME = {"laminar", "static", "job-postgres-soak", "job-totals", "job-latency", "job-members",
+           "job-awk", "job-start"}
 
 # By a row's name: of its ratio where there is a baseline, else of its value.
 TARGETS = {
@@ -168,6 +172,15 @@ TARGETS = {
     "job of 1,000 rows": (AT_MOST, 0.09, 0.05),
     "return of a dead node at a new address": (AT_MOST, 0.4, 0.35),
     "restart of a killed node at a new address": (AT_MOST, 0.4, 0.35),
+    "job in PostgreSQL, time": (AT_MOST, 0.6, 0.5),
+    "latency in PostgreSQL, p50": (AT_MOST, 1, 0.7),
+    "start of an added worker until its first results": (AT_MOST, 2, 1),
+    "kill -9 of a worker and its node until results resume": (AT_MOST, 2, 1),
+    "silent loss of a machine until results resume": (AT_MOST, 15, 10),
+    "latency after an hour, p50": (AT_MOST, 1.2, 1),
+    "latency after 15 minutes of a snapshot, p50": (AT_MOST, 2, 1.2),
+    "size of the tables before the snapshot": (AT_MOST, 1.2, 1),
+    "size of the tables after an hour": (AT_MOST, 1.2, 1),
     "static: lines between two nodes": (AT_MOST, 1.15, 1.0),
     "static: lines, encrypted": (AT_MOST, 1.15, 1.0),
     "static: lines into committed files": (AT_MOST, 1.3, 1.0),
@@ -192,6 +205,8 @@ def parse():
         if name not in BENCHES:
             parser.error(f"no bench is called {name}; there are "
                          + ", ".join(BENCHES))
+    if "job" in arguments.names and "job-postgres" not in arguments.names:
+        arguments.names.append("job-postgres")
     return arguments
 
 

@@ -17,6 +17,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 NATS_SERVER = ROOT / "build/nats-server/usr/sbin/nats-server"
 PACKAGES = ROOT / "build/job-packages"  # polars and nats-py
+PSYCOPG = ROOT / "build/psycopg"
 WORKERS = range(3)
 SEEDS = 3
 TIMEOUT_S = 120
@@ -44,17 +45,24 @@ class System:
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="weft-job-"))
         self.servers: list[Process] = []
         self.programs: list[Process] = []
+        self.cleanups = contextlib.ExitStack()  # These run after the processes have ended.
 
     def __enter__(self) -> Any:
         return self
 
     def __exit__(self, error_type: object, *_: object) -> None:
-        for process in self.programs + self.servers:
-            process.kill()
-            process.wait()
-        if error_type is not None and self.servers:
+        self.kill(*self.programs, *self.servers)
+        self.cleanups.close()
+        if error_type is not None and (self.dir / "log").exists():
             print((self.dir / "log").read_text(errors="replace")[-4000:], file=sys.stderr)
         shutil.rmtree(self.dir)
+
+    def kill(self, *processes: Process) -> None:
+        for process in processes:
+            process.kill()
+        for process in processes:
+            process.wait()
+        self.servers = [server for server in self.servers if server not in processes]
 
     def serve(self, *command: object) -> None:
         with open(self.dir / "log", "ab") as log:
@@ -65,7 +73,7 @@ class System:
               stdout: Input = subprocess.PIPE) -> Process:
         # The three workers share one machine, so each of them gets one thread of polars.
         environment = {**os.environ, "LC_ALL": "C", "POLARS_MAX_THREADS": "1",
-                       "PYTHONPATH": f"{PACKAGES}:{ROOT / 'clients/python/src'}"}
+                       "PYTHONPATH": f"{PACKAGES}:{PSYCOPG}:{ROOT / 'clients/python/src'}"}
         self.programs.append(subprocess.Popen(list(map(str, command)), cwd=self.dir,
                                               env=environment, stdin=stdin, stdout=stdout))
         return self.programs[-1]
@@ -81,6 +89,10 @@ class System:
             self.check(until)
         self.check(until)
         self.programs.clear()
+
+    def finish_job(self) -> None:
+        """Waits until all results are stored."""
+        self.finish()
 
     def check(self, until: float) -> None:
         """Pauses briefly, and raises an error if a process has failed or the time is up."""
@@ -112,8 +124,18 @@ class Weft(System):
     nodes = WORKERS
 
     def start(self) -> None:
+        ports = free_ports(len(self.nodes), socket.SOCK_DGRAM)
+        self.start_nodes([f"127.0.0.1:{port}" for port in ports])
+
+    def launcher(self, n: int) -> list[str]:
+        """Returns the command that starts a program on the machine of a node."""
+        return []
+
+    def network_settings(self, n: int) -> list[str]:
+        return ["shuffle.bind=127.0.0.1:0"]
+
+    def start_nodes(self, addresses: list[str]) -> None:
         """Starts the nodes at the same time, and waits until each of them sees all others."""
-        addresses = [f"127.0.0.1:{port}" for port in free_ports(len(self.nodes), socket.SOCK_DGRAM)]
         self.seeds = addresses[:SEEDS]
         for n in self.nodes:
             self.start_node(n, addresses[n])
@@ -127,15 +149,14 @@ class Weft(System):
     def start_node(self, n: int, address: str) -> None:
         settings = [f"node.id={n + 1}", f"node.socket={self.socket(n)}",
                     f"node.data_dir={self.dir}/data{n}", f"gossip.bind={address}",
-                    "shuffle.bind=127.0.0.1:0", "admin.bind=", "cluster.new=yes",
+                    *self.network_settings(n), "admin.bind=", "cluster.new=yes",
                     f"checkpoint.expect={len(self.nodes)}",
                     *(f"cluster.seed={seed}" for seed in self.seeds)]
-        self.serve(os.environ["WEFT"], "run", *(word for s in settings for word in ("-s", s)))
+        self.serve(*self.launcher(n), os.environ["WEFT"], "run",
+                   *(word for s in settings for word in ("-s", s)))
 
     def kill_last_node(self) -> None:
-        node = self.servers.pop()
-        node.kill()
-        node.wait()
+        self.kill(self.servers[-1])
         self.socket(WORKERS[-1]).unlink()
 
     def wait_until_shown(self, viewers: Iterable[int], n: int, **fields: object) -> None:
@@ -190,6 +211,8 @@ class OneWorkerOfTwenty(OneWorkerOfThree):
 
 
 class Nats(System):
+    copies = 1
+
     def start(self) -> None:
         ports = free_ports(2 * len(WORKERS))
         self.urls = [f"nats://127.0.0.1:{port}" for port in ports]
@@ -201,7 +224,7 @@ class Nats(System):
         until = time.monotonic() + TIMEOUT_S
         while (self.dir / "log").read_text().count("Server is ready") < len(WORKERS):
             self.check(until)
-        self.python("on_nats.py", self.urls[0], "create")
+        self.python("on_nats.py", self.urls[0], "create", self.copies)
         self.finish()
 
     def start_workers(self, *mode: str) -> list[Process]:

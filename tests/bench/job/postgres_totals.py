@@ -1,0 +1,77 @@
+"""The part of a PostgreSQL worker that is the same for Weft and NATS: polars adds up a batch of
+orders, and one statement stores the totals."""
+
+import array
+import time
+from typing import Any, BinaryIO
+
+import polars
+import psycopg
+from totals import COLUMNS
+
+UPSERT = """INSERT INTO totals SELECT * FROM unnest(%s::text[], %s::bigint[], %s::bigint[])
+    ON CONFLICT (customer)
+    DO UPDATE SET orders = totals.orders + excluded.orders, cents = totals.cents + excluded.cents"""
+APPEND = "INSERT INTO sums VALUES (%s, %s)"
+
+
+class Connection(psycopg.Connection[Any]):
+    """Appends two numbers to a file for each timed order, as soon as its transaction is over: the
+    time at which it was sent, and the current time."""
+
+    times: BinaryIO
+    sent_us: list[int] = []
+
+    def wait(self, *arguments: Any, **options: Any) -> Any:
+        result = super().wait(*arguments, **options)
+        if self.sent_us and self.pgconn.transaction_status == psycopg.pq.TransactionStatus.IDLE:
+            now_us = time.monotonic_ns() // 1000
+            self.times.write(array.array("q", [n for us in self.sent_us for n in (us, now_us)]))
+            self.sent_us = []
+        return result
+
+
+def connect(url: str, name: str) -> Connection:
+    connection = Connection.connect(url)
+    connection.times = open(f"{name}.times", "ab", buffering=0)
+    return connection
+
+
+def _array(values: polars.Series) -> str:
+    """Formats an array without a loop in Python. No value in this job needs quotes."""
+    return "{" + values.cast(polars.String).str.join(",").item() + "}"
+
+
+def add(db: Connection, file: BinaryIO, mode: str) -> None:
+    """With the mode "appended", the function updates no row, so it does not suffer from an old
+    snapshot itself. Any mode but "" also times the orders."""
+    orders = polars.read_csv(file, has_header=False, schema=COLUMNS,
+                             columns=[1, 2, 3] if mode else [1, 2])
+    if mode == "appended":
+        db.execute(APPEND, (len(orders), orders["cents"].sum()))
+    else:
+        sums = orders.group_by("customer").agg(polars.len(), polars.sum("cents")).sort("customer")
+        db.execute(UPSERT, list(map(_array, sums)))
+    if mode:
+        db.sent_us = orders["sent_us"].to_list()
+
+
+class Totals:
+    """Like totals.Totals, for a NATS worker, which stores its offset with the totals."""
+
+    def __init__(self, url: str, name: str, mode: str) -> None:
+        self._db = connect(url, name)
+        self._name = name
+        self._mode = mode
+        self._db.execute("INSERT INTO offsets VALUES (%s, 0)", (name,))
+        self._db.commit()
+        self.last_batch = 0
+
+    def add(self, number: int, file: BinaryIO) -> None:
+        add(self._db, file, self._mode)
+        self._db.execute("UPDATE offsets SET number = %s WHERE worker = %s", (number, self._name))
+        self._db.commit()
+        self.last_batch = number
+
+    def close(self) -> None:
+        self._db.close()
