@@ -43,15 +43,17 @@ def _array(values: polars.Series) -> str:
 
 
 def add(db: Connection, file: BinaryIO, mode: str) -> None:
-    """With the mode "appended", the function updates no row, so it does not suffer from an old
-    snapshot itself. Any mode but "" also times the orders."""
+    """The mode "timed" also times the orders. So does the mode "appended", which updates no row, so
+    that the function itself does not suffer from an old snapshot."""
+    if mode == "appended":
+        fields = [line.split(b",") for line in file]
+        db.execute(APPEND, (len(fields), sum(int(order[2]) for order in fields)))
+        db.sent_us = [int(order[3]) for order in fields]
+        return
     orders = polars.read_csv(file, has_header=False, schema=COLUMNS,
                              columns=[1, 2, 3] if mode else [1, 2])
-    if mode == "appended":
-        db.execute(APPEND, (len(orders), orders["cents"].sum()))
-    else:
-        sums = orders.group_by("customer").agg(polars.len(), polars.sum("cents")).sort("customer")
-        db.execute(UPSERT, list(map(_array, sums)))
+    sums = orders.group_by("customer").agg(polars.len(), polars.sum("cents")).sort("customer")
+    db.execute(UPSERT, list(map(_array, sums)))
     if mode:
         db.sent_us = orders["sent_us"].to_list()
 
