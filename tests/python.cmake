@@ -89,7 +89,8 @@ add_test(NAME docs COMMAND Python3::Interpreter -B
 
 # The commands on the introductory pages must print what those pages show.
 if(TARGET weft)
-    foreach(page README.md docs/tutorial.md docs/recipes.md docs/procedures.md)
+    foreach(page README.md docs/tutorial.md docs/recipes.md docs/procedures.md
+            docs/postgres-service.md)
         get_filename_component(name ${page} NAME_WE)
         string(TOLOWER docs_${name} name)
         add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
@@ -98,6 +99,7 @@ if(TARGET weft)
         test_uses(${name} TARGETS weft TOOLS sqlite3)
     endforeach()
     test_uses(docs_recipes TOOLS duckdb)
+    test_uses(docs_postgres-service TOOLS postgresql)
 endif()
 
 # What the reference's tests assert, and that ours are where the table says.

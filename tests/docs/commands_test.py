@@ -7,6 +7,7 @@ The `sh` blocks of a page run in order in one bash, in an empty directory, with 
 and process ids of their own. Every command must succeed. The standard output of a block must equal
 the `text` block that directly follows it, or be empty if there is none. In expected output, "..."
 matches the rest of a value or line, and the number of spaces between words does not matter.
+A page that uses DATABASE_URL gets an empty PostgreSQL database.
 
 An HTML comment on the line above a block, which readers do not see, changes how it is treated:
 
@@ -16,6 +17,7 @@ An HTML comment on the line above a block, which readers do not see, changes how
     <!-- file: NAME -->             the block, in any language, is saved under this name
 """
 
+import contextlib
 import dataclasses
 import os
 import pathlib
@@ -100,6 +102,22 @@ def run(steps: list[Step], scratch: pathlib.Path, environment: dict[str, str]) -
     return problems
 
 
+def start_postgres(directory: str, environment: dict[str, str],
+                   cleanups: contextlib.ExitStack) -> None:
+    """The page reaches the server through its Unix socket, because it has a network of its own."""
+    sys.path.insert(0, str(ROOT / "tests/e2e"))
+    from support import postgres
+
+    server = postgres.Postgres(directory)
+    cleanups.callback(server.close)
+    server.start()
+    environment["DATABASE_URL"] = (f"postgresql://{postgres.USER}@/{postgres.DATABASE}"
+                                   f"?host={server.dir}&port={server.port}")
+    environment["PYTHONPATH"] = os.pathsep.join(postgres.PYTHONPATH)
+    environment["PATH"] = os.pathsep.join([os.path.dirname(postgres.program("psql")),
+                                           environment["PATH"]])
+
+
 def main(weft: str, page: str) -> int:
     steps = read_steps(pathlib.Path(page).read_text(encoding="utf-8"))
     if not any(step.expected for step in steps):
@@ -119,10 +137,13 @@ def main(weft: str, page: str) -> int:
 
     environment = {name: value for name, value in os.environ.items()
                    if not name.startswith(("WEFT", "XDG_"))}
-    with tempfile.TemporaryDirectory(prefix="weft-docs-") as directory:
+    with (tempfile.TemporaryDirectory(prefix="weft-docs-") as directory,
+          contextlib.ExitStack() as cleanups):
         scratch = pathlib.Path(directory)
         environment.update(PATH=path, HOME=directory, LC_ALL="C", PYTHONDONTWRITEBYTECODE="1",
                            PYTHONPATH=str(ROOT / "clients/python/src"))
+        if any("DATABASE_URL" in step.script for step in steps):
+            start_postgres(directory, environment, cleanups)
         problems = run(steps, scratch, environment)
         if problems:
             stderr = (scratch / "stderr").read_text(encoding="utf-8", errors="replace")
