@@ -1,12 +1,14 @@
 """A cluster with PostgreSQL workers, for the tests of weft.postgres."""
 
 import os
+import re
 import subprocess
 import sys
 import tempfile
 import textwrap
+import urllib.request
 
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import Cluster, ClusterTest, agree, wait_until
 from support.postgres import PYTHONPATH, Postgres
 
 NEEDS = ["postgresql"]
@@ -26,6 +28,15 @@ def store(batch, db):
 
 function = store
 """
+# With this code, a worker stores its batch, and then waits in the transaction for `release`.
+HOLDING = """
+def function(batch, db):
+    store(batch, db)
+    print("holding")
+    while not os.path.exists(f"{stage}.released"):
+        time.sleep(0.02)
+"""
+TOKEN = "0123456789abcdef" * 4
 
 
 class Worker:
@@ -51,6 +62,9 @@ class Worker:
             return self.process.wait(timeout)
         except subprocess.TimeoutExpired:
             raise AssertionError(f"the worker is still running:\n{self.log()}") from None
+
+    def signal(self, number):
+        self.process.send_signal(number)
 
     def kill(self):
         self.process.kill()
@@ -119,3 +133,96 @@ class PostgresTest(ClusterTest):
         """Returns the stage's row in the answer to `pipeline`, or an empty dict."""
         code, answer = (node or self.nodes[0]).call("pipeline", stage=stage)
         return answer["stages"][0] if code == 0 else {}
+
+    def expect_log(self, worker, text):
+        self.wait_until(f"the worker logs {text!r}", lambda: text in worker.log())
+
+    def expect_exit(self, worker, pattern):
+        """Waits until the worker has raised an exception, and returns the match in its text."""
+        self.assertEqual(worker.wait(), 1, worker.log())
+        self.assertRegex(worker.log().splitlines()[-1], pattern, worker.log())
+        return re.search(pattern, worker.log().splitlines()[-1])
+
+
+class SharedPostgresTest(PostgresTest):
+    """One server and one node for all tests of a class. Each test has a stage of its own, and
+    begins with a database that contains only the table `lines`."""
+
+    stages_count = 0
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster()
+        cls.addClassCleanup(cls.cluster.close)
+        cls.postgres = Postgres(cls.cluster.dir, fsync="off", **cls.postgres_settings)
+        cls.addClassCleanup(cls.postgres.close)
+        cls.postgres.start()
+        token = os.path.join(cls.cluster.dir, "token")
+        with open(os.open(token, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
+            file.write(TOKEN)
+        cls.nodes = cls.cluster.start(1, **{
+            "node.data_dir": os.path.join(cls.cluster.dir, "data"), "admin.bind": "127.0.0.1:0",
+            "admin.token_file": token})
+
+    def setUp(self):
+        print(f"\n  {self.id().split('.')[-1]}", flush=True)
+        self.workers = []
+        self.new_stage()
+        self.postgres.query("""
+            SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+                WHERE backend_type = 'client backend' AND pid <> pg_backend_pid();
+            DROP SCHEMA public CASCADE;
+            CREATE SCHEMA public;
+            GRANT USAGE ON SCHEMA public TO PUBLIC;
+            CREATE TABLE lines (id serial, line text, pid int)""")
+
+    def new_stage(self):
+        type(self).stages_count += 1
+        self.name = f"stage{self.stages_count}"
+
+    def worker(self, *arguments, stage=None, **options):
+        return super().worker(*arguments, stage=stage or self.name, **options)
+
+    def send(self, *arguments, stage=None, **options):
+        super().send(*arguments, stage=stage or self.name, **options)
+
+    def stage(self, node=None, stage=None):
+        return super().stage(node, stage or self.name)
+
+    def start_sending(self, lines):
+        """Returns a source that exits when the lines are committed."""
+        path = self.path(f"{self.name}.input", "".join(f"{line}\n" for line in lines))
+        return self.spawn(self.nodes[0], "send", self.name, "-q", path)
+
+    def holder(self, lines, **options):
+        """Returns a worker that has stored the first batch of the lines, but not committed it."""
+        worker = self.worker(HOLDING, **options)
+        self.send(lines)
+        self.expect_log(worker, "holding")
+        return worker
+
+    def release(self):
+        self.path(f"{self.name}.released", "")
+
+    def count(self, table):
+        return self.postgres.value(f"SELECT count(*) FROM {table}")
+
+    def expect_sinks(self, count):
+        self.wait_until(f"{count} workers are attached", lambda: self.stage().get("sinks") == count)
+
+    def expect_report(self, text, field="error"):
+        """Waits until a field of the stage in `weft stages` contains the text."""
+        self.wait_until(f"the stage's {field} is {text!r}",
+                        lambda: text in (self.stage().get(field) or ""))
+
+    def metrics(self):
+        address = re.findall(r"admin HTTP at (http://\S+:\d+)", self.nodes[0].log())[-1]
+        request = urllib.request.Request(f"{address}/metrics",
+                                         headers={"Authorization": f"Bearer {TOKEN}"})
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(request, timeout=30) as answer:
+            return answer.read().decode()
+
+    def expect_metric(self, name, value):
+        line = f'weft_{name}{{stage="{self.name}"}} {value}\n'
+        self.wait_until(line.strip(), lambda: line in self.metrics())
