@@ -94,6 +94,7 @@ class Inbox:
 
     def __init__(self, database: Database, stage: str, max_bytes: int, timeout_s: float) -> None:
         self.session = Session(database, _configure)
+        self.name = database.name
         self.worker = secrets.randbits(52)  # A JSON number cannot hold more.
         self.held: collections.deque[Held] = collections.deque()
         self.sightings = 0  # Counts the surveys that have found committed batches.
@@ -112,10 +113,6 @@ class Inbox:
         self._full: list[Part] = []  # The uncommitted records that precede `_frames`.
         self._frames = bytearray()
         self._marked: Optional[Held] = None
-
-    @property
-    def name(self) -> str:
-        return self.session.database.name
 
     def open(self) -> None:
         """Does nothing, because the connection is opened on demand."""
@@ -150,6 +147,7 @@ class Inbox:
             return
         self.survey = survey = _Survey(*self._run("SELECT * FROM weft_survey(%s, %s, %s, %s)",
                                                   self.history, self.worker, self._previous_insert))
+        self.name = self.session.database.name  # Only a connection reveals the complete name.
         self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
         oldest = time.time() - survey.age_s if survey.batches else math.inf
         self._backlog = Backlog(survey.batches, survey.size, oldest, survey.failed)

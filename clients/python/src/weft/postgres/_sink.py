@@ -34,7 +34,7 @@ class InboxSink(CommittingSink):
         self._trouble = Trouble(reporter, "storing", options.stage)
         self._expected_history: Optional[str] = None  # All answers must come from this history.
         self._next_epoch = 0  # The epoch after the latest commit that this attachment has seen.
-        self._undecided = (0, 0.0)  # The first undecided epoch, and since when rows have awaited it.
+        self._undecided = (0, 0.0)  # The first undecided epoch, and since when rows have waited.
         self._has_hard_error = False
 
     # --- attaching ---
