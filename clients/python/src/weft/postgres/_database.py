@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import importlib.resources
 import os
+import re
 import socket
 import time
 import weakref
-from typing import Any, Callable, Iterator, Optional, Sequence, Union
+from typing import TYPE_CHECKING, Any, Callable, Iterator, Optional, Sequence, Union
 
 import psycopg
 from psycopg import conninfo, errors, pq
@@ -17,8 +18,12 @@ from psycopg.rows import tuple_row
 from .._link import left_to_parent
 from .._protocol import WeftError
 
+if TYPE_CHECKING:
+    from typing_extensions import TypeAlias
+
 FORMAT = 1  # The version of the tables in schema.sql.
 SERVER_VERSION_MIN = 140000
+ERROR_CHARACTERS = 2000  # A longer error is truncated in reports and in the table weft_failed.
 # These parameters make a connection fail within about ten seconds if the server's machine vanishes.
 _DEFAULTS = {"connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "1",
              "keepalives_count": "4", "tcp_user_timeout": "9000",
@@ -26,10 +31,15 @@ _DEFAULTS = {"connect_timeout": "5", "keepalives_idle": "5", "keepalives_interva
 # A lost connection, a deadlock or serialization failure, a lack of resources, a shutdown, and the
 # timeouts that end a session.
 _TEMPORARY_STATES = ("08", "40", "53", "57P", "25P03", "25P04")
+# A replica rejects a write with the first state, and SET TRANSACTION READ WRITE with the second.
+_REPLICA_STATES = ("25006", "0A000")
 # libpq reports no SQLSTATE for a rejected connection, so class 53 is known only by its text.
 _SERVER_IS_FULL = ("too many", "connection slots", "no more connections")
+# libpq would take a password with an unescaped "@" or "/" for a part of the name of the host or
+# the database, which appear in messages and reports.
+_AMBIGUOUS_URL = re.compile(r"postgres(ql)?://[^@/]*[@/][^?]*@")
 
-Connection = psycopg.Connection[Any]
+Connection: TypeAlias = psycopg.Connection[Any]
 Address = Union[str, Callable[[], Connection]]
 
 
@@ -58,8 +68,17 @@ def has_temporary_state(error: BaseException) -> bool:
 def is_temporary(error: psycopg.Error) -> bool:
     """Classifies an error of one of the library's own statements. These statements may also meet a
     timeout that was set for the role, or a server that has become a read-only replica."""
-    return (isinstance(error, (psycopg.OperationalError, errors.ReadOnlySqlTransaction))
-            or has_temporary_state(error))
+    return (isinstance(error, psycopg.OperationalError)
+            or has_state(error, _TEMPORARY_STATES + _REPLICA_STATES))
+
+
+def _parse(address: str) -> dict[str, Any]:
+    if not _AMBIGUOUS_URL.match(address):
+        with contextlib.suppress(psycopg.Error):  # The error's text may quote the password.
+            return dict(conninfo.conninfo_to_dict(address))
+    raise ValueError("database is not a valid connection string, such as "
+                     "postgresql://user:password@host/name; in the parts of a URL, write @ as %40, "
+                     "/ as %2F and % as %25")
 
 
 class Database:
@@ -68,11 +87,7 @@ class Database:
     def __init__(self, address: Address) -> None:
         self._parameters: dict[str, Any] = {}
         if isinstance(address, str):
-            try:
-                self._parameters = {**_DEFAULTS, **conninfo.conninfo_to_dict(address)}
-            except psycopg.Error:  # The error's text may quote the password.
-                raise ValueError("database is not a valid connection string, such as "
-                                 "postgresql://user:password@host/name") from None
+            self._parameters = {**_DEFAULTS, **_parse(address)}
         elif not callable(address):
             raise TypeError("database must be a connection string, or a function that returns a "
                             f"new connection, and not {type(address).__name__}")
@@ -83,36 +98,36 @@ class Database:
         self._set_name(*(self._parameters.get(key, "") for key in ("host", "port", "dbname")))
 
     def _set_name(self, host: str, port: object, name: str) -> None:
-        # An unescaped "@" in the password of a URL makes the rest of it a part of the host.
-        host = host.rpartition("@")[2]
         self.name = f"postgresql://{host}{f':{port}' if port else ''}/{name}"
 
     def describe(self, error: BaseException) -> str:
         """Returns the text of an error on one line, without the password."""
         text = error.diag.message_primary if isinstance(error, psycopg.Error) else None
         text = text or str(error)
-        return " ".join((text.replace(self._password, "***") if self._password else text).split())
+        text = text.replace(self._password, "***") if self._password else text
+        return " ".join(text[:ERROR_CHARACTERS].split())
 
     def failure(self, error: psycopg.Error) -> WeftError:
         hint = f" ({error.diag.message_hint})" if error.diag.message_hint else ""
         return WeftError(f"cannot use {self.name}: {self.describe(error)}{hint}")
 
     def connect(self) -> Connection:
-        """Returns a new connection in autocommit mode, to a database that has the tables."""
-        connection = self._connect() if self._has_connected else self._connect_first()
-        try:
-            info = connection.info
-            self._password = info.password or self._password
-            self._set_name(info.host, info.port, info.dbname)
-            self._has_connected = True
-            connection.commit()  # The user's function may have left a transaction open.
-            connection.autocommit = True
-            connection.prepare_threshold = None  # PgBouncer may not support prepared statements.
-            self._check_tables(connection)
-        except BaseException:
-            connection.close()
-            raise
-        return connection
+        """Returns a new connection, which must be passed to `prepare`."""
+        return self._connect() if self._has_connected else self._connect_first()
+
+    def prepare(self, connection: Connection) -> None:
+        """Puts a new connection into autocommit mode, and makes sure that the tables exist."""
+        info = connection.info
+        self._password = info.password or self._password
+        self._set_name(info.host, info.port, info.dbname)
+        self._has_connected = True
+        if info.parameter_status("client_encoding") == "SQL_ASCII":  # Texts would arrive as bytes.
+            raise WeftError(f"the connection to {self.name} has the encoding SQL_ASCII; add "
+                            "client_encoding=UTF8 to its parameters")
+        connection.commit()  # The user's function may have left a transaction open.
+        connection.autocommit = True
+        connection.prepare_threshold = None  # PgBouncer may not support prepared statements.
+        self._check_tables(connection)
 
     def _connect(self) -> Connection:
         if isinstance(self._address, str):
@@ -188,7 +203,8 @@ def fetch(connection: Connection, statement: Any, values: Optional[Sequence[obje
 
 
 class Session:
-    """One thread's connection, which is opened on demand. Any thread may call `abort`."""
+    """One thread's connection, which is opened on demand, and must be closed after any error.
+    Any thread may call `abort`."""
 
     def __init__(self, database: Database, configure: Callable[[Connection], None]) -> None:
         self.database = database
@@ -203,6 +219,7 @@ class Session:
         if self._connection is None:
             connection = self._connection = self.database.connect()
             self._socket = socket.socket(fileno=os.dup(connection.fileno()))
+            self.database.prepare(connection)
             connection.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
             self._configure(connection)
         return self._connection
@@ -213,10 +230,9 @@ class Session:
 
     @contextlib.contextmanager
     def timed(self) -> Iterator[Connection]:
-        connection = self.connection
         self.busy_since = time.monotonic()
         try:
-            yield connection
+            yield self.connection
         finally:
             self.busy_since = None
 

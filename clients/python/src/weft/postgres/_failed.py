@@ -16,7 +16,6 @@ from ._database import Database, Session, fetch
 from ._inbox import Part
 from ._transaction import BadBatch, Function, Temporary, Transaction
 
-ERROR_CHARACTERS = 2000  # A longer error is truncated in the table.
 _LENGTH = struct.Struct("<I")
 
 
@@ -26,7 +25,7 @@ def describe(database: Database, error: BaseException) -> str:
 
 def _storable(session: Session, error: Exception) -> str:
     """Returns the text of an error without the characters that the database would reject."""
-    text = describe(session.database, error)[:ERROR_CHARACTERS].replace("\0", "\\x00")
+    text = describe(session.database, error).replace("\0", "\\x00")
     encoding = session.connection.info.encoding
     return text.encode(encoding, "backslashreplace").decode(encoding)
 
@@ -70,8 +69,9 @@ class Bisection:
                 f"latest with {text}; correct the function and call weft.postgres.retry_failed, "
                 "delete rows from weft_failed, or raise max_failed") from error
         session.fetch("INSERT INTO weft_failed (stage, epoch, header, record, error) "
-                      "VALUES (%s, %s, %b, %b, %s)", (self._stage, self._transaction.epoch,
-                                                      part.header, part.records[_LENGTH.size:], text))
+                      "VALUES (%s, %s, %b, %b, %s)",
+                      (self._stage, self._transaction.epoch, part.header,
+                       part.records[_LENGTH.size:], text))
         self._failed += 1
         self.errors.append(text)
 
@@ -104,5 +104,6 @@ def _retry(stage: str, session: Session, function: Function) -> int:
             session.connection.rollback()
             fetch(session.connection, "SET TRANSACTION READ WRITE")
             session.fetch("UPDATE weft_failed SET error = %s, failed = now() "
-                          "WHERE stage = %s AND id = %s", (_storable(session, bad.error), stage, last))
+                          "WHERE stage = %s AND id = %s",
+                          (_storable(session, bad.error), stage, last))
             session.connection.commit()

@@ -1,0 +1,265 @@
+"""How PostgreSQL workers set up their database, and how they survive its errors."""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+import unittest
+
+from support.cluster import freeze
+from support.postgres import PASSWORD, PYTHONPATH, PgBouncer
+from support.postgres_workers import SharedPostgresTest
+
+GRANT = ("GRANT SELECT, INSERT, UPDATE, DELETE ON weft_format, weft_stages, weft_batches, "
+         "weft_commits, weft_inserts, weft_failed TO {0}")
+
+
+def python(*arguments, path=PYTHONPATH):
+    return subprocess.run([sys.executable, *arguments], capture_output=True, text=True, timeout=60,
+                          env={**os.environ, "PYTHONPATH": os.pathsep.join(path)}, check=False)
+
+
+class DatabaseSetup(SharedPostgresTest):
+    def test_only_the_module_postgres_needs_psycopg(self):
+        result = python("-S", "-c", "import weft, weft.aio; print('ok'); import weft.postgres",
+                        path=PYTHONPATH[:1])
+        self.assertEqual(result.stdout, "ok\n")
+        self.assertIn("ImportError: weft.postgres needs psycopg 3; install it with", result.stderr)
+
+    def test_many_workers_create_the_tables_at_once(self):
+        worker = self.worker("""
+            def connect():
+                connection = psycopg.connect(database)
+                barrier.wait()
+                return connection
+            barrier = threading.Barrier(8, action=lambda: setattr(barrier, "wait", lambda: 0))
+            for _ in range(8):
+                threading.Thread(target=weft.postgres.process, args=(stage, connect, store)).start()
+            """)
+        self.expect_sinks(9)
+        self.send(range(100))
+        self.wait_until("all are stored", lambda: self.count("lines") == 100)
+        self.assertEqual(self.count("weft_format"), 1)
+        self.assertNotRegex(worker.log(), "cannot|Traceback")
+
+    def test_user_who_may_not_create_tables_needs_only_the_documented_grant(self):
+        self.postgres.query("CREATE USER app PASSWORD 'other-word'; "
+                            "GRANT ALL ON lines, lines_id_seq TO app")
+        url = self.postgres.url(user="app", password="other-word")
+        self.expect_exit(self.worker(database=url), "cannot create Weft's tables in .*: permission "
+                         "denied .* run the SQL that `python3 -m weft.postgres` prints")
+        self.postgres.query(python("-m", "weft.postgres").stdout)
+        self.expect_exit(self.worker(database=url), "permission denied for table weft_format")
+        self.postgres.query(GRANT.format("app"))
+        self.worker("""
+            def function(batch, db):
+                store(batch, db)
+                if not os.path.exists(stage):
+                    open(stage, "w").close()
+                    db.execute("SELECT pg_sleep(600)")
+                assert b"bad" not in batch""", "max_failed=1, batch_timeout=2", database=url)
+        self.send(["a", "bad"])
+        self.expect_lines(["a"])
+        self.assertEqual(self.count("weft_failed"), 1)
+
+    def test_unknown_format_is_refused(self):
+        self.postgres.query("CREATE TABLE weft_format AS SELECT 2 AS version")
+        self.expect_exit(self.worker(), "have format 2, but this library supports only format 1")
+
+    def test_node_that_reports_no_history_is_refused(self):
+        """The node's answer is replaced with the answer of release 0.4."""
+        self.expect_exit(self.worker("""
+            ask = weft._committing.CommittingSink._ask
+            weft._committing.CommittingSink._ask = lambda *values: {
+                key: value for key, value in ask(*values).items() if key != "history"}"""),
+            "node 1 does not support PostgreSQL workers; upgrade it")
+
+    def test_connection_without_an_encoding_is_refused(self):
+        self.expect_exit(self.worker(database=f"{self.postgres.url()}?client_encoding=SQL_ASCII"),
+                         "has the encoding SQL_ASCII; add client_encoding=UTF8")
+
+    def test_wrong_password_or_database_is_an_immediate_error(self):
+        for url, text in (
+                (self.postgres.url(password=f"{PASSWORD}2"), "password authentication failed"),
+                (self.postgres.url(database="none"), 'database "none" does not exist')):
+            self.new_stage()
+            worker = self.worker(database=url)
+            self.expect_exit(worker, f"WeftError: cannot use postgresql://127.0.0.1:.*{text}")
+            self.expect_report(text)
+            self.assertNotIn("retrying", worker.log())
+            self.assertNotIn(PASSWORD, worker.log() + json.dumps(self.stage()))
+
+    def test_password_is_not_revealed_by_a_malformed_address_or_an_exception(self):
+        # However libpq reads these addresses, their host and port are those of the test's server.
+        port = self.postgres.port
+        for password in (f"x@127.0.0.1:{port}/{PASSWORD}", f"{port}/{PASSWORD}", f"%{PASSWORD}"):
+            worker = self.worker(database=self.postgres.url(user="127.0.0.1", password=password))
+            self.expect_exit(worker, "ValueError: database is not a valid connection string")
+            self.assertNotIn(PASSWORD, worker.log())
+        self.worker("def function(batch, db): raise ValueError(database)")
+        self.send(["a"])
+        self.expect_report("ValueError: postgresql://weft:***@127.0.0.1")
+        self.assertNotIn(PASSWORD, json.dumps([self.stage(), self.nodes[0].info()])
+                         + self.metrics() + self.nodes[0].log())
+
+    def expect_takeover(self, code="", **options):
+        """Two workers process the batch of a killed worker, and then their own batches."""
+        self.holder(["a"], **options).kill()
+        for _ in range(2):
+            self.worker(code, "max_failed=1", **options)
+        self.expect_sinks(2)
+        for first in range(0, 200, 20):
+            self.send(range(first, first + 20))
+        self.wait_until("all are stored", lambda: self.count("weft_batches") == 0)
+        self.assertCountEqual(self.lines(), ["a", *map(str, range(200))])
+        self.assertNotRegex(self.logs(), "cannot|Traceback")
+
+    def test_workers_run_behind_pgbouncer_in_transaction_mode(self):
+        pool = PgBouncer(self.cluster.dir, self.postgres, default_pool_size=3)
+        self.addCleanup(pool.close)
+        self.expect_takeover(database=pool.start().url())
+
+    def test_defaults_of_the_server_do_not_change_the_isolation_level(self):
+        self.expect_takeover("""
+            def function(batch, db):
+                assert db.execute("SHOW transaction_isolation").fetchone() == ("read committed",)
+                store(batch, db)""", database=f"{self.postgres.url()}?options="
+                                              "-cdefault_transaction_isolation%3Dserializable")
+
+    def test_connection_function_chooses_the_factories_of_the_function_only(self):
+        self.expect_takeover("""
+            def database(url=database):
+                db = psycopg.connect(url, row_factory=psycopg.rows.dict_row,
+                                     cursor_factory=psycopg.ClientCursor)
+                db.execute("SET application_name = 'mine'")
+                return db
+            def function(batch, db):
+                assert db.execute("SHOW application_name").fetchone()["application_name"] == "mine"
+                store(batch, db)""")
+        self.wait_until("the reports name the database", lambda: {
+            row["directory"] for row in self.stage()["sink_rows"]} == {
+                f"postgresql://127.0.0.1:{self.postgres.port}/shop"})
+
+    def test_idle_worker_makes_few_queries(self):
+        self.worker(database=f"{self.postgres.url()}?options=-clog_statement%3Dall")
+        self.send(["a"])
+        self.expect_lines(["a"])
+        time.sleep(1)
+        began, offset = time.monotonic(), len(self.postgres.log())
+        time.sleep(2)
+        queries = len(re.findall("LOG:  (statement|execute)", self.postgres.log()[offset:]))
+        print(f"    {queries} queries in 2 s")
+        self.assertLessEqual(queries, 4 * (time.monotonic() - began))
+
+
+class DatabaseOutages(SharedPostgresTest):
+    def test_worker_waits_for_a_database_that_is_not_up_yet(self):
+        self.postgres.stop()
+        try:
+            worker, source = self.worker(), self.start_sending(["a"])
+            self.expect_log(worker, f"the worker of stage {self.name} is retrying: cannot store")
+            self.expect_report("Connection refused", "cause")
+            self.assertEqual(self.stage()["state"], "stalled")
+            self.expect_metric("stage_failing", 1)
+        finally:
+            self.postgres.start()
+        self.assertEqual(source.wait(60), 0)
+        self.expect_lines(["a"])
+        self.expect_metric("stage_failing", 0)
+
+    def test_restart_of_the_database_fails_no_record(self):
+        self.holder(["a"], options="max_failed=5")
+        self.postgres.stop()
+        try:
+            source = self.start_sending(["b"])
+            self.release()
+            self.expect_report("batches in postgresql://")
+            self.assertIsNone(source.poll())
+        finally:
+            self.postgres.start()
+        self.expect_lines("ab")
+        self.assertEqual(self.count("weft_failed"), 0)
+
+    def test_worker_waits_for_the_promotion_of_a_replica(self):
+        worker = self.holder(["a"])
+        self.postgres.stop()
+        self.path(os.path.join(self.postgres.data, "standby.signal"), "")
+        self.postgres.start()
+        try:
+            source = self.start_sending(["b"])
+            self.release()
+            self.expect_log(worker, "read-write mode during recovery")
+            self.expect_log(worker, "in a read-only transaction")
+        finally:
+            self.postgres.query("SELECT pg_promote()")
+        self.assertEqual(source.wait(60), 0, worker.log())
+        self.expect_lines("ab")
+
+    def test_deadlock_is_retried_and_fails_no_record(self):
+        with self.postgres.connect(autocommit=False) as other:
+            other.execute("SET deadlock_timeout = '10min'; SELECT pg_advisory_xact_lock(2)")
+            worker = self.worker("""
+                def function(batch, db):
+                    db.execute("SELECT pg_advisory_xact_lock(1)")
+                    print("holding")
+                    while not db.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount \\
+                            and not os.path.exists(f"{stage}.released"):
+                        time.sleep(0.02)
+                    db.execute("SELECT pg_advisory_xact_lock(2)")
+                    store(batch, db)""", "max_failed=5")
+            self.send(["a"])
+            self.expect_log(worker, "holding")
+            other.execute("SELECT pg_advisory_xact_lock(1)")
+            self.expect_report("deadlock detected")
+            self.release()
+        self.expect_lines(["a"])
+        self.assertEqual(self.count("weft_failed"), 0)
+
+    def test_worker_waits_for_a_free_connection(self):
+        self.postgres.query("CREATE USER limited PASSWORD 'other-word' CONNECTION LIMIT 0; "
+                            "GRANT ALL ON SCHEMA public TO limited; "
+                            "GRANT ALL ON lines, lines_id_seq TO limited")
+        worker = self.worker(database=self.postgres.url(user="limited", password="other-word"))
+        self.expect_report("too many connections")
+        self.expect_log(worker, "cannot store batches")
+        self.expect_log(worker, "cannot process batches")
+        self.postgres.query("ALTER USER limited CONNECTION LIMIT 2")
+        self.send(["a"])
+        self.expect_lines(["a"])
+
+    def test_frozen_worker_holds_up_its_stage_and_is_reported(self):
+        frozen = self.holder(["a"])
+        self.worker()
+        self.expect_sinks(2)
+        freeze(frozen.process)
+        self.send(["b"])
+        self.expect_metric("database_backlog_batches", 2)
+        self.expect_report("or one of them is stuck in its transaction", "cause")
+        self.assertEqual(self.lines(), [])
+        self.release()
+        frozen.signal(signal.SIGCONT)
+        self.expect_lines("ab")
+
+    def test_batch_timeout_ends_the_transaction_of_a_frozen_worker(self):
+        frozen = self.worker("""
+            def function(batch, db):
+                store(batch, db)
+                print("holding")
+                os.kill(os.getpid(), signal.SIGSTOP)""", "batch_timeout=2")
+        self.send(["a"])
+        self.expect_log(frozen, "holding")
+        other = self.worker(options="batch_timeout=2")
+        self.expect_lines(["a"])
+        self.expect_log(other, "that had exceeded the batch_timeout")
+        frozen.signal(signal.SIGCONT)
+        self.expect_log(frozen, "a batch took longer than the batch_timeout of 2 s")
+        self.wait_until("the failure is counted", lambda: re.search(
+            rf'weft_stage_failures_total{{stage="{self.name}"}} [1-9]', self.metrics()))
+        self.assertEqual(self.lines(), ["a"])
+
+
+if __name__ == "__main__":
+    unittest.main()
