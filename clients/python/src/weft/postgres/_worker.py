@@ -28,6 +28,7 @@ from typing import Any, Iterable, Iterator, NamedTuple, Optional
 import psycopg
 
 from .._committing import Options, poll_pause
+from .._link import left_to_parent
 from .._protocol import WeftError
 from .._reporter import Reporter
 from .._shared import Shared
@@ -41,7 +42,8 @@ from ._trouble import Trouble
 from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
-_DEFAULT_HANDLERS = {signal.SIGTERM: signal.SIG_DFL, signal.SIGINT: signal.default_int_handler}
+_DEFAULT_HANDLERS: dict[int, Any] = {signal.SIGTERM: signal.SIG_DFL,
+                                     signal.SIGINT: signal.default_int_handler}
 
 _log = logging.getLogger("weft")
 
@@ -87,6 +89,7 @@ class Worker:
         self._watchdog = Watchdog(options.stage, self._reporter, inbox.session, self._check_stop)
         self._is_stopping = False
         self._batch_began: Optional[float] = None  # This is None between two batches.
+        left_to_parent.add(self)
 
     def _subject(self) -> dict[str, Any]:
         return {"kind": "postgres", "directory": self._database.name, "worker": self._inbox.worker}
@@ -124,20 +127,28 @@ class Worker:
     @contextlib.contextmanager
     def _handling_signals(self) -> Iterator[None]:
         is_main = threading.current_thread() is threading.main_thread()
-        numbers = [number for number, default in _DEFAULT_HANDLERS.items()
-                   if is_main and signal.getsignal(number) == default]
-        for number in numbers:
-            signal.signal(number, self._on_signal)
+        for number, default in _DEFAULT_HANDLERS.items():
+            if is_main and signal.getsignal(number) == default:
+                signal.signal(number, self._on_signal)
         try:
             yield
         finally:
-            for number in numbers:
-                signal.signal(number, _DEFAULT_HANDLERS[number])
+            self._restore_signals()
+
+    def _restore_signals(self) -> None:
+        for number, default in _DEFAULT_HANDLERS.items():
+            if signal.getsignal(number) == self._on_signal:
+                signal.signal(number, default)
+
+    def leave_to_parent(self) -> None:
+        """A forked child, such as one of multiprocessing, must not ignore its first SIGTERM."""
+        self._restore_signals()
 
     def _on_signal(self, number: int, frame: Optional[FrameType]) -> None:
         was_stopping, self._is_stopping = self._is_stopping, True
         self._changed.notify()
         if was_stopping and self._batch_began is not None:
+            self._batch_began = None  # If the database hangs, the watchdog now ends the wait.
             raise _Interrupted
 
     def _check_stop(self) -> None:
