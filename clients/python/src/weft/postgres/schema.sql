@@ -354,14 +354,28 @@ END $$;
 -- number of rows that were discarded because their outcome was unknown.
 CREATE FUNCTION weft_reset(stage_ text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
+    history_ text;
+    last_committed bigint;
+    blocker record;
     discarded bigint;
 BEGIN
-    DELETE FROM weft_stages WHERE stage = stage_;
+    DELETE FROM weft_stages WHERE stage = stage_ RETURNING history INTO history_;
     IF NOT FOUND THEN
         RAISE 'this database has no stage %', stage_;
     END IF;
-    IF EXISTS (SELECT FROM weft_batches JOIN weft_commits USING (stage, epoch, cut)
-               WHERE stage = stage_) THEN
+    SELECT max(epoch) INTO last_committed
+        FROM weft_batches JOIN weft_commits USING (stage, epoch, cut) WHERE stage = stage_;
+    SELECT epoch, cut, history INTO blocker
+        FROM weft_batches LEFT JOIN weft_commits USING (stage, epoch, cut)
+        WHERE stage = stage_ AND recorded IS NULL
+        AND epoch BETWEEN weft_oldest(stage_) AND last_committed ORDER BY epoch LIMIT 1;
+    IF FOUND THEN
+        RAISE 'stage % has committed batches after a batch whose outcome is unknown', stage_
+            USING HINT = format('Run SELECT weft_record_commit(%1$L, %2$L, %3$s, %4$L) to keep '
+                'that batch, or SELECT weft_record_abort(%1$L, %5$L, %3$s, %4$L) to discard it. '
+                'Then start a worker.', stage_, history_, blocker.epoch, blocker.cut,
+                blocker.history);
+    ELSIF last_committed IS NOT NULL THEN
         RAISE 'stage % still has committed batches', stage_
             USING HINT = 'Start a worker, which processes them before it reports its error.';
     END IF;
