@@ -9,6 +9,7 @@ import re
 import struct
 import sys
 import tempfile
+import threading
 import unittest
 from unittest import mock
 
@@ -17,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/py
 from weft import Batch, WeftError, _batches, _files
 from weft._encoded import EncodedSinkStream
 from weft._protocol import DATA, GRANT, MARK, Frames, frame
+from weft._threads import Wakeup
 
 SEED = int(os.environ.get("WEFT_SEED", "1"))
 
@@ -266,6 +268,19 @@ class Removals(unittest.TestCase):
         self.assertEqual(self.synced, [])
         self.directory.end_run()
         self.assertEqual(self.synced[0], [marker, ".s-000000000001-1.0.removed"])
+
+
+class Wakeups(unittest.TestCase):
+    def test_wait_with_a_tiny_timeout_returns(self):
+        def wait_often():
+            for _ in range(500):
+                for seconds in (0, 1e-7, 1e-6, 3e-6):
+                    Wakeup().wait(seconds)
+
+        thread = threading.Thread(target=wait_often, daemon=True)
+        thread.start()
+        thread.join(120)
+        self.assertFalse(thread.is_alive())
 
 
 if __name__ == "__main__":

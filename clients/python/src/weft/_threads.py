@@ -28,8 +28,13 @@ class Wakeup:
             self._queue.put(None)
 
     def wait(self, seconds: float = math.inf) -> None:
+        """`SimpleQueue.get` blocks forever if its timeout expires while it is taking the queue's
+        internal lock. A call that does not block leaves that lock taken, so it comes first."""
         with contextlib.suppress(queue.Empty):
-            self._queue.get(timeout=None if seconds == math.inf else max(seconds, 0))
+            return self._queue.get_nowait()
+        if seconds > 0:
+            with contextlib.suppress(queue.Empty):
+                self._queue.get(timeout=None if seconds == math.inf else seconds)
 
 
 class Lock:
