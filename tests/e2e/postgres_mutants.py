@@ -1,0 +1,37 @@
+"""Shows that postgres_exact_test.py finds a wrong result if a rule of the library is broken.
+
+    WEFT=build/release/weft python3 tests/e2e/postgres_mutants.py [Mutants.test_NAME ...]
+
+Each test runs workers with one mutation of support/postgres_mutations.py, and repeats the faults
+that expose it until the database contains a wrong result. A worker that crashes is replaced, so a
+crash does not count. The whole run takes a few minutes, and is therefore not a part of CI."""
+
+import time
+
+import postgres_exact_test
+from support.clicks import WrongResult
+from support.hosts import main
+from support.postgres_mutations import MUTATIONS
+
+
+class Mutants(postgres_exact_test.Exactness):
+    seconds = postgres_exact_test.SECONDS or 180
+    test_sessions_equal_those_of_an_independent_computation = None
+
+    def on_exit(self, worker):
+        print(f"    a worker has exited: {worker.log().splitlines()[-1:]}", flush=True)
+        self.replace(worker)
+
+    def expose(self, mutation):
+        self.faults, self.library = mutation.faults, self.path("library")
+        mutation.write_library(self.library)
+        with self.assertRaises(WrongResult) as caught:
+            super().test_sessions_equal_those_of_an_independent_computation()
+        print(f"    caught after {time.monotonic() - self.began:.0f} s: {caught.exception}")
+
+
+for name, mutation in MUTATIONS.items():
+    setattr(Mutants, f"test_{name}", lambda self, mutation=mutation: self.expose(mutation))
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,129 @@
+"""Small changes to weft.postgres, each of which breaks one rule of storing or processing."""
+
+import pathlib
+import shutil
+
+from support import ROOT
+
+PACKAGE = pathlib.Path(ROOT, "clients/python/src/weft")
+
+
+class Mutation:
+    """`faults` are the faults of postgres_exact_test.py that expose the mutation. Each edit is the
+    name of a file, a text that occurs in it exactly once, and the replacement."""
+
+    def __init__(self, faults, *edits):
+        self.faults = faults
+        self.edits = edits
+
+    def changed_files(self):
+        files = {}
+        for name, old, new in self.edits:
+            text = files.get(name) or (PACKAGE / "postgres" / name).read_text(encoding="utf-8")
+            if text.count(old) != 1:
+                raise AssertionError(f"{name} contains {old!r} {text.count(old)} times instead of "
+                                     "once; adapt the mutation, and run postgres_mutants.py")
+            files[name] = text.replace(old, new)
+            if name.endswith(".py"):
+                compile(files[name], name, "exec")
+        return files
+
+    def write_library(self, directory):
+        """Copies the package into the directory, and changes the copy."""
+        copy = shutil.copytree(PACKAGE, pathlib.Path(directory, "weft"))
+        for name, text in self.changed_files().items():
+            (copy / "postgres" / name).write_text(text, encoding="utf-8")
+
+
+INSERT = "self._insert(self._marked)"
+KEEP_ABORTED = "self._full[:0] = marked.parts"
+FIND_OLDEST = "FROM weft_batches b WHERE stage = stage_ AND epoch >= oldest_ ORDER BY epoch LIMIT 1"
+IS_UNRESOLVED = "IF NOT FOUND OR cut_ IS DISTINCT FROM committed_cut THEN"
+BEGIN_BATCH = "transaction = Transaction(self._session.connection, taken.transaction,"
+
+MUTATIONS = {
+    # --- storing ---
+
+    # The counter of inserts would notice the loss and stop the stage, so it is disabled too.
+    "insert_is_not_durable": Mutation(
+        ["crash_database", "leave_stray_row"],
+        ("schema.sql", "SET LOCAL synchronous_commit = on;", "NULL;"),
+        ("schema.sql", "RETURN number_ = 0", "RETURN true")),
+    "mark_is_returned_before_the_insert": Mutation(
+        ["break_insert before"],
+        ("_inbox.py", INSERT, "pass"),
+        ("_inbox.py", "self._record_commit(marked.epoch,",
+         "self._insert(marked); self._record_commit(marked.epoch,")),
+    "insert_is_retried": Mutation(
+        ["break_insert late"],
+        ("_inbox.py", INSERT, f"""with contextlib.suppress(Exception):
+                return {INSERT}
+            self.session.close()
+            {INSERT}""")),
+    "aborted_row_is_moved_to_the_next_cut": Mutation(
+        ["kill_worker_in_cut"],
+        ("_inbox.py", KEEP_ABORTED, "return"),
+        ("_inbox.py", "self._end_part()\n        if self._full:", """self._end_part()
+        if self._run("UPDATE weft_batches b SET epoch = v.epoch, cut = v.cut, attachment = -abs("
+                     "b.attachment) FROM (VALUES (%s, %s, %s, %s)) v (stage, epoch, cut, own) "
+                     "WHERE abs(b.attachment) = own "
+                     "AND b.cut NOT IN (SELECT cut FROM weft_commits) RETURNING 1",
+                     mark.epoch, str(mark.checkpoint), self._attachment):
+            self._marked = Held(mark.epoch, mark.checkpoint, self._attachment, [])
+        if self._full:""")),
+    "aborted_records_are_not_inserted_again": Mutation(
+        ["kill_worker_in_cut"], ("_inbox.py", KEEP_ABORTED, "pass")),
+
+    # --- processing ---
+
+    "undecided_cut_is_processed": Mutation(
+        ["kill_worker_in_cut"], ("schema.sql", IS_UNRESOLVED, "IF NOT FOUND THEN")),
+    "undecided_cut_is_deleted": Mutation(
+        ["pause_worker", "add_worker"],
+        ("_inbox.py", 'elif state == "aborted":', 'elif state in ("aborted", "unknown"):')),
+    "newest_epoch_is_processed_first": Mutation(
+        ["pause_worker_in_batch"],
+        ("schema.sql", FIND_OLDEST, FIND_OLDEST.replace("LIMIT", "DESC LIMIT"))),
+    "unresolved_epoch_is_skipped": Mutation(
+        ["leave_commit_unrecorded"],
+        ("schema.sql", FIND_OLDEST,
+         FIND_OLDEST.replace("ORDER", "AND cut IN (SELECT cut FROM weft_commits) ORDER"))),
+    "commit_is_awaited_without_a_new_search": Mutation(
+        ["leave_stray_row", "pause_worker_in_batch"],
+        ("schema.sql", IS_UNRESOLVED, """FOR poll IN 1..500 LOOP
+            EXIT WHEN epoch_ IS NULL OR committed_cut IS NOT NULL;
+            PERFORM pg_sleep(0.01);
+            SELECT cut, cut INTO cut_, committed_cut FROM weft_commits WHERE epoch = epoch_;
+        END LOOP;
+        PERFORM WHERE cut_ IS NOT NULL;  -- This sets FOUND.
+        """ + IS_UNRESOLVED)),
+    # A row that another worker has deleted first would merely crash the mutant.
+    "batch_is_not_locked": Mutation(
+        ["pause_worker_in_batch"],
+        ("schema.sql", "DESC LIMIT 1 FOR UPDATE SKIP LOCKED", "DESC LIMIT 1"),
+        ("schema.sql", "INTO STRICT header_, records_;", """INTO header_, records_;
+    header_ := coalesce(header_, '');
+    records_ := coalesce(records_, '');""")),
+    "delete_is_committed_before_the_function": Mutation(
+        ["kill_worker_in_batch"],
+        ("_worker.py", BEGIN_BATCH, """parts = list(parts)
+        self._session.fetch(f"SELECT weft_finish('{taken.transaction}'); COMMIT")
+        (number,) = self._session.fetch("SET TRANSACTION READ WRITE; SELECT pg_current_xact_id()")
+        transaction = Transaction(self._session.connection, number,""")),
+    "locked_epoch_is_skipped": Mutation(
+        ["pause_worker_in_batch"],
+        ("schema.sql", FIND_OLDEST, FIND_OLDEST.replace("ORDER", "AND part = 0 ORDER")
+         + " FOR UPDATE OF b SKIP LOCKED")),
+    "bound_passes_unprocessed_batches": Mutation(
+        ["pause_worker_in_batch"], ("schema.sql", "least(epoch_,", "greatest(epoch_,")),
+    "bound_advances_to_an_uncommitted_epoch": Mutation(
+        ["leave_stray_row"],
+        ("schema.sql", "least(epoch_,", "greatest(oldest_,"),
+        ("schema.sql", "WITH pending AS", """UPDATE weft_commits SET oldest = greatest(oldest, (
+        SELECT min(epoch) FROM weft_batches WHERE epoch >= oldest_)) WHERE epoch = epoch_;
+    WITH pending AS""")),
+    "own_parts_are_reversed": Mutation(
+        ["pause_worker"], ("_worker.py", "return own.parts", "return own.parts[::-1]")),
+    "stored_parts_are_reversed": Mutation(
+        ["kill_worker_in_batch"], ("_worker.py", "range(taken.parts)", "range(taken.parts)[::-1]")),
+}
