@@ -260,6 +260,23 @@ class AlertsOfPrograms(Alerts):
         recording.expect(3)
         recording.check()
 
+    def test_growing_backlog_in_a_database_is_reported_and_a_shrinking_one_is_not(self):
+        nodes = self.start(2)
+        recording = self.record(nodes, minute=0.5)
+        reporters = list(map(self.reporter, nodes))
+
+        def report(**backlog):
+            for reporter in reporters:
+                reporter(kind="postgres", directory="postgresql://db/shop", **backlog)
+
+        for size in range(1, 9):
+            report(batches=size, bytes=1000 * size, oldest_ms=61000 * size)
+            time.sleep(recording.minute)
+        recording.expect(0, "WeftDatabaseBacklogGrowing")
+        report(batches=1, bytes=500, oldest_ms=600000)
+        recording.expect(3)
+        recording.check()
+
     def test_failing_program_is_reported_until_it_recovers(self):
         nodes = self.start(2)
         recording = self.record(nodes, minute=0.5)

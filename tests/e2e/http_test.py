@@ -7,13 +7,14 @@ import json
 import os
 import re
 import socket
+import struct
 import subprocess
 import time
 import unittest
 import urllib.parse
 
 from support import ROOT
-from support.cluster import WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
+from support.cluster import CALL, WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
 from support.metrics import Prometheus, promtool
 from support.nginx import Nginx
 
@@ -334,6 +335,11 @@ class HttpMetrics(ClusterTest):
         sent = nodes[0].run("send", "words", input=b"weft\n" * 1000)
         self.assertEqual(sent.returncode, 0, sent.stderr)
         self.assertEqual(nodes[1].call("status", key="words", directory="/w", batches=1)[0], 0)
+        worker = self.enterContext(socket.socket(socket.AF_UNIX))  # Its report ends when it closes.
+        worker.connect(nodes[1].socket)
+        call = json.dumps({"cmd": "status", "key": "clicks", "kind": "postgres", "batches": 1,
+                           "directory": "postgresql://db/shop", "bytes": 9, "oldest_ms": 0})
+        worker.sendall(struct.pack(">IBI", 5 + len(call), CALL, 1) + call.encode())
         self.prometheus = Prometheus(
             self.cluster.dir, [f"127.0.0.1:{port_of(n)}" for n in (*nodes, other)],
             nodes[0].settings["admin.token_file"])

@@ -179,6 +179,55 @@ TEST(pipeline_shows_the_batches_that_are_stranded_on_a_dead_node)
     story_end(w);
 }
 
+#define DATABASE(worker) "\"kind\":\"postgres\",\"worker\":" #worker ","
+
+TEST(pipeline_counts_only_the_newest_backlog_of_a_database)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    const char *json;
+
+    report(w, 1, "s", DATABASE(1) NO_BACKLOG);
+    report(w, 2, "s", DATABASE(2) BACKLOG);
+    report(w, 2, "s", DATABASE(3) BACKLOG ",\"failed_records\":2");
+    json = expect_answer(w, 3, STAGE("s"), 0, "\"backlog\":{\"batches\":41,");
+    assert_contains(json, "\"behind\",\"cause\":\"the workers of /data/s are not keeping up");
+    assert_contains(json, "; 2 records are in the table weft_failed\",\"cause_node\":null");
+    assert_contains(json, "\"failed_records\":2,");
+    assert_contains(json, "\"worker\":3,");
+    report(w, 3, "s", DATABASE(4) NO_BACKLOG);
+    expect_answer(w, 3, STAGE("s"), 0, "\"idle\",\"cause\":null");
+    story_end(w);
+}
+
+TEST(pipeline_shows_nothing_stranded_when_a_worker_of_a_database_is_lost)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "s", .commits = true});
+    report(w, 3, "s", DATABASE(1) BACKLOG);
+    world_kill_program(w, report(w, 2, "s", DATABASE(2) BACKLOG));
+    world_run(w, 3000);
+    world_apply(w, 3, WORLD_LOSE);
+    world_run(w, 10000);
+    report(w, 1, "s", DATABASE(3) NO_BACKLOG);
+    assert_int_equal(
+            times(expect_answer(w, 2, STAGE("s"), 0, "\"cause\":null"), "\"is_stale\""), 1);
+    story_end(w);
+}
+
+TEST(pipeline_prefers_the_error_of_a_database_to_the_wait_that_it_causes)
+{
+    struct world *w = begin_with_disks(2, NULL);
+
+    attach_source(w, 2, "s");
+    world_run(w, 7000);
+    report(w, 1, "s", DATABASE(1) "\"error\":\"connection refused\",\"error_ms\":7000");
+    assert_contains(expect_answer(w, 2, STAGE("s"), 0,
+                            "\"stalled\",\"cause\":\"the worker of /data/s on node 1 has been"),
+            ": connection refused");
+    story_end(w);
+}
+
 static void start_worker(struct world *w, uint64_t node, uint32_t partition)
 {
     world_sink(w, &(struct world_sink_options){.node = node,

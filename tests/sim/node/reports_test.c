@@ -331,3 +331,37 @@ TEST(source_on_any_node_is_told_that_the_disk_of_a_sink_is_full)
     assert_null(strstr(expect_answer(w, 1, INFO, 0, "no node has one"), "cannot store"));
     story_end(w);
 }
+
+#define DATABASE(fields)                                                                           \
+    "{\"cmd\":\"status\",\"key\":\"words\",\"kind\":\"postgres\","                                 \
+    "\"directory\":\"postgresql://db/shop\",\"bytes\":900,\"oldest_ms\":20000," fields "}"
+
+TEST(backlog_of_a_database_has_metrics_of_its_own_and_is_not_gossiped)
+{
+    struct world *w = begin_with_disks(2, NULL);
+    const char *text;
+
+    (void)begin_reporting(w, 1, DATABASE("\"worker\":1,\"batches\":40"));
+    (void)begin_reporting(w, 1, DATABASE("\"worker\":2,\"batches\":41,\"failed_records\":3"));
+    world_run(w, SPREAD_MS);
+    text = expect_answer(w, 1, METRICS, 0, "weft_database_backlog_batches{stage=\"words\"} 41\n");
+    assert_contains(text, "weft_database_failed_records{stage=\"words\"} 3\n");
+    assert_contains(text, "weft_stage_backlog_batches{stage=\"words\"} 0\n");
+    expect_gossip(w, 2, 1, "[]");
+    story_end(w);
+}
+
+TEST(report_of_a_database_loses_its_backlog_with_its_worker_and_its_error_after_a_minute)
+{
+    struct world *w = begin_with_disks(1, NULL);
+
+    world_kill_program(w, begin_reporting(w, 1, DATABASE("\"batches\":41")));
+    world_run(w, 10);
+    assert_false(has_programs(w, 1));
+    world_kill_program(w, begin_reporting(w, 1, DATABASE("\"batches\":41,\"error\":\"bad\"")));
+    world_run(w, NODE_REPORT_EXPIRY_MS - 1000);
+    assert_contains(expect_answer(w, 1, INFO, 0, "\"error\":\"bad\""), "\"batches\":null");
+    world_run(w, 1000);
+    assert_false(has_programs(w, 1));
+    story_end(w);
+}
