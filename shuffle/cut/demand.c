@@ -72,6 +72,9 @@ static enum need find_source_need(
     if (shuffle_source_awaits_partitions(source)) {
         return SOON; /* The holder's node may have missed the placement. */
     }
+    if (source->spill.is_held) {
+        need = SOON; /* The leader of the cut that moves the stage may have been lost. */
+    }
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 

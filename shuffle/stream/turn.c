@@ -46,7 +46,8 @@ static bool needs_epoch(const struct shuffle_source *source)
             return true;
         }
     }
-    return shuffle_source_has_read_all(source) || !shuffle_source_is_established(source);
+    return source->spill.is_held || shuffle_source_has_read_all(source) ||
+           !shuffle_source_is_established(source);
 }
 
 /* True if the stream has a frame to send, as opposed to waiting for one. */

@@ -643,6 +643,40 @@ FIXTURE_TEST(new_source_survives_an_epoch_that_its_node_missed_while_joining)
     end(c);
 }
 
+static bool is_source_held(struct world *w, uint64_t node)
+{
+    return world_node(w, node)->streams.sources->spill.is_held;
+}
+
+static bool is_source_released(struct world *w, uint64_t node)
+{
+    return !is_source_held(w, node);
+}
+
+/* The source has no uncommitted records, so only its wait for the outcome can cause an epoch. */
+FIXTURE_TEST(quiet_source_is_released_if_the_leader_restarts_while_it_moves_the_stage)
+{
+    struct cluster *c = *state;
+
+    start_nodes(c);
+    join(c);
+    (void)world_recv(c->w, 2, orders);
+    world_recv_check_source(
+            c->w, world_source(c->w,
+                          &(struct world_source_options){
+                                  .node = 3, .stage = orders, .sinks = 1, .pace_us = 60000000}));
+    world_run(c->w, 10000);
+    (void)world_recv(c->w, LEADER, orders);
+    for (int ms = 0; ms < 20000 && !is_source_held(c->w, 3); ms++) {
+        world_run(c->w, 1);
+    }
+    world_apply(c->w, LEADER, WORLD_LOSE);
+    world_run(c->w, 100);
+    world_restart(c->w, LEADER, true);
+    assert_true(is_source_held(c->w, 3));
+    assert_true(world_within(c->w, is_source_released, 3, 10000));
+}
+
 /* No epoch is decided after the start of the node, and tells it of the sinks. */
 FIXTURE_TEST(restarted_node_finds_a_quiet_stage)
 {
