@@ -42,6 +42,34 @@ void rows_begin(struct rows *r, const char *name)
     input_begin(&r->input);
 }
 
+void rows_forget_columns(struct rows *r)
+{
+    record_key_close(&r->keys);
+    record_key_init(&r->keys, &r->options->keys);
+}
+
+void rows_jump(struct rows *r, uint64_t lines)
+{
+    rows_begin(r, r->name);
+    r->lines_to_skip = 0;
+    r->input.count = lines;
+}
+
+bool rows_can_skip_error(const struct rows *r)
+{
+    return r->error != ROWS_BAD_HEADER;
+}
+
+void rows_skip_error(struct rows *r)
+{
+    if (r->error == ROWS_BAD_KEY) {
+        return;
+    }
+    csv_end_next(&r->input.csv);
+    r->input.is_skipping = r->options->ends_with_nul;
+    r->lines_to_skip = r->options->ends_with_nul ? 0 : 1;
+}
+
 enum {
     HEADER_LINES_MAX = 30, /* lines searched for a header, to suggest --skip-lines */
 };
@@ -487,13 +515,20 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     do {
         status = next_record(r, &row->record);
     } while (status == INPUT_RECORD && is_first_record(r) && skip_leading_blank(r, row));
+    if (status == INPUT_MORE) {
+        return ROWS_MORE;
+    }
     if (status != INPUT_RECORD) {
-        return status == INPUT_MORE ? ROWS_MORE : refuse_input(r, status, err);
+        r->error = r->input.count == r->leading_blanks && record_key_has_header(&r->keys)
+                           ? ROWS_BAD_HEADER
+                           : ROWS_BAD_RECORD;
+        return refuse_input(r, status, err);
     }
     if (is_first_record(r)) {
         int rc = take_first(r, row, err);
 
         if (rc != ROWS_RECORD) {
+            r->error = ROWS_BAD_HEADER;
             return rc == REPEATED_HEADER ? rows_next(r, row, err) : rc;
         }
     }
@@ -504,6 +539,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     }
     found = record_key_find(&r->keys, row->record.body, row->record.fields, &row->key);
     if (found > RECORD_KEY_MISSING) {
+        r->error = ROWS_BAD_KEY;
         return refuse_key(r, found, &row->record, err);
     }
     rows_check_key(r, row->key);

@@ -35,6 +35,13 @@ struct rows_warning {
     char file[ROWS_NAME_BYTES];
 };
 
+/* What the latest error of rows_next was about. */
+enum rows_error {
+    ROWS_BAD_HEADER,
+    ROWS_BAD_KEY, /* The record has been consumed. */
+    ROWS_BAD_RECORD, /* No record could be split from the input. */
+};
+
 struct rows {
     const struct rows_options *options;
     struct input input;
@@ -61,6 +68,7 @@ struct rows {
     struct rows_warning quoted;
     /* True while `quoted` is empty and the unread input may contain a quote. */
     bool checks_quotes;
+    enum rows_error error;
 };
 
 enum rows_status {
@@ -81,6 +89,13 @@ void rows_close(struct rows *r);
 /* Begins another file, and discards whatever is left of the previous file. */
 void rows_begin(struct rows *r, const char *name);
 
+/* Lets the next file have other columns. Its header is then returned as ROWS_HEADER. */
+void rows_forget_columns(struct rows *r);
+
+/* Discards the buffered input, because reading continues at another record of the same file, after
+ * this many lines. The file's header and first record must have been read. */
+void rows_jump(struct rows *r, uint64_t lines);
+
 /* Report that bytes were read into rows.input, or that the file has ended. Call these instead of
  * input_filled and input_end. */
 void rows_filled(struct rows *r, size_t size);
@@ -98,6 +113,12 @@ static inline void rows_check_key(struct rows *r, struct bytes key)
 
 /* Returns enum rows_status, or ERR_INVALID with a sentence. */
 int rows_next(struct rows *r, struct row *row, struct error *err);
+
+/* After an error of rows_next, these leave out the bad record, unless it is a header. If the end of
+ * a CSV record cannot be found, only its first line is left out, because the cause is usually a
+ * stray quote, and the following lines are records. */
+bool rows_can_skip_error(const struct rows *r);
+void rows_skip_error(struct rows *r);
 
 /* Fails if none of the `records` read from all files contained the key, which means that the
  * field or the delimiter is wrong. */
