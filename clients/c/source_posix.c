@@ -100,6 +100,11 @@ static bool has_unsent_data(const struct weft_source *s)
            is_position_due(s);
 }
 
+bool source_stores_positions(const struct weft_source *s)
+{
+    return s->node_stores_positions;
+}
+
 bool source_lacks_sink(const struct weft_source *s)
 {
     return s->stream.reason_code == SHUFFLE_WAIT_NO_SINK;

@@ -375,6 +375,12 @@ static const struct rule {
         {CLI_FROM, CLI_RAW, false},
         {CLI_FROM, CLI_SKIP_LINES, false},
         {CLI_INCLUDE, CLI_FROM, true},
+        {CLI_ROTATED, CLI_FOLLOW, true},
+        {CLI_ROTATED, CLI_FROM, false},
+        {CLI_SKIP_BAD, CLI_FOLLOW, true},
+        {CLI_SKIP_BAD, CLI_FROM, false},
+        {CLI_ACCEPT_GAP, CLI_FOLLOW, true},
+        {CLI_ACCEPT_GAP, CLI_FROM, false},
         {CLI_SUFFIX, CLI_COMMIT_TO, true},
 };
 
@@ -551,6 +557,7 @@ static int check_values(const struct cli *cli, struct error *err)
     const struct cli_value *flag = cli->flag;
     const struct cli_value *delimiter = &flag[CLI_DELIMITER];
     const char *first = cli->arguments_count > 0 ? cli->arguments[0] : "";
+    bool follows_file = cli->verb == CLI_SEND && flag[CLI_FOLLOW].given && !flag[CLI_FROM].given;
     bool is_key = cli->verb >= CLI_KV_GET && cli->verb <= CLI_KV_WATCH;
     bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV;
     const struct {
@@ -580,8 +587,13 @@ static int check_values(const struct cli *cli, struct error *err)
             {flag[CLI_FROM].given && cli->arguments_count > 1,
                     "--from sends the files in a directory, and cannot be combined with FILE "
                     "arguments"},
-            {cli->verb == CLI_SEND && flag[CLI_FOLLOW].given && !flag[CLI_FROM].given,
-                    "send accepts --follow only together with --from"},
+            {follows_file && (cli->arguments_count != 2 || strcmp(cli->arguments[1], "-") == 0),
+                    "--follow needs exactly one FILE, or --from DIR"},
+            {follows_file && !flag[CLI_NAME].given,
+                    "--follow needs --name NAME, under which the cluster stores the position in "
+                    "the file"},
+            {is_empty(&flag[CLI_ROTATED]),
+                    "--rotated is empty, but must be a pattern such as 'old/app-*.log*'"},
             {delimiter->given && flag[CLI_CSV].given &&
                             strchr("\"\r\n", (int)delimiter->number) != NULL,
                     "--delimiter cannot be a quote or a line break when --csv is used"},

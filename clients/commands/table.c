@@ -63,7 +63,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_SKIP_LINES] = {0, "skip-lines", "N", CLI_NUMBER, 1, UINT32_MAX, "skip the first N lines of each file"},
     [CLI_JSON] = {0, "json", "FIELD", CLI_TEXT, 0, 0, "parse each line as a JSON object whose FIELD is the key"},
     [CLI_SOURCES] = {0, "sources", "N", CLI_NUMBER, 1, UINT32_MAX, "exit when N sources have finished (default: 1)"},
-    [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0, "keep waiting for more sources, or files of --from"},
+    [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0, "keep waiting for more sources, more lines of FILE, or files of --from"},
     [CLI_WORKERS] = {0, "workers", "N", CLI_NUMBER, 1, 256,
         "share this node's keys among exactly N sinks, so that no key moves between them"},
     [CLI_NULL] = {'0', "null", NULL, CLI_NOTHING, 0, 0, "separate records with NUL instead of a line feed"},
@@ -90,6 +90,12 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "send the files in DIR, and delete each one when its records are committed"},
     [CLI_INCLUDE] = {0, "include", "PATTERN", CLI_TEXT, 0, 0,
         "with --from, send only the files that match a pattern such as '*.csv'"},
+    [CLI_ROTATED] = {0, "rotated", "PATTERN", CLI_TEXT, 0, 0,
+        "with --follow, where FILE's rotated files are (default: FILE.1, FILE-DATE and the like)"},
+    [CLI_SKIP_BAD] = {0, "skip-bad", NULL, CLI_NOTHING, 0, 0,
+        "with --follow, skip and report malformed and overlong lines, instead of failing"},
+    [CLI_ACCEPT_GAP] = {0, "accept-gap", NULL, CLI_NOTHING, 0, 0,
+        "with --follow, continue with the newer files if a rotated file is missing"},
     [CLI_NODES] = {0, "nodes", "N", CLI_NUMBER, 1, CLI_DEV_NODES_MAX, "number of nodes in a new cluster (default: 3)"},
     [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory in which the command keeps its state"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0,
@@ -185,7 +191,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) |
             BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_SKIP_LINES) | BIT(CLI_JSON) | BIT(CLI_NULL) |
             BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW) |
-            BIT(CLI_INCLUDE) | BIT(CLI_BINARY),
+            BIT(CLI_INCLUDE) | BIT(CLI_BINARY) | BIT(CLI_ROTATED) | BIT(CLI_SKIP_BAD) | BIT(CLI_ACCEPT_GAP),
         "send records to a stage, distributed by key",
         "A stage is a named stream of records. This command is a source of STAGE: it sends each "
         "line as one record, and records with the same key go to the same sink (see weft "
@@ -201,6 +207,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "With --name, you can run a failed command again on any node. It verifies and skips the "
         "part of the input that is already committed, and sends the rest. It refuses an input "
         "that has changed other than by growing.\n\n"
+        "With --follow and --name, it follows FILE as tail -F does, and sends each line exactly "
+        "once, also across rotations and crashes. It never changes the file.\n\n"
         "With --from, it sends each file in DIR exactly once and then deletes the file. "
         "Temporary files such as *.part and *.tmp are left alone, and a file that is not text is "
         "refused. Add --follow to wait for new files. Both --name and --from require "

@@ -210,7 +210,12 @@ static int connect_and_send(const struct cli *cli, struct send_options options)
     }
     options.socket = settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
     options.stop_fd = cmd_catch_signals();
-    return cmd_finish(send_run(client_release(&client), &options));
+    code = send_run(client_release(&client), &options);
+    if (code == SEND_AGAIN) {
+        (void)close(options.stop_fd);
+        return code;
+    }
+    return cmd_finish(code);
 }
 
 static int send_from_spool(const struct cli *cli, struct send_options options)
@@ -240,6 +245,20 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     return code;
 }
 
+static int follow_file(const struct cli *cli, struct send_options options)
+{
+    int code;
+
+    options.files.is_followed = true;
+    options.files.rotated = cli->flag[CLI_ROTATED].text;
+    options.files.skips_bad = cli->flag[CLI_SKIP_BAD].given;
+    options.files.accepts_gap = cli->flag[CLI_ACCEPT_GAP].given;
+    while ((code = connect_and_send(cli, options)) == SEND_AGAIN) {
+        options.deadline_ms = UINT64_MAX;
+    }
+    return code;
+}
+
 int cmd_send(const struct cli *cli)
 {
     struct send_options options = send_options_of(cli);
@@ -253,6 +272,9 @@ int cmd_send(const struct cli *cli)
     }
     if (cli->flag[CLI_FROM].given) {
         return send_from_spool(cli, options);
+    }
+    if (cli->flag[CLI_FOLLOW].given) {
+        return follow_file(cli, options);
     }
     code = check_input(&options.files);
     if (code != CLI_EXIT_DONE) {

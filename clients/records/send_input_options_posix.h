@@ -31,6 +31,11 @@ struct send_input_options {
     bool accepts_binary; /* Files are decompressed, but their content may be anything. */
     uint64_t to; /* LaminarDB node that gets raw records */
     const char *name; /* the name of the source, or NULL */
+    bool is_followed; /* The only path is a log that keeps growing. */
+    /* These three fields apply only to such a log. */
+    const char *rotated; /* A pattern that matches its rotated files, or NULL. */
+    bool skips_bad;
+    bool accepts_gap;
     struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
     const struct send_input_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
 };

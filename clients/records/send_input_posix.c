@@ -452,10 +452,15 @@ static inline int send_row(
     return rc == WEFT_OK ? 0 : error_set(err, ERR_IO, "%s", weft_source_error(f->source));
 }
 
+int send_input_put_row(struct send_input *f, const struct row *row, struct error *err)
+{
+    return send_row(f, row, f->format == WEFT_HASHED ? hash_xxh3(row->key) : 0, err);
+}
+
 /* The first file's header goes to every sink, so that each of them writes a complete CSV file: it
  * is sent as a HEADER frame, and also as a record for at-most-once sinks and earlier releases.
  * Exactly-once sinks recognize that record by the frame, so they get neither if it is too long. */
-static void take_header(struct send_input *f, struct bytes header)
+void send_input_put_header(struct send_input *f, struct bytes header)
 {
     if (header.size > SHUFFLE_HEADER_MAX &&
             (f->options->name != NULL || f->is_exactly_once(f->context))) {
@@ -492,7 +497,7 @@ static int send_header_to_next_sink(struct send_input *f, struct error *err)
 
 /* The hot path: sends lines that are their own keys. Stops at the first line that needs send_next,
  * or when the source is no longer ready. */
-static void send_lines(struct send_input *f)
+void send_input_put_lines(struct send_input *f)
 {
     struct weft_record lines[LINES_MAX];
     struct bytes line;
@@ -532,14 +537,14 @@ static int send_next(struct send_input *f, struct error *err)
         return reject_file(f, status);
     }
     if (status == ROWS_HEADER) {
-        take_header(f, row.record.body);
+        send_input_put_header(f, row.record.body);
     } else if (status == ROWS_RECORD && f->resume.is_verifying) {
         resume_count(&f->resume, row.record.body.size);
     } else if (status == ROWS_RECORD && send_input_is_skipping(f)) {
         f->committed_skipped++;
         set_line_limit(f);
     } else if (status == ROWS_RECORD) {
-        rc = send_row(f, &row, f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0, err);
+        rc = send_input_put_row(f, &row, err);
     } else if (resume_is_due(&f->resume)) {
         rc = verify(f, err);
         status = ROWS_RECORD; /* The withheld bytes may contain more rows. */
@@ -684,7 +689,7 @@ int send_input_send(struct send_input *f, struct error *err)
         }
         if (f->format == WEFT_WHOLE && f->rows.lines_to_skip == 0 && !sends_one &&
                 !send_input_is_skipping(f)) {
-            send_lines(f);
+            send_input_put_lines(f);
         }
         if (can_process_row(f)) {
             status = send_next(f, err);

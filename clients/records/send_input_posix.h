@@ -82,3 +82,9 @@ int send_input_read(struct send_input *f, struct error *err);
 /* Sends the buffered records for as long as the source is ready. Returns 1 after the last record of
  * the last file, 0 until then, or an error. */
 int send_input_send(struct send_input *f, struct error *err);
+
+/* A follower reads the rows itself, and passes them to these functions while the source is ready.
+ * send_input_put_lines takes as many whole lines from the row buffer as it can. */
+int send_input_put_row(struct send_input *f, const struct row *row, struct error *err);
+void send_input_put_header(struct send_input *f, struct bytes header);
+void send_input_put_lines(struct send_input *f);

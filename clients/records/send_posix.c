@@ -17,6 +17,7 @@
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/show.h"
 #include "clients/protocol/client_posix.h"
+#include "clients/records/send_follow_posix.h"
 
 enum {
     BLOCKER_BYTES = 160,
@@ -38,6 +39,8 @@ struct send {
     struct weft_source *source;
     enum send_state state;
     struct send_input files;
+    struct send_follow *follower; /* It reads the files if they are followed. Otherwise NULL. */
+    unsigned doubts; /* How many kinds of doubtful records a follower has warned of. */
     struct progress progress;
     uint64_t asked_ms; /* the time of the last request for the blocker, or 0 */
     char blocker[BLOCKER_BYTES]; /* what a stalled source waits for, or "" */
@@ -101,7 +104,8 @@ static void skip_committed(struct send *s)
     uint64_t committed;
     int rc;
 
-    if (s->options->files.name == NULL || weft_source_committed(s->source, &committed) != WEFT_OK ||
+    if (s->options->files.name == NULL || s->follower != NULL ||
+            weft_source_committed(s->source, &committed) != WEFT_OK ||
             (committed == 0 && s->options->files.spool == NULL)) {
         return;
     }
@@ -199,7 +203,9 @@ static void on_start(struct send *s, const char *sinks)
         s->deadline_ms = UINT64_MAX;
         s->started_ms = client_now_ms();
         progress_report_resumed(&s->progress, s->options->files.stage);
-        s->has_event_error = send_input_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
+        s->has_event_error = (s->follower != NULL ? send_follow_begin(s->follower, &s->failure)
+                                                  : send_input_begin(&s->files, bytes_text(sinks),
+                                                            &s->failure)) != 0;
     }
 }
 
@@ -226,6 +232,9 @@ static void on_commit(struct send *s, const struct weft_event *event)
         s->has_committed = true;
         s->committed_records = event->records;
         s->committed_epoch = event->epoch;
+    }
+    if (s->follower != NULL) {
+        s->follower->committed = s->committed_records;
     }
 }
 
@@ -352,6 +361,9 @@ static int wait_ms(const struct send *s)
                     weft_source_is_ready(s->source);
     int left_ms = progress_left_ms(&s->progress, client_remaining_ms(s->deadline_ms));
 
+    if (s->follower != NULL) {
+        return send_follow_wait_ms(s->follower, left_ms);
+    }
     return can_send || has_pending_input(s) ? 0
            : s->files.is_idle               ? spool_wait_ms(s->options->files.spool, left_ms)
                                             : left_ms;
@@ -458,7 +470,7 @@ static const char *describe_blocker(struct send *s, uint64_t now_ms)
         s->asked_ms = 0;
         return "";
     }
-    if (wants_input(s)) {
+    if (wants_input(s) || (s->follower != NULL && s->follower->is_idle)) {
         (void)snprintf(s->blocker, BLOCKER_BYTES, "waiting for %s", s->files.rows.name);
     } else if (options->files.to != 0) {
         (void)snprintf(s->blocker, BLOCKER_BYTES, "waiting for node %llu",
@@ -615,6 +627,24 @@ static void warn_of_doubtful_records(const struct send_input *f)
     }
 }
 
+/* A follower never reaches the end of its input, so it warns whenever a new kind of doubt arises. */
+static void warn_of_new_doubts(struct send *s)
+{
+    const struct rows *rows = &s->files.rows;
+    const struct rows_warning *kinds[] = {
+            &rows->keyless, &rows->bad_encoding, &rows->quoted, &rows->reordered, &rows->irregular};
+    unsigned doubts = 0;
+
+    for (size_t i = 0; i < COUNT_OF(kinds); i++) {
+        doubts += kinds[i]->count > 0 ? 1 : 0;
+    }
+    if (doubts > s->doubts) {
+        s->doubts = doubts;
+        progress_show(&s->progress, bytes_text(""));
+        warn_of_doubtful_records(&s->files);
+    }
+}
+
 /* Tells the user how to get past a file of the spool that cannot be sent. */
 static void print_remedy(const struct send *s)
 {
@@ -641,7 +671,7 @@ static void print_end(const struct send *s)
     if (s->options->is_json) {
         print_report(s, took_ms);
     }
-    if (s->files.rows.skipped > 0) {
+    if (s->files.rows.skipped > 0 && s->follower == NULL) {
         warn_of_skipped(&s->files);
     }
     if (s->failure.text[0] != '\0') {
@@ -667,8 +697,8 @@ static void print_warning(void *context, const char *text)
     cmd_notice("%s", text);
 }
 
-/* Prints a message of the spool. --quiet suppresses notices, but not problems. */
-static void print_spool_message(void *context, bool is_problem, const char *text)
+/* Prints a message of a spool or a follower. --quiet suppresses notices, but not problems. */
+static void print_input_message(void *context, bool is_problem, const char *text)
 {
     struct send *s = context;
 
@@ -677,8 +707,34 @@ static void print_spool_message(void *context, bool is_problem, const char *text
     }
 }
 
+static void send_followed_file(struct send *s)
+{
+    int rc = send_follow_send(s->follower, &s->failure);
+
+    if (rc == SEND_FOLLOW_OTHER_HEADER) {
+        (void)error_set(&s->failure, 0, "its file has new columns, and it resumes with those");
+        give_up(s, SEND_AGAIN);
+    } else if (rc < 0) {
+        give_up(s, CLI_EXIT_FAILURE);
+    }
+    warn_of_new_doubts(s);
+}
+
+static void open_follower(struct send *s, struct send_follow *follower)
+{
+    *follower = (struct send_follow){
+            .directory = {
+                    .stop_fd = s->options->stop_fd, .print = print_input_message, .context = s}};
+    s->follower = follower;
+    if (send_follow_open(follower, &s->files, &s->failure) != 0) {
+        s->exit = CLI_EXIT_FAILURE;
+        s->state = ENDED;
+    }
+}
+
 int send_run(int fd, const struct send_options *options)
 {
+    struct send_follow follower;
     struct send s = {
             .options = options,
             .deadline_ms = options->deadline_ms,
@@ -692,7 +748,10 @@ int send_run(int fd, const struct send_options *options)
             &s.progress, options->shows_progress, send_input_include_terminal(&options->files));
     if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {
         options->files.spool->report =
-                (struct spool_report){.print = print_spool_message, .context = &s};
+                (struct spool_report){.print = print_input_message, .context = &s};
+    }
+    if (options->files.is_followed) {
+        open_follower(&s, &follower);
     }
     s.source = weft_source_attach_named(
             fd, options->files.stage, options->sinks, s.files.format, options->files.name);
@@ -704,6 +763,8 @@ int send_run(int fd, const struct send_options *options)
 
         if (was_waiting) {
             skip_committed(&s);
+        } else if (s.state == SENDING && s.follower != NULL) {
+            send_followed_file(&s);
         } else if (s.state == SENDING) {
             send_files(&s);
         }
@@ -718,12 +779,17 @@ int send_run(int fd, const struct send_options *options)
             wait_and_act(&s);
         }
     }
+    if (s.follower != NULL) {
+        send_follow_close(s.follower);
+    }
     progress_clear(&s.progress);
     if (s.failure.text[0] == '\0') {
         progress_report_resumed(&s.progress, options->files.stage);
     }
     cmd_release_signals();
-    print_end(&s);
+    if (s.exit != SEND_AGAIN) {
+        print_end(&s);
+    }
     weft_source_close(s.source);
     send_input_close(&s.files);
     free(s.summary);

@@ -12,6 +12,7 @@
 
 enum {
     SEND_GIVE_UP_MS = 1000, /* How long to wait for the node to answer a FAIL frame. */
+    SEND_AGAIN = -1, /* A result of send_run: a followed file needs a new connection. */
 };
 
 struct cli;

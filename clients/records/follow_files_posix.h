@@ -1,0 +1,17 @@
+/* The files of a followed log on a real file system (clients/records/follow/follow_files.h). */
+#pragma once
+
+#include "clients/records/follow/follow_files.h"
+#include "clients/records/send_input_options_posix.h"
+
+struct follow_directory {
+    struct follow_files files;
+    const struct send_input_options *options; /* Its only path is the live file. */
+    /* A read that has to decompress a lot fails if this descriptor is readable. It may be -1. */
+    int stop_fd;
+    void (*print)(void *context, bool is_problem, const char *text);
+    void *context;
+};
+
+/* Sets the field `files`. The caller sets all other fields first. */
+void follow_directory_init(struct follow_directory *d);

@@ -1,0 +1,150 @@
+"""The access log of nginx reaches PostgreSQL exactly once and in order, while logrotate rotates it
+every few seconds and the follower and its node are killed.
+
+The traffic lasts for WEFT_SECONDS, which is 15 by default, and five minutes under `./dev soak`."""
+
+import collections
+import concurrent.futures
+import contextlib
+import http.client
+import os
+import signal
+import socket
+import subprocess
+import time
+import unittest
+
+from support.cluster import REPEAT, seeded, wait_until
+from support.metrics import program
+from support.postgres_workers import STAGE, PostgresTest
+from support.proxy import free_port
+
+NEEDS = ["nginx", "logrotate"]
+SECONDS = float(os.environ.pop("WEFT_SECONDS", 15 * REPEAT))
+USERS = 7
+NGINX = """\
+daemon off;
+master_process off; # root's workers would have another user
+pid nginx.pid;
+events {{}}
+http {{
+    log_format short '$arg_user $arg_number [$time_local] "$request" $status';
+    access_log access.log short;
+    keepalive_requests 1000000;
+    client_body_temp_path body;
+    proxy_temp_path proxy;
+    fastcgi_temp_path fastcgi;
+    uwsgi_temp_path uwsgi;
+    scgi_temp_path scgi;
+    server {{ listen 127.0.0.1:{port}; return 204; }}
+}}
+"""
+LOGROTATE = """\
+{log} {{
+    rotate 50
+    compress
+    delaycompress
+    create
+    postrotate
+        kill -USR1 {pid}
+    endscript
+}}
+"""
+
+
+class RotatedAccessLog(PostgresTest):
+    nodes_count = 3
+    usual_seconds = 40
+
+    def start_nginx(self):
+        self.port = free_port()
+        self.path("nginx.conf", NGINX.format(port=self.port))
+        nginx = subprocess.Popen([program("nginx"), "-p", self.cluster.dir, "-e", "stderr", "-c",
+                                  "nginx.conf"], stdin=subprocess.DEVNULL)
+        self.addCleanup(nginx.wait)
+        self.addCleanup(nginx.kill)
+        self.path("logrotate.conf", LOGROTATE.format(log=self.path("access.log"), pid=nginx.pid))
+
+        def listens():
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+        wait_until("nginx listens", listens)
+
+    def request_until(self, is_over):
+        """Returns the number of requests."""
+        number = 0
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, 60)) as client:
+            while not is_over():
+                client.request("GET", f"/?user=u{number % USERS}&number={number}")
+                client.getresponse().read()
+                number += 1
+                time.sleep(0.005)
+        return number
+
+    def follow(self):
+        with open(self.path("follower.log"), "ab") as log:
+            return self.spawn(self.nodes[0], "send", STAGE, self.path("access.log"), "--follow",
+                              "--name", "web", "--delimiter", " ", "--key-field", "1",
+                              stdout=log, stderr=log)
+
+    def follower_log(self):
+        with open(self.path("follower.log"), encoding="utf-8") as log:
+            return log.read()
+
+    def disturb(self, chance, until):
+        """Rotates the log after each pause, and sometimes twice while the follower is away."""
+        counts = collections.Counter()
+        faults = []
+        while time.monotonic() < until or faults:
+            faults = faults or chance.sample(["none", "kill", "pause", "kill node"], 4)
+            fault = faults.pop()
+            time.sleep(chance.uniform(0.5, 3))
+            self.assertIsNone(self.follower.poll(), self.follower_log())
+            if fault != "none":
+                self.follower.send_signal(signal.SIGSTOP if fault == "pause" else signal.SIGKILL)
+            if fault == "kill node":
+                self.nodes[0].kill()
+            for _ in range(1 if fault == "none" else chance.randrange(3)):
+                subprocess.run([program("logrotate"), "--force", "--state", self.path("state"),
+                                self.path("logrotate.conf")], check=True, timeout=60)
+                counts["rotations"] += 1
+                time.sleep(chance.uniform(0, 0.5))
+            if fault == "kill node":
+                self.nodes[0].start()
+            if fault == "pause":
+                self.follower.send_signal(signal.SIGCONT)
+            elif fault != "none":
+                self.follower.wait()
+                self.follower = self.follow()
+            counts[fault] += 1
+        return counts
+
+    def test_every_request_arrives_once_and_in_order(self):
+        self.start_nginx()
+        for node in self.nodes[1:]:
+            self.worker(node=node)
+        self.nodes[0].seeds = [node.gossip_addr() for node in self.nodes[1:]]
+        self.follower = self.follow()
+        over = []
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            requests = threads.submit(self.request_until, lambda: over)
+            try:
+                self.wait_until("the first line is stored", self.lines)
+                counts = self.disturb(seeded(), time.monotonic() + SECONDS)
+            finally:
+                over.append(True)
+        total = requests.result()
+        self.wait_until("all lines are stored", lambda: self.follower.poll() is not None
+                        or self.postgres.value("SELECT count(*) FROM lines") >= total)
+        print(f"    {total} requests, {dict(counts)}")
+        found = collections.defaultdict(list)
+        for line in self.lines():
+            found[line.split()[0]].append(int(line.split()[1]))
+        self.assertEqual(found, {f"u{n}": list(range(n, total, USERS)) for n in range(USERS)},
+                         self.follower_log())
+        self.assertNotIn("gap", self.follower_log())
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=0)
