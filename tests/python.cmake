@@ -90,7 +90,7 @@ add_test(NAME docs COMMAND Python3::Interpreter -B
 # The commands on the introductory pages must print what those pages show.
 if(TARGET weft)
     foreach(page README.md docs/tutorial.md docs/recipes.md docs/procedures.md
-            docs/postgres-service.md)
+            docs/postgres-service.md docs/http-endpoint.md)
         get_filename_component(name ${page} NAME_WE)
         string(TOLOWER docs_${name} name)
         add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
@@ -100,6 +100,7 @@ if(TARGET weft)
     endforeach()
     test_uses(docs_recipes TOOLS duckdb)
     test_uses(docs_postgres-service TOOLS postgresql)
+    test_uses(docs_http-endpoint TOOLS postgresql curl)
 endif()
 
 # What the reference's tests assert, and that ours are where the table says.
