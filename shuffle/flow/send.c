@@ -107,12 +107,16 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
 }
 
 /* Sends GRANT with the largest record that all sinks accept, and with the number of records already
- * committed under the source's name. The frame also tells the client that this node accepts
- * HEADER. */
+ * committed under the source's name. The frame also tells the client the stage's delivery mode,
+ * and that this node accepts HEADER. */
 static void notify_record_max(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     struct shuffle_wire_grant grant = {
-            .taken = source->name.base_records, .record_max = st->record_max};
+            .taken = source->name.base_records,
+            .limit = source->mode->is_exactly_once ? SHUFFLE_GRANT_EXACTLY_ONCE
+                                                   : SHUFFLE_GRANT_AT_MOST_ONCE,
+            .record_max = st->record_max,
+    };
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         if (source->streams[i]->record_max < grant.record_max) {

@@ -239,6 +239,13 @@ struct shuffle_wire_data {
 
 void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t first);
 
+/* The `limit` of the GRANT that precedes STATE 0 tells a source's program the delivery mode of its
+ * stage. Earlier releases send 0. */
+enum shuffle_grant_mode {
+    SHUFFLE_GRANT_AT_MOST_ONCE = 1,
+    SHUFFLE_GRANT_EXACTLY_ONCE = 2,
+};
+
 /* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and
  * limits are absolute, so a repeated frame has no effect. */
 struct shuffle_wire_grant {
