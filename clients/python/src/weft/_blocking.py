@@ -34,6 +34,22 @@ def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _
         steps.close()
 
 
+def wait_for_input(link: Link) -> None:
+    """Waits until the link has input or is closed. Another thread may use the link meanwhile."""
+
+    def waiter() -> None:
+        """Does nothing, because poll() notices a change without being woken."""
+
+    try:
+        link.waiters.add(waiter)
+        if not link.is_closed:
+            poll = select.poll()
+            poll.register(link, select.POLLIN)
+            poll.poll()
+    finally:
+        link.stop_waiting(waiter)
+
+
 def _wait(link: Optional[Link], seconds: float) -> bool:
     if link is None:
         time.sleep(min(seconds, _steps.PAUSE_S))

@@ -16,7 +16,7 @@ from . import _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._arguments import INTERVAL_S, MAX_BYTES
 from ._batches import Batches, BatchReader
-from ._blocking import deadline_of, run
+from ._blocking import deadline_of, run, wait_for_input
 from ._link import socket_path
 from ._protocol import (
     KeyOf,
@@ -29,10 +29,15 @@ from ._protocol import (
     owner_fields,
 )
 from ._steps import Steps
-from ._threads import Lock, Locked
+from ._threads import Lock, Locked, Wakeup
 from ._unfinished import Unfinished
 
 _Result = TypeVar("_Result")
+
+# How often a thread that waits for a commit reads from the node itself. With a reading thread, this
+# matters only if an exception from a signal handler has interrupted the handling of a frame.
+_CHECK_WITH_READER_S = 0.5
+_CHECK_WITHOUT_READER_S = 0.002
 
 
 def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
@@ -278,6 +283,8 @@ class Source(_Stream):
         self._steps = _steps.SourceSteps(path, stream)
         super().__init__(self._steps)
         self._unfinished = Unfinished()
+        self._has_reader = False
+        self._first_wait = threading.Lock()  # The thread that takes it starts the reading thread.
         # An item in this queue wakes the flushing thread. A signal handler may use a SimpleQueue,
         # whereas it would deadlock on an Event.
         self._must_flush: queue.SimpleQueue[None] = queue.SimpleQueue()
@@ -319,7 +326,11 @@ class Source(_Stream):
 
     @property
     def acknowledged(self) -> int:
-        """The number of acknowledged records, which is final once the source has ended."""
+        """The number of acknowledged records, which is final once the source has ended. On an
+        exactly-once stage, it is the number of this source's records that are committed so far. On
+        an at-most-once stage, it is 0 until the end. Reading it never waits."""
+        if self._steps.link is not None and not self._lock.is_owned:
+            self._receive_now()
         return self._stream.acknowledged()
 
     def _deadline(self, timeout: Optional[float]) -> float:
@@ -418,6 +429,48 @@ class Source(_Stream):
         """Waits until all records are sent to the node."""
         self._do(self._steps.flush, self._deadline(timeout))
 
+    def wait_for_commit(self, timeout: Optional[float] = None) -> None:
+        """Waits until all records that were sent before this call are committed. The source stays
+        open, and other threads may send and wait meanwhile.
+
+        After a TimeoutError the records may still be committed, and the source remains usable. If
+        the source fails, the StreamError's `records` is the number that are known to be committed.
+        On an at-most-once stage, the call raises WeftError without failing the source.
+
+        The first call starts a thread that reads from the node, and that may call `on_mark` and
+        `on_outcome` from then on."""
+        deadline, count, wakeup = self._deadline(timeout), self._stream.count, Wakeup()
+        try:
+            self._steps.commit_waiters.add(wakeup.notify)
+            while not self._steps.is_committed(count):
+                self._flush_now()
+                self._receive_now()
+                if self._steps.is_committed(count):
+                    return
+                left = deadline - time.monotonic()
+                if left <= 0:
+                    raise TimeoutError(self._steps.commit_timeout_message(count))
+                wakeup.wait(min(left, _CHECK_WITH_READER_S if self._can_use_reader()
+                                else _CHECK_WITHOUT_READER_S))
+        finally:
+            self._steps.commit_waiters.discard(wakeup.notify)
+
+    def _receive_now(self) -> None:
+        with contextlib.suppress(Locked):
+            self._lock.call(_steps.SourceSteps.receive_now, self._steps, deadline=0)
+
+    def _can_use_reader(self) -> bool:
+        """Starts the reading thread if necessary. It cannot help a signal handler or a callback
+        whose thread holds the lock."""
+        if self._lock.is_owned:
+            return False
+        if self._first_wait.acquire(blocking=False):
+            with contextlib.suppress(RuntimeError):  # Too many threads, or the program is exiting.
+                threading.Thread(target=_read_until_closed, args=(self._steps, self._lock),
+                                 name="weft", daemon=True).start()
+                self._has_reader = True
+        return self._has_reader
+
     def close(self, timeout: Optional[float] = None) -> None:
         """Ends the input, and waits for the last acknowledgement. A signal handler may call this
         method, and the `send` that it has interrupted then either succeeds or raises WeftError."""
@@ -439,7 +492,20 @@ class Source(_Stream):
     def __del__(self) -> None:
         if hasattr(self, "_must_flush"):  # __init__ may have been interrupted.
             self._must_flush.put(None)
+            if self._first_wait.locked():
+                self._steps.close()  # Otherwise the reading thread would keep running.
             self._steps.warn_if_unclosed()
+
+
+def _read_until_closed(steps: _steps.SourceSteps, lock: Lock) -> None:
+    """Runs in a background thread, and handles the node's frames for the threads that wait for a
+    commit. It holds the lock only while it handles frames."""
+    try:
+        while (link := steps.link) is not None:
+            wait_for_input(link)
+            lock.call(_steps.SourceSteps.receive_now, steps)
+    finally:
+        steps.wake_commit_waiters()
 
 
 def _flush_often(source_of: Callable[[], Optional[Source]],

@@ -32,6 +32,9 @@ ATTACHED, WAITING, REFUSED = 0, 1, 2
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
 FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
 WHOLE, KEYED, HASHED = 1, 2, 4
+AT_MOST_ONCE, EXACTLY_ONCE = 1, 2  # The delivery modes in a source's GRANT.
+COMMITTED = 1  # The code of an OUTCOME frame.
+MARKS_MAX = 16  # A source remembers this many marks.
 DRAIN = 2  # The flag of the MARK frame that ends the input.
 # The codes of a FAIL frame. For a committing sink, NODE_LOST means that it was left out.
 NODE_LOST, SOURCE_LOST = 3, 5
@@ -336,9 +339,30 @@ class SourceStream(Stream):
         self._has_grant = False
         self._node_stores_positions = False
         self._acknowledged = 0
+        self._mode = AT_MOST_ONCE  # A node always sends GRANT for an exactly-once stage.
+        # The checkpoint of each recent mark, and the number of records before it.
+        self._marks: deque[tuple[int, int]] = deque(maxlen=MARKS_MAX)
 
     def acknowledged(self) -> int:
         return self._acknowledged
+
+    @property
+    def is_exactly_once(self) -> bool:
+        return self._has_name or self._mode == EXACTLY_ONCE
+
+    def check_exactly_once(self) -> None:
+        """Raises an error, without failing the source, if it cannot learn of commits."""
+        if self.is_exactly_once:
+            return
+        if self._mode == AT_MOST_ONCE:
+            raise WeftError(f"cannot wait for a commit, because stage {self.stage} has "
+                            "at-most-once sinks, which do not commit records")
+        raise WeftError("cannot wait for a commit, because the node is too old to report whether "
+                        f"stage {self.stage} is exactly-once; upgrade the node, or give the source "
+                        "a name")
+
+    def describe_commits(self, count: int) -> str:
+        return f"{self._acknowledged:,} of {count:,} records are known to be committed"
 
     def add(self, record: Record) -> None:
         """Adds a copy of the record to the open frame. Full frames move to `output`."""
@@ -490,7 +514,7 @@ class SourceStream(Stream):
     def _handle_grant(self, payload: bytes) -> None:
         """The node sends GRANT before the source is attached. Its last fields may be missing."""
         self._has_grant = True
-        _, self.committed, _, has_ended, longest = _GRANT.unpack(
+        _, self.committed, self._mode, has_ended, longest = _GRANT.unpack(
             payload[:_GRANT.size].ljust(_GRANT.size, b"\0"))
         self.has_ended = self.has_ended or bool(has_ended)
         self.record_bytes = min(max(longest, SAFE_RECORD_BYTES) - _KEYED.size, RECORD_BYTES)
@@ -525,6 +549,8 @@ class SourceStream(Stream):
     def _handle(self, tag: int, payload: bytes, remove: Callable[[], bool]) -> None:
         """A frame that only sets state is removed after it was handled, because handling it twice
         does no harm. A callback must be called exactly once, or else the source must fail."""
+        if tag in (MARK, OUTCOME) and self.is_exactly_once:
+            remove = partial(remove, *self._commit_changes(tag, payload))
         if tag == MARK and self._on_mark is not None:
             self._report_once(self._report_mark, payload, remove)
         elif tag == OUTCOME and self._on_outcome is not None:
@@ -532,6 +558,18 @@ class SourceStream(Stream):
         else:
             self._set_state(tag, payload)
             remove()
+
+    def _commit_changes(self, tag: int, payload: bytes) -> list[partial[Any]]:
+        """Returns the changes that a MARK or OUTCOME causes. They are made in the step that removes
+        the frame, so that a signal handler cannot make the number of committed records decrease."""
+        if tag == MARK:
+            _, records, checkpoint, _, _ = _MARK.unpack_from(payload)
+            return [partial(self._marks.append, (checkpoint, records))]
+        checkpoint, _, code = _OUTCOME.unpack_from(payload)
+        records = dict(self._marks).get(checkpoint, 0)
+        if code != COMMITTED or records <= self._acknowledged:
+            return []
+        return [partial(setattr, self, "_acknowledged", records)]
 
     def _report_once(self, report: Callable[[bytes], None], payload: bytes,
                      remove: Callable[[], bool]) -> None:

@@ -11,6 +11,7 @@ resumes too. A sink or a watch resumes if it was waiting, and fails if it was ha
 from __future__ import annotations
 
 import atexit
+import contextlib
 import operator
 import time
 import warnings
@@ -18,7 +19,16 @@ import weakref
 from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar, Union
 
 from ._link import Link, connect, left_to_parent
-from ._protocol import Answers, NoNodeError, Record, SinkStream, SourceStream, WeftError, request
+from ._protocol import (
+    Answers,
+    NoNodeError,
+    Record,
+    SinkStream,
+    SourceStream,
+    StreamError,
+    WeftError,
+    request,
+)
 
 _Result = TypeVar("_Result")
 Steps = Generator[Optional[Link], None, _Result]
@@ -214,6 +224,8 @@ class SourceSteps(Attached):
         super().__init__(path, stream)
         self.stream = stream
         self._must_be_closed = True
+        # A wake-up function for each thread that is waiting for a commit.
+        self.commit_waiters: set[Callable[[], None]] = set()
         _sources.add(self)
 
     def leave_to_parent(self) -> None:
@@ -238,6 +250,7 @@ class SourceSteps(Attached):
     def receive(self, link: Link) -> bool:
         """Handles what the node has sent. Returns False if nothing has arrived yet."""
         stream = self.stream
+        acknowledged = stream.acknowledged()
         try:
             is_open = link.receive_into(stream.input)
             has_handled = stream.handle_input()
@@ -246,10 +259,59 @@ class SourceSteps(Attached):
         finally:
             if stream.reason:
                 link.close()
+            if stream.is_over or stream.acknowledged() != acknowledged:
+                self.wake_commit_waiters()
         if stream.must_reconnect:
             self._link, stream.must_reconnect = None, False
             link.close()
         return has_handled or is_open is not None
+
+    def receive_now(self) -> None:
+        """Handles everything that has arrived. A failure of the source, including an exception from
+        a callback, is left for the program's next call to report."""
+        try:
+            while self.link is not None and self.receive(self.link):
+                pass
+        except Exception:
+            if not self.stream.reason:
+                raise
+
+    @property
+    def link(self) -> Optional[Link]:
+        """The connection, or None if nothing more can arrive on it."""
+        return None if self.is_closed or self.stream.is_over else self._link
+
+    def wake_commit_waiters(self) -> None:
+        for waiter in list(self.commit_waiters):
+            waiter()
+
+    def is_committed(self, count: int) -> bool:
+        """Returns True if the first `count` records are committed, and raises an error if the
+        source can no longer learn that. It changes nothing, so a thread needs no lock."""
+        stream = self.stream
+        if self._link is not None and self._link.is_inherited:
+            self.check()
+        stream.check_exactly_once()
+        # These are read first, because the last commit may arrive just before the end.
+        is_closed, reason = self.is_closed, stream.reason
+        if stream.acknowledged() >= count:
+            return True
+        if reason or is_closed:
+            raise StreamError(
+                f"{reason or 'the source is closed'}; {stream.describe_commits(count)}, and the "
+                "others may have been committed too", stream.acknowledged())
+        return False
+
+    def commit_timeout_message(self, count: int) -> str:
+        return (f"timed out: {self.waits_for}; {self.stream.describe_commits(count)}, and the "
+                "others may still be committed")
+
+    def await_commit(self, count: int) -> Steps[None]:
+        """Sends all records, and waits until the first `count` are committed."""
+        while not self.is_committed(count):
+            self.stream.flush()
+            with contextlib.suppress(StreamError):  # `is_committed` raises a more precise error.
+                yield from self._until(lambda: self.stream.acknowledged() >= count)
 
     def _until(self, is_done: Callable[[], bool]) -> Steps[None]:
         while True:

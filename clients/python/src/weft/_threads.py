@@ -45,6 +45,11 @@ class Lock:
         self._lock: Any = threading.RLock()
         self._on_reentry = on_reentry
 
+    @property
+    def is_owned(self) -> bool:
+        """True if the calling thread holds the lock."""
+        return bool(self._lock._is_owned())
+
     def call(self, function: Callable[[_Argument], _Result], argument: _Argument,
              deadline: float = math.inf) -> _Result:
         """Calls the function with the lock held. Raises Locked at the deadline."""

@@ -109,6 +109,10 @@ async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> 
             loop.add_reader(link.fileno(), link.wake)
             if link.can_send:
                 loop.add_writer(link.fileno(), link.wake)
+            elif loop.remove_writer(link.fileno()):
+                # The output has been sent. Waiting tasks must learn that once, but would never
+                # stop waking each other if the writer stayed registered.
+                link.wake()
             await future
         stop_waiting()  # Unlike a `finally` clause, this is repeated if a signal interrupts it.
     except BaseException:
@@ -401,6 +405,13 @@ class Source:
         deadline = self._deadline(timeout)
         await self._attach(deadline)
         await self._do(self._steps.flush(), deadline)
+
+    async def wait_for_commit(self, timeout: Optional[float] = None) -> None:
+        """The asyncio version of `weft.Source.wait_for_commit`. It needs no thread."""
+        deadline, count = self._deadline(timeout), self._stream.count
+        await self._attach(deadline)
+        await _run(self._steps.await_commit(count), deadline,
+                   lambda: self._steps.commit_timeout_message(count))
 
     async def close(self, timeout: Optional[float] = None) -> None:
         if self._reading is None and self._steps.is_open:
