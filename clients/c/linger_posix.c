@@ -66,6 +66,14 @@ static bool start_linger_thread(struct linger *l)
     return l->is_running;
 }
 
+bool linger_start(struct linger *l)
+{
+    if (!l->is_running && start_linger_thread(l)) {
+        linger_unlock(l);
+    }
+    return l->is_running;
+}
+
 void linger_schedule(struct linger *l)
 {
     l->is_due = true;

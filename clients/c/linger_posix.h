@@ -45,6 +45,10 @@ static inline void linger_unlock(struct linger *l)
     }
 }
 
+/* Starts the thread unless it is running, so that locking takes effect. Returns false if that
+ * fails. The caller must not hold the lock. */
+bool linger_start(struct linger *l);
+
 /* Schedules a call of `flush`, or calls it at once if no thread can be started. The caller holds
  * the lock. */
 void linger_schedule(struct linger *l);

@@ -12,12 +12,16 @@
 #include "clients/c/source_posix.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/text/format.h"
 #include "clients/c/linger_posix.h"
 #include "clients/c/packer.h"
+#include "clients/c/sharing_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/reason.h"
 
@@ -45,9 +49,12 @@ enum source_input {
 struct weft_source {
     struct stream stream;
     struct linger linger;
+    struct sharing sharing;
     enum weft_format format;
     struct packer packer;
-    uint64_t acked;
+    _Atomic uint64_t acked; /* This is also read without the lock. */
+    uint64_t mode; /* The enum shuffle_grant_mode from GRANT, or 0. */
+    bool has_described_commits; /* The reason for the failure says how much is committed. */
     uint64_t committed; /* Records that were committed under its name before it started. */
     /* The last committed position. It counts all records under the source's name. */
     struct position stored;
@@ -103,6 +110,11 @@ static bool has_unsent_data(const struct weft_source *s)
 bool source_stores_positions(const struct weft_source *s)
 {
     return s->node_stores_positions;
+}
+
+static bool is_exactly_once(const struct weft_source *s)
+{
+    return s->has_name || s->mode == SHUFFLE_GRANT_EXACTLY_ONCE;
 }
 
 bool source_lacks_sink(const struct weft_source *s)
@@ -175,6 +187,22 @@ static void on_source_mark(struct weft_source *s, struct bytes payload)
     }
 }
 
+/* On an exactly-once stage, a committed checkpoint confirms the records before its mark. */
+static void on_source_outcome(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_outcome outcome;
+
+    if (is_exactly_once(s) && shuffle_wire_decode(SHUFFLE_TAG_OUTCOME, payload, &outcome) &&
+            outcome.code == SHUFFLE_OUTCOME_COMMITTED) {
+        const struct mark *mark = marks_find(&s->stream.marks, outcome.cut_id);
+
+        if (mark != NULL && mark->wire.records_before > s->acked) {
+            s->acked = mark->wire.records_before;
+        }
+    }
+    stream_on_outcome(&s->stream, payload);
+}
+
 /* Handles the node's last frame. If the program has failed the source, the program's reason takes
  * precedence. */
 static void on_end(struct weft_source *s, uint64_t acked, const struct bytes *reason)
@@ -223,6 +251,7 @@ static void on_grant(struct weft_source *s, struct bytes payload)
     if (shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
         s->record_max = grant.record_max;
         s->committed = grant.taken;
+        s->mode = grant.limit;
         s->has_ended |= grant.has_ended != 0;
         s->has_grant = true;
     }
@@ -269,7 +298,7 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
         on_source_mark(s, frame->payload);
         break;
     case SHUFFLE_TAG_OUTCOME:
-        stream_on_outcome(&s->stream, frame->payload);
+        on_source_outcome(s, frame->payload);
         break;
     case SHUFFLE_TAG_DONE:
         on_done(s, frame->payload);
@@ -367,11 +396,32 @@ static struct weft_poll poll_events(const struct weft_source *s)
     };
 }
 
+/* Works like exchange_frames, but lets other threads use the source during the wait. */
+static int exchange_frames_shared(struct weft_source *s, uint64_t deadline_ms)
+{
+    struct stream *st = &s->stream;
+    enum sharing_result result;
+
+    if (stream_result(st) != WEFT_OK || stream_check_process(st) != WEFT_OK) {
+        return stream_result(st);
+    }
+    result = sharing_wait(&s->sharing, poll_events(s), deadline_ms);
+    if (result == SHARING_TIMED_OUT && stream_result(st) == WEFT_OK) {
+        st->error = st->waiting;
+        return WEFT_AGAIN;
+    }
+    return result == SHARING_LED ? advance(s) : stream_result(st);
+}
+
 /* Waits until the socket is ready, and then sends and receives once. */
 static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 {
-    int rc = stream_wait(&s->stream, poll_events(s), deadline_ms);
+    int rc;
 
+    if (s->sharing.mutex != NULL) {
+        return exchange_frames_shared(s, deadline_ms);
+    }
+    rc = stream_wait(&s->stream, poll_events(s), deadline_ms);
     return rc == WEFT_OK ? advance(s) : rc;
 }
 
@@ -411,6 +461,7 @@ static int add_in_next_frame(struct weft_source *s, const struct item *item)
     close_frame(s);
     memory = client_reserve(&s->stream.client, room);
     if (memory == NULL) {
+        (void)sharing_wake_leader(&s->sharing);
         return stream_fail(&s->stream, CLIENT_NO_MEMORY);
     }
     packer_begin(&s->packer, memory, room);
@@ -470,7 +521,8 @@ static int add_when_ready(struct weft_source *s, const struct item *item)
     while (!is_ready(s)) {
         rc = exchange_frames(s, deadline_ms);
         if (rc != WEFT_OK) {
-            return rc;
+            /* Another thread may have ended the input during the wait. */
+            return rc == WEFT_END ? check_item(s, item) : rc;
         }
     }
     return check_item(s, item) == WEFT_OK ? add_in_next_frame(s, item) : WEFT_ERROR;
@@ -522,6 +574,78 @@ static int flush(struct weft_source *s)
     close_frame(s);
     while (rc == WEFT_OK && client_queued_bytes(&s->stream.client) > 0) {
         rc = exchange_frames(s, deadline_ms);
+    }
+    return rc;
+}
+
+/* Adds to the source's error how many of the first `count` records are committed. */
+static void describe_commits(struct weft_source *s, uint64_t count, const char *others)
+{
+    const struct error reason = s->stream.error;
+    char counts[2][FORMAT_TEXT_BYTES];
+    struct error note;
+    struct bytes text = bytes_text(reason.text);
+    size_t room;
+
+    (void)error_set(&note, 0, "; %s of %s records are known to be committed, and the others %s",
+            format_count(s->acked, counts[0]), format_count(count, counts[1]), others);
+    room = sizeof(reason.text) - 1 - strlen(note.text);
+    if (text.size > room) {
+        text = bytes_trim_partial_utf8(bytes_of(text.data, room));
+    }
+    (void)error_set(&s->stream.error, 0, "%.*s%s", (int)text.size, reason.text, note.text);
+}
+
+/* Waits until the stage's delivery mode is known, and returns an error, without failing the source,
+ * unless it is exactly-once. A node always sends GRANT for an exactly-once stage. */
+static int require_exactly_once(struct weft_source *s, uint64_t deadline_ms)
+{
+    int rc = stream_result(&s->stream);
+
+    while (rc == WEFT_OK && !is_exactly_once(s) && s->stream.state == STREAM_ATTACHING) {
+        rc = exchange_frames(s, deadline_ms);
+    }
+    if (is_exactly_once(s)) {
+        return WEFT_OK;
+    }
+    if (rc == WEFT_ERROR || rc == WEFT_AGAIN) {
+        return rc;
+    }
+    return error_set(&s->stream.error, WEFT_ERROR, "cannot wait for a commit, because %s",
+            s->has_grant && s->mode != SHUFFLE_GRANT_AT_MOST_ONCE
+                    ? "the node is too old to report whether the stage is exactly-once; upgrade "
+                      "the node, or give the source a name"
+                    : "the stage has at-most-once sinks, which do not commit records");
+}
+
+static int wait_for_commit(struct weft_source *s)
+{
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    uint64_t count = s->packer.records;
+    /* A source that has already failed may have rejected a record that `count` omits. */
+    bool had_failed = s->stream.state == STREAM_FAILED;
+    int rc = require_exactly_once(s, deadline_ms);
+
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    rc = stream_result(&s->stream);
+    while (rc == WEFT_OK && s->acked < count) {
+        rc = exchange_frames(s, deadline_ms);
+        /* The traffic of other threads must not extend the wait. */
+        if (rc == WEFT_OK && s->acked < count && client_remaining_ms(deadline_ms) == 0) {
+            s->stream.error = s->stream.waiting;
+            rc = WEFT_AGAIN;
+        }
+    }
+    if (s->acked >= count && !had_failed) {
+        return WEFT_OK;
+    }
+    if (rc == WEFT_AGAIN) {
+        describe_commits(s, count, "may still be committed");
+    } else if (s->acked < count && !s->has_described_commits) {
+        s->has_described_commits = true;
+        describe_commits(s, s->packer.records, "may have been committed too");
     }
     return rc;
 }
@@ -658,6 +782,13 @@ static inline int unlock_source(struct weft_source *s, int rc)
     return rc;
 }
 
+/* Rejects a call without failing the source. */
+static int reject(struct weft_source *s, const char *reason)
+{
+    return lock_source(s) ? unlock_source(s, error_set(&s->stream.error, WEFT_ERROR, "%s", reason))
+                          : WEFT_ERROR;
+}
+
 int weft_source_send(struct weft_source *s, const void *record, size_t size)
 {
     return lock_source(s) ? unlock_source(s, send_one(s, record, size)) : WEFT_ERROR;
@@ -696,7 +827,7 @@ int weft_source_send_keyed(
         return WEFT_ERROR;
     }
     if (key_at > size || key_size > size - key_at) {
-        return error_set(&s->stream.error, WEFT_ERROR, "the key is not inside its record");
+        return reject(s, "the key is not inside its record");
     }
     item = keyed_item(s, body, (struct bytes){body.data + key_at, key_size});
     return send_item(s, &item);
@@ -706,9 +837,8 @@ int weft_source_send_with_key(
         struct weft_source *s, const void *record, size_t size, const void *key, size_t key_size)
 {
     if (s != NULL && s->format != WEFT_HASHED) {
-        return error_set(&s->stream.error, WEFT_ERROR,
-                "weft_source_send_with_key needs a source that was opened with "
-                "weft_source_open_hashed");
+        return reject(s, "weft_source_send_with_key needs a source that was opened with "
+                         "weft_source_open_hashed");
     }
     return weft_source_send_hashed(s, record, size, packer_hash(bytes_of(key, key_size)));
 }
@@ -788,6 +918,39 @@ int weft_source_flush(struct weft_source *s)
     return lock_source(s) ? unlock_source(s, flush(s)) : WEFT_ERROR;
 }
 
+int weft_source_wait_for_commit(struct weft_source *s)
+{
+    return lock_source(s) ? unlock_source(s, wait_for_commit(s)) : WEFT_ERROR;
+}
+
+int weft_source_share(struct weft_source *s)
+{
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (s->sharing.mutex != NULL) {
+        return WEFT_OK;
+    }
+    if (!linger_start(&s->linger)) {
+        return reject(s, "cannot share the source, because no thread can be started");
+    }
+    if (!sharing_init(&s->sharing, &s->linger.mutex)) {
+        return error_set(
+                &s->stream.error, WEFT_ERROR, "cannot share the source: %s", strerror(errno));
+    }
+    return WEFT_OK;
+}
+
+void weft_source_copy_error(struct weft_source *s, char *text, size_t size)
+{
+    bool is_locked = lock_source(s);
+
+    (void)snprintf(text, size, "%s", weft_source_error(s));
+    if (is_locked) {
+        (void)unlock_source(s, WEFT_OK);
+    }
+}
+
 int weft_source_finish(struct weft_source *s)
 {
     return lock_source(s) ? unlock_source(s, finish_source(s)) : WEFT_ERROR;
@@ -803,7 +966,12 @@ void weft_source_fail(struct weft_source *s, const char *reason)
 
 int weft_source_advance(struct weft_source *s)
 {
-    return lock_source(s) ? unlock_source(s, advance(s)) : WEFT_ERROR;
+    if (!lock_source(s)) {
+        return WEFT_ERROR;
+    }
+    /* While another thread is polling the socket, only that thread may receive. */
+    return unlock_source(
+            s, sharing_wake_leader(&s->sharing) ? stream_result(&s->stream) : advance(s));
 }
 
 /* The next two functions take no lock, because a source in an event loop has no thread. */
@@ -890,9 +1058,12 @@ struct weft_source *weft_source_attach_named(
 void weft_source_close(struct weft_source *s)
 {
     if (s != NULL) {
-        if (stream_check_process(&s->stream) == WEFT_OK) {
+        bool is_inherited = stream_check_process(&s->stream) != WEFT_OK;
+
+        if (!is_inherited) {
             linger_close(&s->linger);
         }
+        sharing_close(&s->sharing, is_inherited);
         stream_close(&s->stream);
         free(s);
     }

@@ -36,9 +36,10 @@
  * then wait for the events that the object's poll function returns, and call it again. The library
  * needs no timers.
  *
- * Threads. An object is used by one thread at a time. The library has no global state, prints
- * nothing, handles no signals, and never raises SIGPIPE. A source without an event loop starts a
- * thread that sends the records which the program does not flush. Batches also use a thread.
+ * Threads. An object is used by one thread at a time, except for a source after weft_source_share.
+ * The library has no global state, prints nothing, handles no signals, and never raises SIGPIPE. A
+ * source without an event loop starts a thread that sends the records which the program does not
+ * flush. Batches also use a thread.
  *
  * Forks. A source or sink belongs to the process that has opened it. A child can only close its
  * copy, which changes nothing for the parent. A child that outlives its parent must close its
@@ -158,11 +159,34 @@ int weft_source_send_with_key(struct weft_source *source, const void *record, si
 /* Waits until all records are sent to the node. */
 int weft_source_flush(struct weft_source *source);
 
+/* Waits until all records that were sent before this call are committed. The source stays open.
+ *
+ * After WEFT_AGAIN the records may still be committed, and the source remains usable. If the source
+ * fails, its first weft_source_acknowledged records are committed, and the others may have been
+ * committed too. On an at-most-once stage, the call returns WEFT_ERROR without failing the source.
+ * A source without a name also gets that result from a node too old to report the stage's mode. */
+int weft_source_wait_for_commit(struct weft_source *source);
+
+/* Lets several threads call the send functions, weft_source_flush, weft_source_wait_for_commit,
+ * weft_source_advance, weft_source_finish, weft_source_acknowledged and weft_source_copy_error at
+ * the same time. A thread that waits does not block the others, and one commit confirms the records
+ * of all threads. The records of weft_source_send_many may be interleaved with other records.
+ *
+ * Call this function, and set the timeout and the event function, before other threads use the
+ * source. Close the source after they have stopped. The event function runs in any of the threads,
+ * and must not call a function that waits. */
+int weft_source_share(struct weft_source *source);
+
+/* Copies the text of weft_source_error into a buffer of `size` bytes, truncating it if necessary.
+ * For a shared source, it is the reason for the latest error or timeout in any thread. */
+void weft_source_copy_error(struct weft_source *source, char *text, size_t size);
+
 /* Ends the input, and waits until the sinks have acknowledged all records. */
 int weft_source_finish(struct weft_source *source);
 
-/* Returns the number of acknowledged records. The number is 0 until the source has ended or
- * failed. */
+/* Returns the number of acknowledged records. On an exactly-once stage, it is the number of this
+ * source's records that are known to be committed; weft_source_advance brings it up to date without
+ * waiting. On an at-most-once stage, it is 0 until the source has ended or failed. */
 uint64_t weft_source_acknowledged(const struct weft_source *source);
 
 /* For event loops. weft_source_poll returns the events to wait for. When one occurs, call

@@ -18,10 +18,15 @@
  *                                                the partition and node that own it
  *   client worker SOCKET STAGE DIRECTORY FILE MAX  partition 0/1 after the number in FILE;
  *                                                waits for a byte of input after each batch
+ *   client commits SOCKET STAGE alone|shared     runs the commands on standard input: send,
+ *                                                advance, finish, and wait MILLISECONDS
+ *   client threads SOCKET STAGE THREADS ROUNDS   threads that share a source, and wait for the
+ *                                                commit of each record
  *   client members SOCKET                        how many, for each line of standard input
  *   client keys SOCKET                           sets, lists, watches and deletes */
 #include <assert.h>
 #include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +38,7 @@
 enum {
     INPUT_BYTES = 1 << 20,
     STAGES_MAX = 8,
+    THREADS_MAX = 64,
 };
 
 static int show_event(void *context, const struct weft_event *event)
@@ -577,6 +583,100 @@ static int run_keys(char **arguments)
     return 0;
 }
 
+/* --- waiting for commits --- */
+
+/* Prints the result of each command, the acknowledged records, and any error. */
+static int run_commits(char **arguments)
+{
+    struct weft_source *source = weft_source_open(arguments[0], arguments[1], 1);
+    char line[64];
+
+    if (strcmp(arguments[2], "shared") == 0) {
+        assert(weft_source_share(source) == WEFT_OK);
+    }
+    while (fgets(line, sizeof(line), stdin) != NULL) {
+        char error[1024] = "";
+        int rc;
+
+        if (strcmp(line, "send\n") == 0) {
+            rc = weft_source_send(source, "record", 6);
+        } else if (strcmp(line, "advance\n") == 0) {
+            rc = weft_source_advance(source);
+        } else if (strcmp(line, "finish\n") == 0) {
+            rc = weft_source_finish(source);
+        } else {
+            weft_source_set_timeout(source, atoi(line + strlen("wait ")));
+            rc = weft_source_wait_for_commit(source);
+        }
+        if (rc != WEFT_OK) {
+            weft_source_copy_error(source, error, sizeof(error));
+        }
+        printf("%d %llu %s\n", rc, (unsigned long long)weft_source_acknowledged(source), error);
+        (void)fflush(stdout);
+    }
+    weft_source_close(source);
+    return 0;
+}
+
+struct shared_source {
+    struct weft_source *source;
+    int rounds;
+    int commits; /* The commits that confirmed further records. */
+    uint64_t committed;
+};
+
+static int count_commit(void *context, const struct weft_event *event)
+{
+    struct shared_source *shared = context;
+
+    if (event->type == WEFT_COMMITTED && event->records > shared->committed) {
+        shared->committed = event->records;
+        shared->commits++;
+    }
+    return 0;
+}
+
+/* The records are large, so that threads also have to wait for room. */
+static void *send_and_wait(void *context)
+{
+    static const char record[100000];
+    const struct shared_source *shared = context;
+
+    for (int i = 0; i < shared->rounds; i++) {
+        uint64_t before = weft_source_acknowledged(shared->source);
+
+        assert(weft_source_send(shared->source, record, sizeof(record)) == WEFT_OK);
+        assert(weft_source_wait_for_commit(shared->source) == WEFT_OK);
+        assert(weft_source_acknowledged(shared->source) > before);
+    }
+    return NULL;
+}
+
+static int run_threads(char **arguments)
+{
+    struct shared_source shared = {
+            .source = weft_source_open(arguments[0], arguments[1], 1),
+            .rounds = atoi(arguments[3]),
+    };
+    pthread_t threads[THREADS_MAX];
+    int count = atoi(arguments[2]);
+
+    assert(count <= THREADS_MAX);
+    weft_source_on_event(shared.source, count_commit, &shared);
+    assert(weft_source_share(shared.source) == WEFT_OK);
+    for (int i = 0; i < count; i++) {
+        assert(pthread_create(&threads[i], NULL, send_and_wait, &shared) == 0);
+    }
+    for (int i = 0; i < count; i++) {
+        assert(pthread_join(threads[i], NULL) == 0);
+    }
+    printf("acknowledged %llu\ncommits %d\n",
+            (unsigned long long)weft_source_acknowledged(shared.source), shared.commits);
+    assert(weft_source_finish(shared.source) == WEFT_OK);
+    weft_source_close(shared.source);
+    return 0;
+}
+
 int main(int count, char **arguments)
 {
     static const struct {
@@ -595,6 +695,8 @@ int main(int count, char **arguments)
             {"batches", run_batches},
             {"partition", run_partition},
             {"worker", run_worker},
+            {"commits", run_commits},
+            {"threads", run_threads},
             {"members", run_members},
             {"keys", run_keys},
     };

@@ -1,0 +1,100 @@
+#include "clients/c/sharing_posix.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "clients/protocol/client_posix.h"
+
+enum {
+    MS_PER_S = 1000,
+    NS_PER_MS = 1000000,
+    NS_PER_S = 1000000000,
+};
+
+bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex)
+{
+    pthread_condattr_t monotonic;
+
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, sh->wake_fds) != 0) {
+        return false;
+    }
+    (void)pthread_condattr_init(&monotonic);
+    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&sh->leader_returned, &monotonic);
+    (void)pthread_condattr_destroy(&monotonic);
+    sh->mutex = mutex;
+    return true;
+}
+
+void sharing_close(struct sharing *sh, bool is_inherited)
+{
+    if (sh->mutex == NULL) {
+        return;
+    }
+    if (!is_inherited) {
+        (void)pthread_cond_destroy(&sh->leader_returned);
+    }
+    (void)close(sh->wake_fds[0]);
+    (void)close(sh->wake_fds[1]);
+}
+
+bool sharing_wake_leader(struct sharing *sh)
+{
+    if (sh->leader_events == 0) {
+        return false;
+    }
+    (void)send(sh->wake_fds[1], "", 1, MSG_NOSIGNAL);
+    return true;
+}
+
+static enum sharing_result lead(struct sharing *sh, struct weft_poll what, int timeout_ms)
+{
+    struct pollfd fds[] = {{what.fd, what.events, 0}, {sh->wake_fds[0], POLLIN, 0}};
+    char wakeups[256];
+    int ready;
+
+    sh->leader_events = what.events;
+    (void)pthread_mutex_unlock(sh->mutex);
+    ready = poll(fds, 2, timeout_ms);
+    (void)pthread_mutex_lock(sh->mutex);
+    sh->leader_events = 0;
+    if (fds[1].revents != 0) {
+        (void)recv(sh->wake_fds[0], wakeups, sizeof(wakeups), 0);
+    }
+    /* The followers run only after the caller has released the lock. */
+    (void)pthread_cond_broadcast(&sh->leader_returned);
+    return ready == 0 ? SHARING_TIMED_OUT : SHARING_LED;
+}
+
+static enum sharing_result follow(struct sharing *sh, int timeout_ms)
+{
+    struct timespec until;
+
+    if (timeout_ms < 0) {
+        (void)pthread_cond_wait(&sh->leader_returned, sh->mutex);
+        return SHARING_FOLLOWED;
+    }
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_nsec += (long)(timeout_ms % MS_PER_S) * NS_PER_MS;
+    until.tv_sec += timeout_ms / MS_PER_S + until.tv_nsec / NS_PER_S;
+    until.tv_nsec %= NS_PER_S;
+    return pthread_cond_timedwait(&sh->leader_returned, sh->mutex, &until) == ETIMEDOUT
+                   ? SHARING_TIMED_OUT
+                   : SHARING_FOLLOWED;
+}
+
+enum sharing_result sharing_wait(struct sharing *sh, struct weft_poll what, uint64_t deadline_ms)
+{
+    int timeout_ms = client_remaining_ms(deadline_ms);
+
+    if (sh->leader_events == 0) {
+        return lead(sh, what, timeout_ms);
+    }
+    if ((what.events & ~sh->leader_events) != 0) {
+        (void)sharing_wake_leader(sh);
+    }
+    return follow(sh, timeout_ms);
+}

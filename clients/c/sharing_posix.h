@@ -1,0 +1,41 @@
+/* Leader/followers: lets several threads wait for one socket without holding its lock.
+ *
+ * The first thread that has to wait becomes the leader, and polls the socket. The other threads
+ * wait on a condition variable. When the leader's poll returns, it sends and receives under the
+ * lock. All threads then check what they are waiting for, and one of them becomes the next leader.
+ *
+ * No thread may receive from the socket while there is a leader, because the leader could then
+ * miss the frame that it is waiting for. All functions but init and close need the lock. */
+#pragma once
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "clients/c/weft.h"
+
+struct sharing {
+    pthread_mutex_t *mutex; /* The owner's lock, or NULL if the socket is not shared. */
+    pthread_cond_t leader_returned;
+    int wake_fds[2]; /* A byte written to the second descriptor interrupts the leader's poll. */
+    short leader_events; /* The events that the leader polls for, or 0 if there is no leader. */
+};
+
+enum sharing_result {
+    SHARING_LED, /* The caller must send and receive before it releases the lock. */
+    SHARING_FOLLOWED, /* Another thread may have sent and received. */
+    SHARING_TIMED_OUT,
+};
+
+/* Returns false, with errno set, if there are no descriptors left. */
+bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex);
+
+/* Also accepts a struct that is initialized with zeros. A forked child passes `is_inherited`,
+ * because its copy of the condition variable may record waiters that do not exist there. */
+void sharing_close(struct sharing *sh, bool is_inherited);
+
+/* Releases the lock while it waits for the events or for the leader. */
+enum sharing_result sharing_wait(struct sharing *sh, struct weft_poll what, uint64_t deadline_ms);
+
+/* Interrupts the leader's poll. Returns false if there is no leader. */
+bool sharing_wake_leader(struct sharing *sh);
