@@ -163,8 +163,10 @@ int weft_source_flush(struct weft_source *source);
  *
  * After WEFT_AGAIN the records may still be committed, and the source remains usable. If the source
  * fails, its first weft_source_acknowledged records are committed, and the others may have been
- * committed too. On an at-most-once stage, the call returns WEFT_ERROR without failing the source.
- * A source without a name also gets that result from a node too old to report the stage's mode. */
+ * committed too. A source that had failed before the call always returns WEFT_ERROR.
+ *
+ * On an at-most-once stage, the call returns WEFT_ERROR without failing the source. A source
+ * without a name also gets that result from a node that is too old to report the stage's mode. */
 int weft_source_wait_for_commit(struct weft_source *source);
 
 /* Lets several threads call the send functions, weft_source_flush, weft_source_wait_for_commit,
