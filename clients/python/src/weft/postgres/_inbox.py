@@ -172,10 +172,16 @@ class Inbox:
     # --- the history check ---
 
     def begin_check(self) -> None:
-        """Chooses the commit that the cluster must know. Other workers keep committing, so a node
-        that lags slightly could never pass if each attempt examined the latest commit."""
-        self.measure()
-        self._checked = self._checked or self.survey
+        """Chooses the commit that the cluster must know, which is the latest one at the first
+        attempt. Other workers keep committing, so a node that lags slightly could never pass if
+        each attempt examined the latest commit."""
+        if self._checked is None:
+            self._survey_at = 0.0
+            self.measure()
+            self._checked = self.survey
+
+    def cancel_check(self) -> None:
+        self._checked = None
 
     def latest_commit(self) -> tuple[int, int]:
         checked = self._checked or self.survey

@@ -42,7 +42,7 @@ class InboxSink(CommittingSink):
     def _attach(self) -> bool:
         inbox = self._storage
         try:
-            inbox.begin_check()
+            inbox.measure()
             self._shared.on_change()
             return super()._attach()
         except Detach:
@@ -74,13 +74,19 @@ class InboxSink(CommittingSink):
         self._storage.disconnect()
         self._shared.pause(pause_s)
 
-    def _ask_node(self) -> dict[str, Any]:
+    def _ask_or_wait(self) -> dict[str, Any]:
         """Unlike a job, a service also waits for a node that is paused."""
-        self._expected_history = None
         try:
-            answer = self._ask(0, 0, BEGIN_S)
+            return self._ask(0, 0, BEGIN_S)
         except (WeftError, TimeoutError) as error:
+            self._storage.cancel_check()
             raise NotReady(str(error)) from error
+
+    def _ask_node(self) -> dict[str, Any]:
+        self._expected_history = None
+        self._ask_or_wait()
+        self._storage.begin_check()
+        answer = self._ask_or_wait()  # The node's epoch must be newer than the checked commit.
         if "history" not in answer:
             raise Rejected(f"node {answer['node']} does not support PostgreSQL workers; upgrade it "
                            "to this version of Weft")
