@@ -60,6 +60,17 @@ SETTINGS = (
 ELSEWHERE = (
     "upgrade the node, which then stops the newer source",  # columns_test.py
     "use another stage, or send again when that source has finished",  # columns_test.py
+    "did not follow a file; use another --name",  # follow_test.py
+    "repeat those flags, or use another --name",  # follow_test.py
+    "make the program reopen its log after each rotation",  # follow_nginx_test.py
+    "add --rotated PATTERN, or add --accept-gap",  # follow_test.py
+    "add --accept-gap to continue at its end",  # follow_test.c
+    "add --skip-bad to skip and report such lines",  # follow_test.py
+    "remove a file that is a copy, or else use another --name",  # follow_test.py
+    "put it back, or add --accept-gap",  # follow_test.py
+    "which is compressed; send it without --follow",  # follow_test.py
+    "upgrade it to follow a file",  # follow_test.py uses a current node
+    "upgrade the node, or give the source a name",  # wait_for_commit_test.py uses a current node
     "unset the variable to use the node of that file",  # dev_test.py
     "open another one after the fork",  # client.c of c_test.py
     "start the worker with that partition, or choose another directory",  # partitions_test.py

@@ -30,9 +30,9 @@ class Following(ClusterTest):
         with open(path or self.log, "ab") as file:
             file.write(text if isinstance(text, bytes) else text.encode())
 
-    def follow(self, *flags):
+    def follow(self, *flags, name="n"):
         with open(self.path("messages"), "wb") as messages:
-            self.follower = self.spawn(self.node, "send", "s", self.log, "--follow", "--name", "n",
+            self.follower = self.spawn(self.node, "send", "s", self.log, "--follow", "--name", name,
                                        *flags, stderr=messages)
 
     def kill(self):
@@ -192,6 +192,8 @@ class FollowedFormats(Following):
         self.send_and_stop("a")
         self.follow("--csv")
         self.expect_failure("differ from those of the earlier command")
+        self.follow("--csv", name="other")
+        self.expect("a", "a")
         self.assertEqual(self.node.run("send", "s", "--name", "o", input=b"x\n").returncode, 0)
         result = self.node.run("send", "s", self.log, "--follow", "--name", "o")
         self.assertIn(b"belongs to a source that did not follow a file", result.stderr)
@@ -205,6 +207,7 @@ class FollowedFormats(Following):
             result = self.node.run("send", "s", "--follow", *arguments)
             self.assertNotEqual(result.returncode, 0)
             self.assertIn(text, result.stderr.decode())
+        self.assertEqual(self.node.run("send", "s", self.beside(".gz")).returncode, 0)
 
 
 class RotatedWhileDown(Following):
@@ -268,6 +271,18 @@ class RotatedWhileDown(Following):
         self.follow()
         self.expect_failure("apart, because they have the same content")
         self.assertEqual(self.received(), ["starting"])
+        self.follow(name="other")
+        self.expect("starting", "starting", "b")
+
+    def test_copy_of_the_file_must_be_removed(self):
+        self.send_and_stop("a")
+        self.append("b\n")
+        self.beside(".1").write_bytes(self.log.read_bytes())
+        self.follow()
+        self.expect_failure("remove a file that is a copy")
+        self.beside(".1").unlink()
+        self.follow()
+        self.expect("a", "b")
 
     def test_counters_that_count_upwards_are_refused(self):
         self.send_and_stop("a")

@@ -9,8 +9,8 @@ static int refuse_twins(const char *one, const char *other, struct error *err)
 {
     return error_set(err, ERR_INVALID,
             "cannot tell %.150s and %.150s apart, because they have the same content up to the "
-            "position; remove a file that is a copy, or else move the older one away and add "
-            "--accept-gap",
+            "position; remove a file that is a copy, or else use another --name, which starts at "
+            "the beginning of the live file",
             one, other);
 }
 

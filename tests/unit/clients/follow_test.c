@@ -418,6 +418,32 @@ static void run_story(struct world *w)
     stop_follower(w);
 }
 
+/* The seed also chooses the format and the kind of rotation. The caller frees the world. */
+static struct world *open_world(uint64_t seed)
+{
+    struct world *w = xcalloc(1, sizeof(*w));
+
+    prng_init(&w->chance, seed);
+    w->now_ms = 1;
+    w->is_csv = seed % 2 == 0;
+    w->copies = seed % 3 == 0;
+    w->written = create(w, "log");
+    if (w->is_csv) {
+        w->options.keys = (struct record_key_options){
+                .kind = RECORD_KEY_CSV, .format.delimiter = ',', .name = "text"};
+    }
+    w->interface = (struct follow_files){.path = "log",
+            .context = w,
+            .list = list_files,
+            .stat_path = stat_path,
+            .open = open_file,
+            .stat = stat_file,
+            .read = read_file,
+            .close = close_file,
+            .report = check_report};
+    return w;
+}
+
 TEST(every_line_is_committed_once_and_in_order_despite_rotations_and_crashes)
 {
     unsigned rotations = 0;
@@ -425,32 +451,58 @@ TEST(every_line_is_committed_once_and_in_order_despite_rotations_and_crashes)
     struct seeds s = seeds_from(1, 200);
 
     while (seeds_next(&s)) {
-        struct world *w = xcalloc(1, sizeof(*w));
+        struct world *w = open_world(s.seed);
 
-        prng_init(&w->chance, s.seed);
-        w->now_ms = 1;
-        w->is_csv = s.seed % 2 == 0;
-        w->copies = s.seed % 3 == 0;
-        w->written = create(w, "log");
-        if (w->is_csv) {
-            w->options.keys = (struct record_key_options){
-                    .kind = RECORD_KEY_CSV, .format.delimiter = ',', .name = "text"};
-        }
-        w->interface = (struct follow_files){.path = "log",
-                .context = w,
-                .list = list_files,
-                .stat_path = stat_path,
-                .open = open_file,
-                .stat = stat_file,
-                .read = read_file,
-                .close = close_file,
-                .report = check_report};
         run_story(w);
         rotations += w->rotations;
         crashes += w->crashes;
         free(w);
     }
     assert_true(s.is_replay || (rotations > 1000 && crashes > 500));
+}
+
+static void ignore_report(void *context, bool is_problem, const char *text)
+{
+}
+
+/* Returns the first result that ends the reading: a record, a wait or an error. */
+static int read_on(struct world *w, struct row *row, struct error *err)
+{
+    int status;
+
+    do {
+        status = follow_next(&w->follow, w->now_ms, true, row, err);
+    } while (status == FOLLOW_AGAIN || status == FOLLOW_POSITION);
+    return status;
+}
+
+TEST(new_lines_are_not_skipped_in_the_place_of_committed_lines_that_the_file_has_lost)
+{
+    struct world *w = open_world(1);
+    struct error err;
+    struct row row;
+
+    w->is_calm = true;
+    w->lines = LINES_MAX;
+    w->interface.report = ignore_report;
+    append(w->written, "a\n", 2);
+    start_follower(w);
+    assert_int_equal(read_on(w, &row, &err), FOLLOW_RECORD);
+    w->sent = 1;
+    assert_true(store_position(w));
+    stop_follower(w);
+
+    w->committed = 3;
+    start_follower(w);
+    assert_int_equal(read_on(w, &row, &err), ERR_NOT_FOUND);
+    assert_contains(err.text, "log has lost its last 2 committed records; add --accept-gap");
+    w->follow.options.accepts_gap = true;
+    assert_int_equal(read_on(w, &row, &err), FOLLOW_IDLE);
+    append(w->written, "b\n", 2);
+    assert_int_equal(read_on(w, &row, &err), FOLLOW_RECORD);
+    assert_true(bytes_equal_text(row.record.body, "b"));
+    stop_follower(w);
+    free(w);
 }
 
 TEST(position_survives_encoding_and_other_bytes_are_rejected)
