@@ -648,15 +648,12 @@ static bool is_source_held(struct world *w, uint64_t node)
     return world_node(w, node)->streams.sources->spill.is_held;
 }
 
-static bool is_source_released(struct world *w, uint64_t node)
-{
-    return !is_source_held(w, node);
-}
-
-/* The source has no uncommitted records, so only its wait for the outcome can cause an epoch. */
-FIXTURE_TEST(quiet_source_is_released_if_the_leader_restarts_while_it_moves_the_stage)
+/* The source has no uncommitted records. If the leader were restarted now, nothing but this request
+ * might make it decide the cut. */
+FIXTURE_TEST(quiet_source_requests_an_epoch_while_a_cut_that_moves_its_stage_is_undecided)
 {
     struct cluster *c = *state;
+    uint64_t requested_ms = 0;
 
     start_nodes(c);
     join(c);
@@ -666,15 +663,15 @@ FIXTURE_TEST(quiet_source_is_released_if_the_leader_restarts_while_it_moves_the_
                           &(struct world_source_options){
                                   .node = 3, .stage = orders, .sinks = 1, .pace_us = 60000000}));
     world_run(c->w, 10000);
-    (void)world_recv(c->w, LEADER, orders);
+    (void)world_recv(c->w, 4, orders);
     for (int ms = 0; ms < 20000 && !is_source_held(c->w, 3); ms++) {
+        requested_ms = world_node(c->w, 3)->streams.commit->requested_at_ms;
         world_run(c->w, 1);
     }
-    world_apply(c->w, LEADER, WORLD_LOSE);
-    world_run(c->w, 100);
-    world_restart(c->w, LEADER, true);
+    world_apply(c->w, LEADER, WORLD_PAUSE);
+    world_run(c->w, 200);
     assert_true(is_source_held(c->w, 3));
-    assert_true(world_within(c->w, is_source_released, 3, 10000));
+    assert_true(world_node(c->w, 3)->streams.commit->requested_at_ms > requested_ms);
 }
 
 /* No epoch is decided after the start of the node, and tells it of the sinks. */
