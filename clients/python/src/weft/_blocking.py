@@ -13,6 +13,10 @@ from ._steps import Steps
 
 _Result = TypeVar("_Result")
 
+# A signal handler that uses the link just before or during poll() can read the input that poll()
+# waits for. A wait therefore checks this often whether that has happened.
+_RECHECK_S = 1.0
+
 
 def deadline_of(timeout: Optional[float]) -> float:
     return math.inf if timeout is None else time.monotonic() + timeout
@@ -64,9 +68,14 @@ def _wait(link: Optional[Link], seconds: float) -> bool:
             return True
         poll = select.poll()  # select() cannot handle descriptors above 1,023.
         poll.register(link, select.POLLIN | (select.POLLOUT if link.can_send else 0))
-        if link.was_reentered:
-            link.was_reentered = False
-            return True
-        return bool(poll.poll(None if seconds == math.inf else math.ceil(seconds * 1000)))
+        deadline = deadline_of(seconds)
+        while not link.was_reentered:
+            left = max(deadline - time.monotonic(), 0.0)
+            if poll.poll(math.ceil(min(left, _RECHECK_S) * 1000)):
+                return True
+            if left <= _RECHECK_S:
+                return link.was_reentered
+        link.was_reentered = False
+        return True
     finally:
         link.stop_waiting(waiter)
