@@ -2,7 +2,7 @@
 
 The node evicts a sink that needs about seven seconds for a mark, and the sources then send their
 records again. If that happens for every mark, the stage makes no progress, so the cause must be
-reported. The sink's own thread cannot do that while it is the one that is held up."""
+reported. The sink's thread cannot report it, because that thread is blocked at the time."""
 
 from __future__ import annotations
 
