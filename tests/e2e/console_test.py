@@ -32,6 +32,10 @@ class ConsoleTest(ClusterTest, Stories, Voters):
         if SCREENSHOTS:
             browser.screenshot(os.path.join(SCREENSHOTS, f"{name}.png"))
 
+    def headings(self, page):
+        return page.run("return [...document.querySelectorAll('h2')]"
+                        ".filter((h) => h.offsetParent).map((h) => h.innerText)")
+
     def tone(self, page):
         return page.run("return document.getElementById('verdict').className")
 
@@ -54,6 +58,8 @@ class Console(ConsoleTest):
         page.wait_for("node 1 (n1)\tnode 3 (n3)", "#flows")
         nodes[0].call("barrier")
         page.wait_for("committed", "#checkpoints")
+        self.assertLessEqual({"Checkpoints", "Traffic between nodes", "KV entries"},
+                             set(self.headings(page)))
         self.keep(page, "healthy")
 
         nodes[2].kill()
@@ -90,6 +96,7 @@ class Console(ConsoleTest):
         self.log_in(page)
         page.wait_for("The only node is active")
         self.assertLessEqual(page.run("return document.documentElement.scrollWidth"), 400)
+        self.assertEqual(self.headings(page), ["Pipelines", "Nodes"])
         self.keep(page, "narrow")
 
     def test_page_works_below_the_path_of_a_proxy(self):

@@ -55,12 +55,12 @@ function showNodes() {
 
 function showCommits() {
   const {epoch, leader, voters, stages} = latest.pipeline;
+  showSection("commits", voters.length > 0);
   update(at("voters"), figure("Epoch", epoch ?? "none"),
     figure("Leader", leader === null ? "none" : nameOf(leader)),
     make("div", "figure", make("span", "label", "Voters"), make("div", "voters",
       ...voters.map(({id, present}) =>
-        badge(present ? "good" : "bad", nameOf(id) + (present ? "" : " is absent"))),
-      voters.length === 0 && make("b", "", "none"))));
+        badge(present ? "good" : "bad", nameOf(id) + (present ? "" : " is absent"))))));
   fill(at("commits"), [["Stage", "text"], ["Epoch", "number"], ["Last commit", "number"]],
     stages.filter((stage) => stage.last_commit_epoch !== null)
       .sort((a, b) => b.last_commit_epoch - a.last_commit_epoch || byName(a, b))
@@ -88,14 +88,14 @@ function phases(entry) {
 function showCheckpoints() {
   const legend = make("span", "legend", "Until ",
     ...STEPS.map((step) => make("span", "", make("i", step), step)));
+  showSection("checkpoints", latest.checkpoints.length > 0);
   fill(at("checkpoints"),
     [["Epoch", "number"], ["Outcome", ""], ["Time", "number"], [legend, "wide"],
       ["Reason", "text"]],
     latest.checkpoints.slice(0, RECENT_ROWS_MAX), (entry) => [entry.epoch,
       badge(entry.outcome === "committed" ? "good" : entry.outcome ? "bad" : "warn",
         entry.outcome || "running"),
-      entry.known_us === null ? "" : duration(entry.known_us), phases(entry), entry.reason || ""],
-    "No checkpoints have been taken. Commits do not need them. To take one, run weft barrier.");
+      entry.known_us === null ? "" : duration(entry.known_us), phases(entry), entry.reason || ""]);
 }
 
 /* Returns {from, peer, rate} for each pair of nodes between which records have been sent. */
@@ -112,6 +112,7 @@ function flows() {
 function showFlows() {
   const rows = flows();
   const most = Math.max(1, rows[0]?.rate ?? 0);
+  showSection("flows", rows.length > 0);
   fill(at("flows"),
     [["From", ""], ["To", ""], ["Records per second", "number"], ["", "wide"],
       ["Not acknowledged", "number"]],
@@ -121,14 +122,15 @@ function showFlows() {
       return [nameOf(from),
         nameOf(peer.id) + (peer.last_error && !rate ? `: ${peer.last_error}` : ""),
         count(rate), make("div", "bar", part), count(peer.unconfirmed_records)];
-    }, "No records are being sent between nodes.");
+    });
 }
 
 function showKeys() {
   const wanted = at("find").value.toLowerCase();
+  showSection("keys", latest.keys.some((row) => !OWN_KEYS.test(row.key)));
   fill(at("keys"), [["Node", ""], ["Name", "text"], ["Value", "text"]],
     latest.keys.filter((row) => (at("own").checked || !OWN_KEYS.test(row.key)) &&
       `${row.key} ${row.value}`.toLowerCase().includes(wanted)),
     (row) => [nameOf(row.node), row.key, row.value],
-    "No KV entries to show. To add one, run: weft kv set colour red");
+    "No KV entry contains this text.");
 }

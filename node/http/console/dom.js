@@ -49,9 +49,14 @@ function update(parent, ...children) {
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
+/* Hides the section around an element while the section has nothing to show. */
+function showSection(id, hasContent) {
+  at(id).closest("section").hidden = !hasContent;
+}
+
 /* Fills a table and returns it. Each head is [title, class of its column], and `none` is shown if
  * there are no rows. `cellsOf` turns a row into its cells, and is called only for visible rows. */
-function fill(table, heads, rows, cellsOf, none) {
+function fill(table, heads, rows, cellsOf, none = "") {
   if (rows.length === 0) {
     update(table, make("caption", "", none));
     return table;

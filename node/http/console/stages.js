@@ -67,8 +67,7 @@ function sourceTable(stage) {
       row.node === null ? "" : nameOf(row.node),
       row.ended ? badge("none", "ended")
         : row.node === null ? badge("none", "away") : badge("good", "attached"),
-      count(row.records)],
-    "This stage has no named sources.");
+      count(row.records)]);
 }
 
 function stageDetails(stage) {
@@ -87,7 +86,8 @@ function stageDetails(stage) {
       charted("Backlog", backlogText(stage) +
           (stage.backlog?.batches > 0 ? `, ${size(stage.backlog.bytes)}` : ""),
         "batches", "Batches in the backlog", count)),
-    make("div", "scroll", sinkTable(stage)), make("div", "scroll", sourceTable(stage)),
+    make("div", "scroll", sinkTable(stage)),
+    stage.source_rows.length > 0 && make("div", "scroll", sourceTable(stage)),
     stage.rows_left_out > 0 &&
       make("p", "label", `The node left out ${plural(stage.rows_left_out, "more row")}.`)),
   {id: "details"});
@@ -101,7 +101,7 @@ function showOtherStages(stages) {
     stages, (stage) => [withAttributes(make("a", "", stage.name), {href: stageLink(stage.name)}),
       stageBadge(stage), count(stage.sources), count(stage.sinks),
       perSecond(stageRate(stage, "records_out")), backlogText(stage), commitText(stage),
-      stage.cause], "");
+      stage.cause]);
 }
 
 function showStages() {

@@ -88,11 +88,15 @@ function showSummary() {
   const batches = sum(stored.map((stage) => stage.backlog?.batches ?? 0));
   const backlog = batchesText(batches, latest.pipeline.unanswered.length > 0 ||
     stored.some((stage) => stage.backlog === null || stage.backlog.is_partial));
-  update(at("summary"),
-    share("Healthy stages", stages.length - stageProblems().length, stages.length),
-    figure("Backlog", backlog), figure("Commit epoch", epoch ?? "none"),
+  update(at("summary"), ...[
+    stages.length > 0 &&
+      share("Healthy stages", stages.length - stageProblems().length, stages.length),
+    stored.length > 0 && figure("Backlog", backlog),
+    voters.length > 0 && figure("Commit epoch", epoch),
     share("Live nodes", members.filter((member) => member.live).length, members.length),
-    share("Voters present", voters.filter((voter) => voter.present).length, voters.length));
+    voters.length > 0 &&
+      share("Voters present", voters.filter((voter) => voter.present).length, voters.length),
+  ].filter(Boolean));
   const own = ownInfo();
   if (own) at("cluster").textContent = `cluster ${own.cluster}, seen from ${nameOf(own.id)}`;
 }
