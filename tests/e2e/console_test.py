@@ -170,7 +170,7 @@ class Pipelines(ConsoleTest):
         sources["slow"].write([b"record"])
         page = self.browse(port_of(one))
         voters_are(nodes, 1, 2, 3)
-        page.wait_for("1/2 · node 2", "#pipelines")
+        page.wait_for("1/2 · n2", "#pipelines")
 
         worker.end()
         sources["split"].write([b"%d" % i for i in range(20)])
@@ -180,6 +180,7 @@ class Pipelines(ConsoleTest):
         self.banner_matches(page, "broken", "failing", "node 2", "exited with 7", re.escape(MARKUP))
         self.banner_matches(page, "large", "stalled", "node 2", "disk .* full")
         self.banner_matches(page, "slow", "behind", "node 3", "batch")
+        page.wait_for("stalled", "#details h3")
         self.open_stage(page, "broken")
         self.assertIn(f"{MARKUP} exited with 7", page.text("#details table"))
         self.assertEqual(page.run("return [document.title, document.images.length]"), ["Weft", 0])
@@ -213,7 +214,7 @@ class Pipelines(ConsoleTest):
         self.assertEqual(page.run("return document.querySelectorAll('.pipeline').length"), 1)
         self.open_stage(page, "a")
         page.wait_for("pipe to c\tnode 2 (n2)\trunning", "#details")
-        page.wait_for("import\tnode 1 (n1)\tattached", "#details")
+        page.wait_for("import\tnode 1 (n1)\trunning", "#details")
         self.assertRegex(page.text("#commits"), r"\na\t\d+\t.* ago")
         self.keep(page, "cycle")
 

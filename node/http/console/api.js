@@ -24,6 +24,14 @@ function nameOf(id) {
   return member && member.name ? `node ${id} (${member.name})` : `node ${id}`;
 }
 
+/* Returns only a node's name, for narrow places. Nodes on one machine may share a name, and are
+ * then identified by their ids. */
+function shortNameOf(id) {
+  const name = latest.members.find((m) => m.id === String(id))?.name;
+  const isShared = latest.members.some((m) => m.name === name && m.id !== String(id));
+  return name && !isShared ? name : `node ${id}`;
+}
+
 const ownInfo = () => latest.infos.get(latest.members.find((m) => m.self)?.id)?.info;
 
 /* Returns the message of a failed request, which may come from a proxy. */

@@ -5,8 +5,12 @@ const BEHIND_MS = 10000; // The same as PIPELINE_BEHIND_MS in the node.
 const GENERATED_NAME = /^[0-9a-f]{32}$/;
 const ZOOM_MIN = 0.7;
 const STAGE_TONES = {ok: "good", idle: "none", behind: "warn", failing: "bad", stalled: "bad"};
+const SOURCE_TONES = {running: "good", crashed: "bad"};
 
+const hasFault = (stage) => !["ok", "idle"].includes(stage.state);
 const stageTone = (stage) => STAGE_TONES[stage.state] ?? "warn";
+// A stage without a fault can have a cause too, such as a slow disk.
+const causeTone = (stage) => hasFault(stage) ? stageTone(stage) : "warn";
 const stageBadge = (stage) =>
   badge(stageTone(stage), stage.state === "ok" ? "running" : stage.state);
 const stageLink = (name) => `#stage=${encodeURIComponent(name)}`;
@@ -31,14 +35,24 @@ function commitText(stage) {
 /* Returns the tone and the word for a row of `sink_rows`. An absent sink is a fault only if the
  * node has found one in the stage, since the workers of a finished job are absent too. */
 function sinkState(stage, row) {
-  const absent = stage.cause === null ? "none" : "bad";
+  const absent = hasFault(stage) ? "bad" : "none";
   if (row.node !== null && !row.live) return [absent, "node dead"];
   if (row.error !== null) return ["bad", "failing"];
   if (row.is_missing) return [absent, "missing"];
   if (row.is_stale) return [absent, "gone"];
+  if (row.kind === "standby") return ["none", "standby"];
   if (row.oldest_ms > BEHIND_MS) return ["warn", "behind"];
   return ["good", "running"];
 }
+
+/* Returns the tone and the word for a row of `source_rows`. */
+function sourceState(row) {
+  const state = row.state ?? (row.ended ? "ended" : row.node === null ? "stopped" : "running");
+  if (row.error && state !== "crashed") return ["bad", "failing"];
+  return [SOURCE_TONES[state] ?? "none", state];
+}
+
+const isAttached = (row) => ["running", "standby"].includes(row.state ?? sourceState(row)[1]);
 
 /* A box that lists programs, given as {tone, name, value}. If there are too many to list, those
  * with a fault come first. */
@@ -62,7 +76,7 @@ function sinkBox(title, stage, rows) {
     const [tone, word] = sinkState(stage, row);
     const rate = sinkRate(stage, row);
     const name = [row.partition !== null && `${row.partition}/${stage.partitions ?? "?"}`,
-      row.node !== null && `node ${row.node}`].filter(Boolean).join(" · ");
+      row.node !== null && shortNameOf(row.node)].filter(Boolean).join(" · ");
     return {tone, name, value: tone !== "good" ? word : rate === null ? "" : perSecond(rate)};
   }), stage.sinks > 0 ? `${count(stage.sinks)} attached` : "none attached");
 }
@@ -71,13 +85,14 @@ function sinkBox(title, stage, rows) {
 function sourceBox(stage, pipeCount) {
   const generated = stage.source_rows.filter((row) => GENERATED_NAME.test(row.name));
   // Pipes and `send --from` generate their names. If they outnumber the pipes, show them all.
-  const hasSpool = generated.filter((row) => row.node !== null).length > pipeCount;
-  const named = stage.source_rows.filter(
-    (row) => pipeCount === 0 || hasSpool || !generated.includes(row));
-  const programs = named.map((row) => ({tone: row.node === null ? "none" : "good", name: row.name,
-    value: row.ended ? "ended" : row.node === null ? "away" : `node ${row.node}`}))
-    .sort((a, b) => (a.tone === "none") - (b.tone === "none"));
-  const others = stage.sources - pipeCount - named.filter((row) => row.node !== null).length;
+  const hasSpool = generated.filter(isAttached).length > pipeCount;
+  const named = stage.source_rows.filter((row) =>
+    pipeCount === 0 || hasSpool || !generated.includes(row) || sourceState(row)[0] === "bad");
+  const programs = named.map((row) => {
+    const [tone, word] = sourceState(row);
+    return {tone, name: row.name, value: tone === "good" ? shortNameOf(row.node) : word};
+  }).sort((a, b) => (a.tone === "none") - (b.tone === "none"));
+  const others = stage.sources - pipeCount - named.filter(isAttached).length;
   if (others > 0) programs.unshift({tone: "good", name: `${others} unnamed`, value: ""});
   if (pipeCount > 0 && programs.length === 0) return null;
   return programBox("Sources", programs, "none attached");
@@ -91,10 +106,13 @@ function stageBox(stage, isOpen) {
       stage.partitions !== null && ` · ${plural(stage.partitions, "partition")}`),
     make("div", "split figures", figure("Records", perSecond(stageRate(stage, "records_out"))),
       figure("Backlog", backlogText(stage),
-        stage.cause !== null && stage.backlog?.batches > 0 ? tone : "")),
+        hasFault(stage) && stage.backlog?.batches > 0 ? tone : "")),
+    stage.failed_records > 0 &&
+      make("div", "bad", `${plural(stage.failed_records, "record")} set aside`),
     chart(stage, "rate", "Records per second", perSecond),
-    stage.cause !== null && make("div", `cause ${tone}`, stage.cause)),
-  {href: isOpen ? "#stage=" : stageLink(stage.name), title: stage.name, "aria-expanded": isOpen});
+    stage.cause !== null && make("div", `cause ${causeTone(stage)}`, stage.cause)),
+  {href: isOpen ? "#stage=" : stageLink(stage.name), title: stage.name, "aria-expanded": isOpen,
+    "data-state": stage.state});
 }
 
 /* Returns the graph of these stages, whose vertices are elements. `pipeCounts` has the number of

@@ -9,7 +9,10 @@ const urgency = (stage) => URGENCY[stage.state] ?? 0;
 const collator = new Intl.Collator("en", {numeric: true});
 const byName = (a, b) => collator.compare(a.name, b.name);
 const byUrgency = (a, b) => urgency(b) - urgency(a) || byName(a, b);
-const openStageName = () => new URLSearchParams(location.hash.slice(1)).get("stage");
+
+/* Until the user selects or closes a stage, the stage with the most urgent fault is open. */
+const openStageName = () => new URLSearchParams(location.hash.slice(1)).get("stage") ??
+  latest.pipeline?.stages.filter(hasFault).sort(byUrgency)[0]?.name;
 
 /* Returns, by name, the stages that each stage is connected to in either direction. */
 function neighboursOf(stages) {
@@ -43,6 +46,9 @@ function pipelinesOf(wanted, neighbours) {
     Math.max(...a.stages.map(urgency)) || byName(a.stages[0], b.stages[0]));
 }
 
+const errorCell = (row) => Boolean(row.error) && make("span", "bad", row.error,
+  typeof row.error_ms === "number" && ` (for ${age(row.error_ms)})`);
+
 function sinkTable(stage) {
   return fill(make("table"),
     [["Sink", ""], ["Node", ""], ["State", ""], ["Directory", "text"], ["Rate", "number"],
@@ -52,22 +58,19 @@ function sinkTable(stage) {
         (row.partition !== null ? `, partition ${row.partition}` : ""),
       row.node === null ? "" : nameOf(row.node), badge(...sinkState(stage, row)),
       row.directory ?? "", perSecond(sinkRate(stage, row)), count(row.batches), size(row.bytes),
-      row.batches === 0 ? "" : age(row.oldest_ms),
-      row.error !== null && make("span", "bad", row.error,
-        row.error_ms !== null && ` (for ${age(row.error_ms)})`)],
+      row.batches === 0 ? "" : age(row.oldest_ms), errorCell(row)],
     stage.sinks > 0 ? "The sinks of this stage send no reports." : "No sink is attached.");
 }
 
 function sourceTable(stage) {
   return fill(make("table"),
-    [["Named source", "text"], ["Node", ""], ["State", ""], ["Committed records", "number"]],
+    [["Named source", "text"], ["Node", ""], ["State", ""], ["Committed records", "number"],
+      ["Error", "text"]],
     stage.source_rows, (row) => [
       make("span", "", row.name,
         GENERATED_NAME.test(row.name) && make("span", "label", " (a pipe or send --from)")),
-      row.node === null ? "" : nameOf(row.node),
-      row.ended ? badge("none", "ended")
-        : row.node === null ? badge("none", "away") : badge("good", "attached"),
-      count(row.records)]);
+      row.node === null ? "" : nameOf(row.node), badge(...sourceState(row)), count(row.records),
+      errorCell(row)]);
 }
 
 function stageDetails(stage) {
@@ -79,7 +82,7 @@ function stageDetails(stage) {
     make("div", "label", `${plural(stage.sources, "source")} and ${plural(stage.sinks, "sink")}`,
       stage.last_commit_epoch !== null &&
         `, last commit ${commitText(stage)} in epoch ${stage.last_commit_epoch}`),
-    stage.cause !== null && make("p", stageTone(stage), stage.cause),
+    stage.cause !== null && make("p", causeTone(stage), stage.cause),
     make("div", "charts",
       charted("Records delivered", perSecond(stageRate(stage, "records_out")),
         "rate", "Records per second", perSecond),

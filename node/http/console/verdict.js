@@ -1,5 +1,6 @@
 /* The banner and the summary. The banner is green only if the data is current, every live node
- * has answered, and no stage or node has a fault. */
+ * has answered, and no stage or node has a fault. The node alone decides the state of a stage, so
+ * that the banner agrees with `weft stages`. */
 
 const STALE_MS = 8000;
 const PROBLEMS_SHOWN_MAX = 5;
@@ -16,28 +17,16 @@ function staleness() {
 
 /* A problem is {tone, text}, with `stage` if it concerns one stage. */
 function stageProblems() {
-  return latest.pipeline.stages.filter((stage) => !["ok", "idle"].includes(stage.state))
+  return latest.pipeline.stages.filter(hasFault)
     .sort(byUrgency).map((stage) => ({tone: stageTone(stage), stage: stage.name,
       text: `Stage ${stage.name} is ${stage.state}${stage.cause ? `: ${stage.cause}` : ""}`}));
-}
-
-/* Finds sources that have made no progress between two polls, because another node has not
- * accepted their records. Stages that already have a cause are skipped. */
-function waitingProblems() {
-  const explained = new Set(latest.pipeline.stages.filter((s) => s.cause).map((s) => s.name));
-  return [...latest.infos].flatMap(([id, {info, before}]) => (before ? info.stages : [])
-    .filter((stage) => stage.waits_for !== null && stage.waiting_bytes > 0 && stage.sources > 0 &&
-      !explained.has(stage.name) &&
-      stage.records_in === before.stages.find((s) => s.name === stage.name)?.records_in)
-    .map((stage) => ({tone: "warn", stage: stage.name, text: `${nameOf(id)} is waiting for ` +
-      `${nameOf(stage.waits_for)} to accept records of ${stage.name}`})));
 }
 
 function problems() {
   const {trouble, unanswered} = latest.pipeline;
   const nodes = latest.members.map(health).filter(([, , text]) => text !== null)
     .map(([tone, , text]) => ({tone, text}));
-  const found = [...stageProblems(), ...nodes, ...waitingProblems()];
+  const found = [...stageProblems(), ...nodes];
   if (trouble !== null && !found.some(({text}) => text.includes(trouble))) {
     found.unshift({tone: "bad", text: `Commits are affected: ${trouble}`});
   }
