@@ -2,6 +2,7 @@
  * requests for the details of many nodes cannot delay the banner. */
 
 const POLL_MS = 2000;
+const TIMELINE_POLL_MS = 5000;
 // Browsers open six connections to a host, and the events, members and pipeline need one each.
 const ASKED_AT_ONCE = 3;
 
@@ -12,6 +13,7 @@ function show() {
   if (latest.pipeline === null) return;
   showSummary();
   showStages();
+  showChanges();
   showNodes();
   showCommits();
 }
@@ -33,11 +35,21 @@ async function pollPipeline() {
     const [members, pipeline] = await Promise.all([get("v1/members"), getPipeline()]);
     Object.assign(latest, {members, pipeline, receivedMs: Date.now(), failure: null});
     recordRates(pipeline.stages, performance.now());
+    recordPoints(pipeline.stages, latest.receivedMs);
     at("login").hidden = true;
   } catch (error) {
     latest.failure = error.message;
   }
   at("main").hidden = !at("login").hidden;
+  show();
+}
+
+async function pollTimeline() {
+  if (latest.pipeline === null || latest.failure !== null) return;
+  // If this request fails, the charts continue with the page's own points.
+  const timeline = await get("v1/timeline").catch(() => null);
+  if (timeline === null) return;
+  recordTimeline(timeline, Date.now());
   show();
 }
 
@@ -94,10 +106,10 @@ async function followEvents() {
   }
 }
 
-async function repeat(step) {
+async function repeat(step, pauseMs = POLL_MS) {
   for (;;) {
     await step().catch(reportError);
-    await sleep(POLL_MS);
+    await sleep(pauseMs);
   }
 }
 
@@ -107,7 +119,7 @@ at("own").addEventListener("change", showKeys);
 at("login").addEventListener("submit", (event) => {
   event.preventDefault();
   useToken(at("token").value);
-  pollPipeline().then(pollDetails);
+  pollPipeline().then(pollTimeline).then(pollDetails);
 });
 addEventListener("resize", show);
 addEventListener("hashchange", () => {
@@ -119,6 +131,7 @@ setInterval(showVerdict, 1000);
 document.addEventListener("visibilitychange", showVerdict);
 
 pollPipeline().finally(() => {
+  repeat(pollTimeline, TIMELINE_POLL_MS);
   repeat(pollDetails);
   repeat(followEvents);
   sleep(POLL_MS / 2).then(() => repeat(pollPipeline));

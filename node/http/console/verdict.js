@@ -15,10 +15,10 @@ function staleness() {
   return ageMs > STALE_MS ? `The node that serves this page has not answered yet.${shown}` : null;
 }
 
-/* A problem is {tone, text}, with `stage` if it concerns one stage. */
+/* A problem is {tone, text}, with `stage` and `ageMs` if it concerns one stage. */
 function stageProblems() {
-  return latest.pipeline.stages.filter(hasFault)
-    .sort(byUrgency).map((stage) => ({tone: stageTone(stage), stage: stage.name,
+  return latest.pipeline.stages.filter(hasFault).sort(byUrgency).map((stage) =>
+    ({tone: stageTone(stage), stage: stage.name, ageMs: stateAgeMs(stage),
       text: `Stage ${stage.name} is ${stage.state}${stage.cause ? `: ${stage.cause}` : ""}`}));
 }
 
@@ -62,8 +62,9 @@ function showVerdict() {
   const found = stale === null ? problems() : [{tone: "bad", text: stale}];
   const lines = found.length > 0 ? found : allClear();
   at("verdict").className = lines[0].tone;
-  update(at("verdict"), ...lines.slice(0, PROBLEMS_SHOWN_MAX).map(({text, stage}) => make("p", "",
-    stage ? withAttributes(make("a", "", text), {href: stageLink(stage)}) : text)));
+  update(at("verdict"), ...lines.slice(0, PROBLEMS_SHOWN_MAX).map(({text, stage, ageMs}) =>
+    make("p", "", stage ? withAttributes(make("a", "", text), {href: stageLink(stage)}) : text,
+      typeof ageMs === "number" && make("span", "label", ` (began ${age(ageMs)} ago)`))));
   if (lines.length > PROBLEMS_SHOWN_MAX) {
     at("verdict").append(make("p", "", `and ${lines.length - PROBLEMS_SHOWN_MAX} more`));
   }
