@@ -1,5 +1,6 @@
 """The console in a browser, at a real cluster."""
 
+import json
 import os
 import re
 import subprocess
@@ -240,6 +241,33 @@ class Pipelines(ConsoleTest):
                  "field.dispatchEvent(new Event('input'))")
         self.assertEqual(page.run("return [...document.querySelectorAll('.stage')]"
                                   ".map((box) => box.title)"), ["s6", "s7"])
+
+    def test_fifteen_minutes_of_the_timeline_are_charted_and_listed(self):
+        """A test cannot wait for that long, so the page receives a prepared timeline."""
+        node, _ = self.start_nodes(2, **{"admin.bind": "127.0.0.1:0"})
+        self.commit_to(node, "orders")
+        page = self.browse(port_of(node))
+        page.wait_for("The only stage is healthy", "#verdict")
+        self.assertNotIn("Recent faults and recoveries", self.headings(page))
+
+        samples = [{"age_ms": 1000 * age, "rate_in": 200, "backlog_bytes": None,
+                    "rate_out": 0 if 300 < age <= 420 else 200, "backlog_batches": None}
+                   for age in range(895, 0, -5)]
+        events = [
+            {"age_ms": 300000, "state": "ok", "previous": "stalled", "cause": None},
+            {"age_ms": 420000, "state": "stalled", "previous": "ok", "cause": MARKUP},
+            {"age_ms": 800000, "state": "ok", "previous": "idle", "cause": None}]
+        timeline = {"stages": [{"name": "orders", "samples": samples}],
+                    "events": [{"stage": "orders", **event} for event in events]}
+        page.run("const real = fetch; window.fetch = async (path, how) => path === 'v1/timeline' "
+                 f"? Response.json({json.dumps(timeline)}) : real(path, how)")
+        page.wait_for("last 15 min\npeak 200/s", ".stage")
+        self.assertEqual([row.split("\t")[1:] for row in page.text("#changes tbody").splitlines()],
+                         [["orders", "recovered", "The stage is no longer stalled."],
+                          ["orders", "stalled", MARKUP]])
+        self.assertEqual(page.run("return document.querySelectorAll('.chart .bad').length"), 1)
+        self.assertEqual(self.tone(page), "good")
+        self.keep(page, "timeline")
 
 
 if __name__ == "__main__":
