@@ -86,7 +86,7 @@ function stageDetails(stage) {
     make("div", "charts",
       charted("Records delivered", perSecond(stageRate(stage, "records_out")),
         "rate", "Records per second", perSecond),
-      charted("Backlog", backlogText(stage) +
+      stage.mode !== "at-most-once" && charted("Backlog", backlogText(stage) +
           (stage.backlog?.batches > 0 ? `, ${size(stage.backlog.bytes)}` : ""),
         "batches", "Batches in the backlog", count)),
     make("div", "scroll", sinkTable(stage)),
