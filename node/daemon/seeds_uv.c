@@ -8,22 +8,23 @@
 
 #ifdef __GLIBC__
 static const bool needs_fallback = false;
-static const char advice[] = "check the name in cluster.seed";
+static const char advice[] = "if that host is running, check the name in cluster.seed";
 #else
 static const bool needs_fallback = true;
 static const char advice[] =
-        "this build of Weft uses only /etc/hosts and DNS, so write cluster.seed as a fully "
-        "qualified name with a trailing dot, or as an IP address";
+        "this build of Weft uses only /etc/hosts and DNS, so if that host is running, write "
+        "cluster.seed as a fully qualified name with a trailing dot, or as an IP address";
 #endif
 
 enum {
     PERIOD_JOINING_MS = 5000,
     PERIOD_JOINED_MS = 30000,
+    PATIENCE_MS = 60000, /* Name servers commonly cache a negative answer for 30 s. */
 };
 
 void seeds_uv_init(struct seeds_uv *self, uv_loop_t *loop, const struct conf_list *seeds)
 {
-    *self = (struct seeds_uv){.loop = loop, .name_count = seeds->count};
+    *self = (struct seeds_uv){.loop = loop, .name_count = seeds->count, .patience_ms = PATIENCE_MS};
     for (size_t i = 0; i < seeds->count; i++) {
         struct seeds_uv_name *name = &self->names[i];
         struct bytes host = bytes_text(seeds->items[i].host);
@@ -71,18 +72,30 @@ static bool consume_answers(struct seeds_uv_name *name)
     return count > 0;
 }
 
+/* Reports the first of a series of failures. The name of a host that is still starting often does
+ * not exist yet, so advice follows only if the failures last and the name has never resolved. */
 static void report_failure(struct seeds_uv_name *name, const char *why)
 {
+    struct seeds_uv *self = name->owner;
+    uint64_t now_ms = uv_now(self->loop);
     char sentence[CONF_HOST_BYTES + 300];
 
-    if (name->failed) {
-        return;
+    if (name->lookups == SEEDS_NOT_FAILING) {
+        name->lookups = SEEDS_FAILING;
+        name->failing_since_ms = now_ms;
+        (void)snprintf(sentence, sizeof(sentence),
+                "seed \"%s:%u\" does not resolve at the moment (%s), which is normal while its "
+                "host starts; the node keeps trying",
+                name->seed->host, name->seed->port, why);
+        self->on_resolved(self->owner, sentence);
+    } else if (name->lookups == SEEDS_FAILING && name->addr_count == 0 &&
+               now_ms - name->failing_since_ms >= self->patience_ms) {
+        name->lookups = SEEDS_ADVISED;
+        (void)snprintf(sentence, sizeof(sentence),
+                "seed \"%s:%u\" still does not resolve (%s); the node keeps trying; %s",
+                name->seed->host, name->seed->port, why, advice);
+        self->on_resolved(self->owner, sentence);
     }
-    name->failed = true;
-    (void)snprintf(sentence, sizeof(sentence),
-            "seed \"%s:%u\" does not resolve (%s); the node keeps trying; %s", name->seed->host,
-            name->seed->port, why, advice);
-    name->owner->on_resolved(name->owner->owner, sentence);
 }
 
 static void on_name_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found);
@@ -135,7 +148,7 @@ static void on_name_resolved(uv_getaddrinfo_t *request, int status, struct addri
         return;
     }
     if (is_found) {
-        name->failed = false;
+        name->lookups = SEEDS_NOT_FAILING;
     } else if (needs_fallback && query_next_candidate(name)) {
         return;
     } else {
@@ -224,7 +237,7 @@ bool seeds_uv_all_resolved(const struct seeds_uv *self)
 bool seeds_uv_all_attempted(const struct seeds_uv *self)
 {
     for (size_t i = 0; i < self->name_count; i++) {
-        if (self->names[i].addr_count == 0 && !self->names[i].failed) {
+        if (self->names[i].addr_count == 0 && self->names[i].lookups == SEEDS_NOT_FAILING) {
             return false;
         }
     }

@@ -24,6 +24,13 @@ enum {
     SEEDS_QUERIES_MAX = 2, /* The number of parallel queries for one name. */
 };
 
+/*  NOT_FAILING ─► FAILING ─► ADVISED       A successful lookup returns to NOT_FAILING. */
+enum seeds_uv_lookups {
+    SEEDS_NOT_FAILING,
+    SEEDS_FAILING, /* The latest lookup failed, and that has been reported. */
+    SEEDS_ADVISED, /* The failures have lasted, and have been reported again with advice. */
+};
+
 struct seeds_uv_name {
     /* A lookup's first query uses only the first request. */
     uv_getaddrinfo_t requests[SEEDS_QUERIES_MAX];
@@ -37,7 +44,8 @@ struct seeds_uv_name {
     struct addr addrs[SEEDS_ADDRS_OF_NAME_MAX];
     size_t addr_count;
     bool resolving;
-    bool failed; /* The latest lookup failed, and that has been reported. */
+    enum seeds_uv_lookups lookups;
+    uint64_t failing_since_ms;
 };
 
 struct seeds_uv {
@@ -45,13 +53,14 @@ struct seeds_uv {
     uv_timer_t timer;
     struct seeds_uv_name names[CONF_SEEDS_MAX];
     size_t name_count;
+    uint64_t patience_ms; /* How long a name may fail before the log suggests checking it. */
     bool joined;
     bool closing;
 
     void *owner;
     /* Called when the addresses may have changed, so that the owner can read them with
-     * seeds_uv_addrs. `failure` is NULL, or a message about a name that does not resolve. The
-     * message is not repeated while lookups of that name keep failing. */
+     * seeds_uv_addrs. `failure` is NULL, or a message about a name that does not resolve. While
+     * lookups of that name keep failing, at most one more message follows, which has advice. */
     void (*on_resolved)(void *owner, const char *failure);
 };
 

@@ -100,10 +100,11 @@ class Resolver(unittest.TestCase):
     def test_search_domains_come_first_below_ndots(self):
         self.assert_found("twice.rack", "nodata.test lan.test", ndots=5)
 
-    def test_log_says_how_to_write_a_name_that_is_not_found(self):
+    def test_first_failure_is_logged_without_advice(self):
         log = self.join("missing", "lan.test").stderr
         warning = next((line for line in log if "does not resolve" in line), "")
-        self.assertIn("fully qualified name with a trailing dot", warning)
+        self.assertIn("the node keeps trying", warning)
+        self.assertNotIn("cluster.seed", warning)
 
 
 if __name__ == "__main__":

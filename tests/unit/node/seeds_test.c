@@ -1,5 +1,5 @@
 /* Seeds: numeric addresses are known at once, names after a lookup. A failed lookup
- * is reported once and has no other effect. */
+ * is reported, with advice only if the failures last, and has no other effect. */
 #include "node/daemon/seeds_uv.h"
 #include "tests/cmocka.h"
 
@@ -14,7 +14,7 @@ struct fixture {
     struct seeds_uv seeds;
     unsigned resolved;
     unsigned failed;
-    char sentence[CONF_HOST_BYTES + 200];
+    char sentence[CONF_HOST_BYTES + 300];
     bool is_late;
 };
 
@@ -88,6 +88,17 @@ static void run_until_settled(struct fixture *f)
     }
 }
 
+/* A node that loses its cluster looks up its seeds at once. */
+static void look_up_again(struct fixture *f)
+{
+    seeds_uv_joined(&f->seeds, true);
+    seeds_uv_joined(&f->seeds, false);
+    while (f->seeds.names[0].resolving) {
+        assert_false(f->is_late);
+        (void)uv_run(&f->loop, UV_RUN_ONCE);
+    }
+}
+
 FIXTURE_TEST(numeric_seeds_need_no_lookup)
 {
     struct fixture *f = *state;
@@ -145,13 +156,42 @@ FIXTURE_TEST(an_unresolved_name_is_reported_once)
     assert_contains(f->sentence, host);
     assert_contains(f->sentence, "does not resolve");
     assert_int_equal(seeds_uv_addrs(&f->seeds, addrs), 1);
-    seeds_uv_joined(&f->seeds, true);
-    seeds_uv_joined(&f->seeds, false); /* looks again at once */
-    while (f->seeds.names[0].resolving) {
-        assert_false(f->is_late);
-        (void)uv_run(&f->loop, UV_RUN_ONCE);
-    }
+    look_up_again(f);
     assert_int_equal(f->failed, 1);
+}
+
+FIXTURE_TEST(advice_is_given_once_and_only_when_failures_last)
+{
+    struct fixture *f = *state;
+    char host[65] = {0};
+
+    memset(host, 'a', 64);
+    add(f, host, 7741);
+    init(f);
+    seeds_uv_start(&f->seeds);
+    run_until_settled(f);
+    assert_null(strstr(f->sentence, "cluster.seed"));
+    f->seeds.patience_ms = 0;
+    look_up_again(f);
+    assert_contains(f->sentence, "cluster.seed");
+    look_up_again(f);
+    assert_int_equal(f->failed, 2);
+}
+
+FIXTURE_TEST(name_that_has_resolved_before_gets_no_advice)
+{
+    struct fixture *f = *state;
+
+    add(f, "localhost", 7741);
+    init(f);
+    f->seeds.patience_ms = 0;
+    seeds_uv_start(&f->seeds);
+    run_until_settled(f);
+    memset(f->settings.items[0].host, 'a', 64); /* From now on, every lookup fails. */
+    look_up_again(f);
+    look_up_again(f);
+    assert_int_equal(f->failed, 1);
+    assert_null(strstr(f->sentence, "cluster.seed"));
 }
 
 static void on_hold(uv_work_t *work)
