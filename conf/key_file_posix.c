@@ -128,6 +128,19 @@ int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct err
     return code;
 }
 
+int key_file_read_stream(int fd, struct keyring *ring, struct error *err)
+{
+    uint8_t data[KEYRING_FILE_MAX_BYTES];
+    size_t size = 0;
+    int code = read_all(fd, data, &size, err);
+
+    if (code == 0) {
+        code = parse(data, size, ring, err);
+    }
+    keyring_wipe(data, sizeof(data));
+    return code;
+}
+
 static bool is_token(struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++) {

@@ -14,5 +14,9 @@
  * The message does not include the file's name. */
 int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct error *err);
 
+/* Like key_file_read, but reads an open descriptor, such as a pipe, to its end, and does not check
+ * its mode. */
+int key_file_read_stream(int fd, struct keyring *ring, struct error *err);
+
 /* Reads a token, which is one line of visible ASCII characters. Fails like key_file_read. */
 int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES], struct error *err);

@@ -5,6 +5,7 @@
 #include "clients/commands/cmd.h"
 
 #include <fcntl.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -82,37 +83,43 @@ static const char added[] = "every node has";
 static const char used[] = "every node encrypts with";
 static const char removed[] = "no node has";
 
-static int add_key_file(struct change *c, const char *path)
+/* Fills the ring from a key file, from standard input if `path` is "-", or with one new key if
+ * `path` is NULL. */
+static int load_keys(const char *path, struct keyring *ring, struct error *err)
 {
-    char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES];
-    struct keyring ring;
-    struct error err;
-    int code = CLI_EXIT_DONE;
+    char key[KEYRING_KEY_TEXT_BYTES];
+    int code;
 
-    if (keyring_init(&ring, bytes_of(NULL, 0), &err) != 0 ||
-            key_file_read(AT_FDCWD, path, &ring, &err) != 0) {
-        keyring_close(&ring);
-        return cmd_fail(CLI_EXIT_FAILURE, "\"%s\" %s", path, err.text);
+    if (path != NULL) {
+        code = strcmp(path, "-") == 0 ? key_file_read_stream(STDIN_FILENO, ring, err)
+                                      : key_file_read(AT_FDCWD, path, ring, err);
+        return code == 0 ? 0 : error_prefix(err, code, "\"%s\" ", path);
     }
-    (void)keyring_format(&ring, text);
-    for (size_t i = 0; i < ring.count && code == CLI_EXIT_DONE; i++) {
-        char *key = text + i * KEYRING_KEY_TEXT_BYTES;
-
-        key[KEYRING_KEY_TEXT_BYTES - 1] = '\0';
-        code = change(c, REQUEST_KEYS_ADD, key, added);
-    }
-    keyring_wipe(text, sizeof(text));
-    keyring_close(&ring);
+    (void)keyring_generate(key);
+    code = keyring_parse(ring, bytes_text(key), err);
+    keyring_wipe(key, sizeof(key));
     return code;
 }
 
-/* Adds a new cluster key, switches to it, and removes every key that any node had before. A node
- * that missed an earlier rotation may have keys that this node lacks. */
-static int rotate(struct change *c)
+static int add_keys(struct change *c, const struct keyring *ring)
+{
+    char key[KEYRING_KEY_TEXT_BYTES];
+    int code = CLI_EXIT_DONE;
+
+    for (size_t i = 0; i < ring->count && code == CLI_EXIT_DONE; i++) {
+        keyring_key_text(ring->keys[i].secret, key);
+        code = change(c, REQUEST_KEYS_ADD, key, added);
+    }
+    keyring_wipe(key, sizeof(key));
+    return code;
+}
+
+/* Adds the ring's keys, switches to the first of them, and removes every other key that any node
+ * had before. A node that missed an earlier rotation may have keys that this node lacks. */
+static int rotate(struct change *c, const struct keyring *ring)
 {
     char old[REQUEST_KEYS_MAX][ANSWER_TEXT_BYTES];
-    char key[KEYRING_KEY_TEXT_BYTES];
-    char id[KEYRING_ID_TEXT_BYTES];
+    char first[KEYRING_ID_TEXT_BYTES];
     struct client client;
     struct client_answer answer;
     size_t count = 0;
@@ -126,15 +133,34 @@ static int rotate(struct change *c)
         count++;
     }
     client_close(&client);
-    (void)keyring_id_text(keyring_generate(key), id);
-    code = change(c, REQUEST_KEYS_ADD, key, added);
-    keyring_wipe(key, sizeof(key));
+    code = add_keys(c, ring);
     if (code == CLI_EXIT_DONE) {
-        code = change(c, REQUEST_KEYS_USE, id, used);
+        code = change(c, REQUEST_KEYS_USE, keyring_id_text(ring->keys[0].id, first), used);
     }
     for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
-        code = change(c, REQUEST_KEYS_REMOVE, old[i], removed);
+        uint64_t id;
+
+        if (!keyring_id_parse(bytes_text(old[i]), &id) || keyring_find(ring, id) == NULL) {
+            code = change(c, REQUEST_KEYS_REMOVE, old[i], removed);
+        }
     }
+    return code;
+}
+
+/* Runs `weft keys add` or `weft keys rotate`. */
+static int install_keys(struct change *c)
+{
+    const char *path = c->cli->arguments_count > 0 ? c->cli->arguments[0] : NULL;
+    struct keyring ring;
+    struct error err;
+    int code;
+
+    if (keyring_init(&ring, bytes_of(NULL, 0), &err) != 0 || load_keys(path, &ring, &err) != 0) {
+        code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    } else {
+        code = c->cli->verb == CLI_KEYS_ADD ? add_keys(c, &ring) : rotate(c, &ring);
+    }
+    keyring_close(&ring);
     return code;
 }
 
@@ -145,14 +171,12 @@ int cmd_keys_change(const struct cli *cli)
 
     (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
     progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
-    if (cli->verb == CLI_KEYS_ADD) {
-        code = add_key_file(&c, cli->arguments[0]);
-    } else if (cli->verb == CLI_KEYS_USE) {
+    if (cli->verb == CLI_KEYS_USE) {
         code = change(&c, REQUEST_KEYS_USE, cli->arguments[0], used);
     } else if (cli->verb == CLI_KEYS_REMOVE) {
         code = change(&c, REQUEST_KEYS_REMOVE, cli->arguments[0], removed);
     } else {
-        code = rotate(&c);
+        code = install_keys(&c);
     }
     return cmd_finish(code);
 }

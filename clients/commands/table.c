@@ -350,7 +350,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "install the cluster keys in a file on all nodes",
         "Nodes accept traffic that is encrypted with the new key, but do not encrypt with it "
         "until you run weft keys use. They store their keys in node.data_dir, which from then "
-        "on takes precedence over security.key_file.",
+        "on takes precedence over security.key_file. If FILE is -, it reads standard input.",
         "weft keys add new.key"},
     [CLI_KEYS_USE] = {"keys use", "FINGERPRINT", 1, 1, 30000, 0,
         "make all nodes encrypt with a cluster key",
@@ -363,10 +363,11 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "has only this key will be unable to rejoin. To see the fingerprints, run weft keys "
         "list.",
         "weft keys remove 3fa9c0de3fa9c0de"},
-    [CLI_KEYS_ROTATE] = {"keys rotate", "", 0, 0, 60000, 0,
+    [CLI_KEYS_ROTATE] = {"keys rotate", "[FILE]", 0, 1, 60000, 0,
         "replace the cluster key while the cluster is running",
         "Generates a new key, installs it on all nodes, switches to it, and removes all other "
-        "keys. No record is lost.",
+        "keys. No record is lost. With FILE, it installs the keys in that file instead, and "
+        "switches to the first of them. If FILE is -, it reads standard input.",
         "weft keys rotate"},
     [CLI_CHECK_CONFIG] = {"check-config", "[FILE]", 0, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SHOW),

@@ -238,6 +238,17 @@ class Changing(Keys):
     def keys_file(self, node):
         return os.path.join(node.settings["node.data_dir"], "keys")
 
+    def test_rotation_to_a_key_from_standard_input_admits_a_node_with_that_key(self):
+        nodes = self.start_keyed(2)
+        key = secrets.token_hex(32)
+        self.assertEqual(nodes[0].run("keys", "rotate", "-", input=b"").returncode, 1)
+        for _ in range(2):  # The second rotation must not remove the key.
+            done = nodes[0].run("keys", "rotate", "-", input=key.encode(), timeout=70)
+            self.assertEqual(done.returncode, DONE, done.stderr)
+        self.assertEqual(len(nodes[0].call("keys")[1]), 1)
+        new = self.cluster.node(3, **self.keyed(3, self.key_file("new.key", key))).start()
+        agree([*nodes, new], [1, 2, 3])
+
     def test_node_that_missed_the_end_of_a_rotation_follows(self):
         """It has both keys, and encrypts with the one that the others have removed."""
         nodes = self.start_keyed(3)
