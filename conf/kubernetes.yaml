@@ -1,9 +1,16 @@
-# An encrypted cluster of three nodes, each with a worker of the example application beside it:
-#   weft keys gen > weft.key
-#   openssl rand -hex 32 > admin.token
-#   kubectl create secret generic weft --from-file=weft.key --from-file=admin.token
-#   kubectl apply -f kubernetes.yaml
-#   kubectl port-forward weft-0 7743    serves the console at http://127.0.0.1:7743
+# An encrypted cluster of three nodes, with the example application and its PostgreSQL database.
+# Each pod of the StatefulSet `weft` runs a node, a worker and a copy of the producer. This file
+# needs Kubernetes 1.29 or later, and two Secrets that docs/kubernetes.md shows how to create.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: weft
+  labels:
+    app.kubernetes.io/name: weft
+data:
+  # Keep this equal to `replicas`. It is not in the pod template, so changing it restarts no pod.
+  WEFT_CHECKPOINT_EXPECT: "3"
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -38,17 +45,20 @@ metadata:
     app.kubernetes.io/name: weft
 spec:
   serviceName: weft
-  replicas: 3 # keep WEFT_CHECKPOINT_EXPECT equal to this
+  replicas: 3 # Change this by one at a time, together with WEFT_CHECKPOINT_EXPECT above.
+  minReadySeconds: 30 # A rollout continues only when the new pod has been ready for this long.
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels
   template:
     metadata:
       labels: *labels
+      annotations:
+        kubectl.kubernetes.io/default-container: weft
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 15 # a node leaves within 8 seconds
+      terminationGracePeriodSeconds: 45 # The worker finishes its batch, and the node then leaves.
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -62,13 +72,17 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: *labels
-      containers:
+      # The node is a sidecar, so it starts before the programs and stops after them.
+      initContainers:
         - name: weft
+          restartPolicy: Always
           image: weft # built with docker/Dockerfile, in your registry
           imagePullPolicy: IfNotPresent
+          envFrom:
+            - configMapRef: {name: weft}
           env:
             - {name: WEFT_CLUSTER_SEED, value: "weft:7741"}
-            - {name: WEFT_CHECKPOINT_EXPECT, value: "3"}
+            - {name: WEFT_SHUFFLE_MEMORY_BUDGET, value: 128MiB}
             - {name: WEFT_GOSSIP_BIND, value: "[::]:7741"}
             - {name: WEFT_SHUFFLE_BIND, value: "[::]:7742"}
             - {name: WEFT_ADMIN_BIND, value: "[::]:7743"}
@@ -78,13 +92,18 @@ spec:
             - {name: gossip, containerPort: 7741, protocol: UDP}
             - {name: shuffle, containerPort: 7742, protocol: TCP}
             - {name: admin, containerPort: 7743, protocol: TCP}
+          startupProbe:
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 1
+            failureThreshold: 120
           livenessProbe:
             httpGet: {path: /livez, port: admin}
           readinessProbe:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 5
           resources:
-            requests: {cpu: 100m, memory: 64Mi}
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 512Mi} # Allow twice the memory budget, plus 256Mi.
           securityContext: &restricted
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -94,31 +113,50 @@ spec:
             - {name: run, mountPath: /run/weft}
             - {name: data, mountPath: /var/lib/weft}
             - {name: key, mountPath: /run/secrets/weft, readOnly: true}
-        # Replace this container with your own program. To run only the nodes, delete it and the
-        # claim `worker`.
+      containers:
+        # Replace these two containers with your own programs.
         - name: worker
           image: weft-orders # built with docs/examples/orders/Dockerfile, in your registry
           imagePullPolicy: IfNotPresent
-          # The pod weft-2 holds partition 2. A pod beyond the last partition runs only a node.
-          command:
-            - sh
-            - -c
-            - |
-              ordinal=${POD_NAME##*-}
-              if [ "$ordinal" -lt "$PARTITIONS" ]; then
-                exec python3 /app/worker.py "$ordinal/$PARTITIONS"
-              fi
-              trap exit TERM
-              sleep infinity & wait
+          command: [python3, /app/worker.py]
           env:
-            - {name: PARTITIONS, value: "3"} # at most `replicas`; do not change it when you scale
-            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: DATABASE_URL, value: "postgresql://shop@weft-postgres/shop"}
+            - {name: PGPASSWORD, valueFrom: {secretKeyRef: {name: weft-postgres, key: password}}}
+          # A worker is unready if it does not work although a worker in another pod does. An outage
+          # of the database stops all workers, and must not keep Kubernetes from replacing pods.
+          readinessProbe:
+            exec:
+              command:
+                - python3
+                - -c
+                - |
+                  import sys, weft
+                  answer = weft.connect().call("pipeline")
+                  working = {sink["node"] for stage in answer["stages"] if stage["name"] == "orders"
+                             for sink in stage["sink_rows"]
+                             if sink["live"] and not sink["is_stale"] and not sink["error"]}
+                  if working and answer["node"] not in working:
+                      sys.exit("this worker is not working; run weft stages to see why")
+            initialDelaySeconds: 10 # A worker that crashes sooner is never ready.
+            timeoutSeconds: 5
+            failureThreshold: 1
           resources:
-            requests: {cpu: 100m, memory: 64Mi}
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 512Mi}
           securityContext: *restricted
           volumeMounts:
             - {name: run, mountPath: /run/weft}
-            - {name: worker, mountPath: /data}
+        # One pod's producer sends the orders. The others wait as standbys.
+        - name: producer
+          image: weft-orders
+          imagePullPolicy: IfNotPresent
+          command: [python3, /app/producer.py]
+          resources:
+            requests: {cpu: 50m, memory: 32Mi}
+            limits: {memory: 128Mi}
+          securityContext: *restricted
+          volumeMounts:
+            - {name: run, mountPath: /run/weft}
       volumes:
         - name: run
           emptyDir: {}
@@ -133,9 +171,122 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 1Gi}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: weft
+  labels: &labels
+    app.kubernetes.io/name: weft
+spec:
+  podSelector:
+    matchLabels: *labels
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: *labels
+      ports:
+        - {port: 7741, protocol: UDP}
+        - {port: 7742, protocol: TCP}
+    - from: # Prometheus, in any namespace. It also needs the access token.
+        - namespaceSelector: {}
+          podSelector:
+            matchLabels: {app.kubernetes.io/name: prometheus}
+      ports:
+        - {port: 7743, protocol: TCP}
+---
+# The rest of this file is a single PostgreSQL server, whose volume holds the only copy of the
+# results. Production needs a replicated database instead.
+apiVersion: v1
+kind: Service
+metadata:
+  name: weft-postgres
+  labels: &labels
+    app.kubernetes.io/name: weft-postgres
+spec:
+  clusterIP: None
+  selector: *labels
+  ports:
+    - {name: postgres, port: 5432, protocol: TCP}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: weft-postgres
+  labels: &labels
+    app.kubernetes.io/name: weft-postgres
+spec:
+  serviceName: weft-postgres
+  replicas: 1 # A second pod would be a separate database, and not a replica.
+  selector:
+    matchLabels: *labels
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: postgres
+          image: weft-postgres # built with docker/postgres/Dockerfile, in your registry
+          imagePullPolicy: IfNotPresent
+          env:
+            - {name: POSTGRES_USER, value: shop}
+            - {name: POSTGRES_DB, value: shop}
+            - name: POSTGRES_PASSWORD
+              valueFrom: {secretKeyRef: {name: weft-postgres, key: password}}
+            - {name: PGDATA, value: /var/lib/postgresql/data/pgdata}
+          ports:
+            - {name: postgres, containerPort: 5432, protocol: TCP}
+          readinessProbe:
+            exec:
+              command: [pg_isready, --host, localhost, --username, shop]
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 1Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/postgresql/data}
+            - {name: run, mountPath: /var/run/postgresql}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - {name: run, emptyDir: {}}
+        - {name: tmp, emptyDir: {}}
+  volumeClaimTemplates:
     - metadata:
-        name: worker
+        name: data
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 5Gi} # Unprocessed batches can take up 4 GiB.
+          requests: {storage: 10Gi} # Unprocessed batches can take up 4 GiB.
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: weft-postgres
+  labels: &labels
+    app.kubernetes.io/name: weft-postgres
+spec:
+  podSelector:
+    matchLabels: *labels
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: weft}
+      ports:
+        - {port: 5432, protocol: TCP}

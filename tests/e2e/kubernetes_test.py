@@ -1,13 +1,9 @@
 """The pods of conf/kubernetes.yaml, in networks with IPv4, IPv6 and both. (tests/package/kubernetes
 compares the manifest with the schemas.)"""
 
-import contextlib
-import json
 import os
 import re
 import secrets
-import shlex
-import sqlite3
 import subprocess
 import sys
 import textwrap
@@ -16,9 +12,6 @@ import time
 from support import ROOT
 from support.cluster import ClusterTest, agree, wait_until
 from support.hosts import Hosts, main
-
-sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
-import weft
 
 PODS = (1, 2, 3)
 IPV4, IPV6 = "10.77.0.%d", "2001:db8::%d"
@@ -32,6 +25,7 @@ def manifest():
 
 def manifest_settings():
     found = re.findall(r'{name: WEFT_([A-Z]+)_([A-Z_]+), value: "?([^"}]*)"?}', manifest())
+    found += re.findall(r'^  WEFT_([A-Z]+)_([A-Z_]+): "(.*)"', manifest(), re.M)
     return {f"{section}.{key}".lower(): value for section, key, value in found}
 
 
@@ -94,35 +88,29 @@ class Pods(ClusterTest):
             time.sleep(0.2)
         self.assertEqual(last.call("health")[0], 1)
 
-    def start_worker(self, node):
-        """Runs the command of the container `worker`, and returns the path of its database."""
-        script = textwrap.dedent(re.search(r"- \|\n((?: {14}.*\n)+)", manifest())[1])
-        script = script.replace("python3 /app", shlex.quote(sys.executable) + ' -B "$APP"')
-        pod = f"weft-{node.number - 1}"
-        home = os.path.join(self.cluster.dir, pod)
-        os.mkdir(home)
-        worker = subprocess.Popen(["sh", "-c", script], cwd=home, env={
-            **os.environ, "POD_NAME": pod, "WEFT_NODE_SOCKET": node.socket,
-            "PARTITIONS": re.search(r'PARTITIONS, value: "(\d+)"', manifest())[1],
-            "APP": os.path.join(ROOT, "docs", "examples", "orders"),
-            "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
-        self.addCleanup(worker.wait)
-        self.addCleanup(worker.kill)
-        return os.path.join(home, "totals.db")
+    def worker_is_ready(self, node):
+        """Runs the readiness probe of the container `worker`."""
+        script = textwrap.dedent(re.search(r"- \|\n((?: {18}.*\n)+)", manifest())[1])
+        probe = subprocess.run([sys.executable, "-B", "-c", script], env={
+            **os.environ, "WEFT_NODE_SOCKET": node.socket,
+            "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")},
+            capture_output=True, timeout=60, check=False)
+        self.assertNotIn(b"Traceback", probe.stderr)
+        return probe.returncode == 0
 
-    def test_worker_holds_the_partition_of_its_ordinal(self):
+    def test_pod_without_a_worker_is_unready_only_while_another_pod_has_one(self):
         self.start(IPV4)
         agree(self.cluster.nodes, PODS)
-        databases = [self.start_worker(node) for node in self.cluster.nodes]
-        customers = [f"customer-{i}" for i in range(30)]
-        orders = "".join(json.dumps({"customer": name, "cents": 5}) + "\n" for name in customers)
-        subprocess.run(self.cluster.nodes[0].command("send", "orders", "--json", "customer"),
-                       input=orders.encode(), timeout=60, check=True)
-        for ordinal, path in enumerate(databases):
-            expected = {(name, 1, 5) for name in customers if weft.partition_of(name, 3) == ordinal}
-            with contextlib.closing(sqlite3.connect(path)) as db:
-                wait_until(f"weft-{ordinal} has stored its partition",
-                           lambda: set(db.execute("SELECT * FROM totals")) == expected)
+        working, broken, _ = self.cluster.nodes
+        self.assertTrue(self.worker_is_ready(broken))
+        sink = working.spawn("recv", "orders", "--follow", "--commit-to",
+                             os.path.join(self.cluster.dir, "out"))
+        self.addCleanup(sink.communicate)
+        self.addCleanup(sink.kill)
+        wait_until("the pod without a worker is unready", lambda: not self.worker_is_ready(broken))
+        wait_until("the pod with a worker is ready", lambda: self.worker_is_ready(working))
+        sink.terminate()
+        wait_until("no worker is left to protect", lambda: self.worker_is_ready(broken))
 
     def test_ipv4(self):
         self.check(IPV4)

@@ -17,8 +17,12 @@ TIMEOUT = 30
 
 def container(manifest: str) -> dict[str, Any]:
     with open(manifest, encoding="utf-8") as file:
-        kinds = {document["kind"]: document for document in yaml.safe_load_all(file)}
-    pod: dict[str, Any] = kinds["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]
+        kinds = {document["kind"]: document for document in yaml.safe_load_all(file)
+                 if document["metadata"]["name"] == "weft"}
+    pod: dict[str, Any] = kinds["StatefulSet"]["spec"]["template"]["spec"]["initContainers"][0]
+    shared = kinds["ConfigMap"]["data"]
+    assert shared["WEFT_CHECKPOINT_EXPECT"] == str(kinds["StatefulSet"]["spec"]["replicas"])
+    pod["env"] += [{"name": name, "value": value} for name, value in shared.items()]
     return pod
 
 
@@ -60,6 +64,7 @@ def main() -> None:
         subprocess.run([weft, "check-config", "/dev/null"], check=True, env=environment)
         with subprocess.Popen([weft, "run", "-c", "/dev/null"], env=environment) as node:
             try:
+                probe(pod, "startupProbe")
                 probe(pod, "livenessProbe")
                 probe(pod, "readinessProbe")
             finally:
