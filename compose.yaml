@@ -1,4 +1,4 @@
-# An encrypted cluster of three nodes, and an application that adds up orders in SQLite.
+# An encrypted cluster of three nodes, and an application that adds up orders in PostgreSQL.
 #   docker compose up -d
 #   docker compose run --rm secrets token    prints the token for http://127.0.0.1:7743
 #   docker compose exec a weft stages
@@ -10,12 +10,21 @@ x-node: &node
 
 x-program: &program
   image: weft-orders
-  pull_policy: never # The service `producer` builds the image for all programs.
+  pull_policy: never # The service `producer-a` builds the image for all programs.
   restart: unless-stopped
+  read_only: true
+
+x-worker: &worker
+  <<: *program
+  command: python3 /app/worker.py
+  environment:
+    DATABASE_URL: postgresql://shop@postgres/shop
+    PGPASSFILE: /run/database/pgpass
 
 services:
   secrets:
     extends: {file: docker/nodes.yaml, service: secrets}
+    volumes: ["postgres-password:/run/database"]
   a:
     <<: *node
     extends: {file: docker/nodes.yaml, service: a}
@@ -26,8 +35,25 @@ services:
     <<: *node
     extends: {file: docker/nodes.yaml, service: c}
 
+  # This single server holds the only copy of the orders. Production needs a replicated database.
+  postgres:
+    image: weft-postgres
+    pull_policy: never
+    build:
+      context: .
+      dockerfile: docker/postgres/Dockerfile
+    restart: unless-stopped
+    depends_on:
+      secrets: {condition: service_completed_successfully}
+    environment:
+      POSTGRES_USER: shop
+      POSTGRES_DB: shop
+      POSTGRES_PASSWORD_FILE: /run/database/password
+    volumes: ["postgres-data:/var/lib/postgresql/data", "postgres-password:/run/database:ro"]
+
   # A program reaches its node through the volume that holds the node's socket.
-  producer:
+  # One producer sends, and the other waits as a standby.
+  producer-a:
     <<: *program
     build:
       context: .
@@ -35,21 +61,25 @@ services:
     command: python3 /app/producer.py
     depends_on: [a]
     volumes: ["a-socket:/run/weft"]
-  worker-0:
+  producer-b:
     <<: *program
-    command: python3 /app/worker.py 0/3
-    depends_on: [a]
-    volumes: ["a-socket:/run/weft", "worker-0:/data"]
-  worker-1:
-    <<: *program
-    command: python3 /app/worker.py 1/3
+    command: python3 /app/producer.py
     depends_on: [b]
-    volumes: ["b-socket:/run/weft", "worker-1:/data"]
-  worker-2:
-    <<: *program
-    command: python3 /app/worker.py 2/3
-    depends_on: [c]
-    volumes: ["c-socket:/run/weft", "worker-2:/data"]
+    volumes: ["b-socket:/run/weft"]
+
+  # The workers keep nothing on their own disks, so `--scale` can start any number of them.
+  worker-a:
+    <<: *worker
+    depends_on: [a, postgres]
+    volumes: ["a-socket:/run/weft", "postgres-password:/run/database:ro"]
+  worker-b:
+    <<: *worker
+    depends_on: [b, postgres]
+    volumes: ["b-socket:/run/weft", "postgres-password:/run/database:ro"]
+  worker-c:
+    <<: *worker
+    depends_on: [c, postgres]
+    volumes: ["c-socket:/run/weft", "postgres-password:/run/database:ro"]
 
   # These start only with `--profile metrics`.
   prometheus:
@@ -67,6 +97,5 @@ volumes:
   b-socket:
   c-data:
   c-socket:
-  worker-0:
-  worker-1:
-  worker-2:
+  postgres-data:
+  postgres-password:

@@ -22,11 +22,11 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "clients/python/src"), str(ROOT / "docs/examples/orders")]
 
 import producer
-import weft
 
 TIMEOUT = 120
 NODES = ("a", "b", "c")
-WORKERS = ("worker-0", "worker-1", "worker-2")
+WORKERS = ("worker-a", "worker-b", "worker-c")
+PRODUCERS = ("producer-a", "producer-b")
 COMMITTED = """import weft
 with weft.connect().source("orders", name="shop") as source:
     print(source.committed)"""
@@ -91,25 +91,37 @@ class Stack(unittest.TestCase):
     def execute(self, service, *command):
         return run("docker", "exec", self.container(service), *command)
 
-    def totals(self, worker):
-        rows = self.execute(worker, "sqlite3", "totals.db", "SELECT * FROM totals").split()
+    def totals(self):
+        rows = self.execute("postgres", "psql", "-AtU", "shop", "-c", "TABLE totals").split()
         return {name: (int(orders), int(cents))
                 for name, orders, cents in (row.split("|") for row in rows)}
 
-    def orders(self, worker):
-        return sum(orders for orders, _ in self.totals(worker).values())
+    def orders(self):
+        return sum(orders for orders, _ in self.totals().values())
 
     def await_progress(self, event):
-        """Waits until every worker has stored two more batches. The first may predate the event."""
-        for _ in range(2):
-            before = {}
-            for worker in WORKERS:
-                wait_until(f"{worker} has a database after {event}",
-                           lambda w=worker: before.setdefault(w, self.orders(w)) >= 0)
-            for worker in WORKERS:
-                wait_until(f"{worker} stores orders after {event}",
-                           lambda w=worker: self.orders(w) > before[w])
+        """Waits until the totals have grown twice. The first orders may predate the event."""
+        seen = set()
+        wait_until(f"orders are stored after {event}",
+                   lambda: seen.add(self.orders()) or len(seen) > 2)
         print(f"{time.monotonic() - self.started:5.0f} s  orders flow after {event}")
+
+    def scale(self, count):
+        self.compose("up", "--detach", *(f"--scale={worker}={count}" for worker in WORKERS))
+        # Each worker has two connections.
+        query = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'weft'"
+        wait_until(f"each node has {count} workers", lambda: 2 * count * len(WORKERS) == int(
+            self.execute("postgres", "psql", "-AtU", "shop", "-c", query)))
+        self.await_progress(f"scaling to {count * len(WORKERS)} workers")
+
+    def destroy(self, node):
+        """Removes a node with its programs and volumes, and replaces it once orders flow again."""
+        services = (node, f"worker-{node}", f"producer-{node}")
+        run("docker", "rm", "--force", *" ".join(map(self.container, services)).split())
+        run("docker", "volume", "rm", *(f"{self.project}_{node}-{v}" for v in ("data", "socket")))
+        self.await_progress(f"the loss of {node} with its programs and volumes")
+        self.compose("up", "--detach")
+        self.await_voters()
 
     def await_voters(self):
         for node in NODES:
@@ -137,18 +149,17 @@ class Stack(unittest.TestCase):
         return gossip["encryption"]["key"]
 
     def check_totals(self):
-        self.compose("stop", "producer")
-        self.assertEqual(self.inspect("producer", ".State.ExitCode"), "0")
-        count = int(self.execute("worker-0", "python3", "-c", COMMITTED))
-        expected = [{} for _ in WORKERS]
+        self.compose("stop", *PRODUCERS)
+        for service in PRODUCERS:
+            self.assertEqual(self.inspect(service, ".State.ExitCode"), "0")
+        count = int(self.execute("worker-a", "python3", "-c", COMMITTED))
+        expected = {}
         for order in map(json.loads, map(producer.order, range(count))):
-            totals = expected[weft.partition_of(order["customer"], len(WORKERS))]
-            orders, cents = totals.get(order["customer"], (0, 0))
-            totals[order["customer"]] = (orders + 1, cents + order["cents"])
-        wait_until(f"the workers have stored {count} orders",
-                   lambda: sum(map(self.orders, WORKERS)) >= count)
-        self.assertEqual([self.totals(worker) for worker in WORKERS], expected)
-        print(f"each of {count} orders was counted once, in its own partition")
+            orders, cents = expected.get(order["customer"], (0, 0))
+            expected[order["customer"]] = (orders + 1, cents + order["cents"])
+        wait_until(f"the workers have stored {count} orders", lambda: self.orders() >= count)
+        self.assertEqual(self.totals(), expected)
+        print(f"each of {count} orders was counted once")
 
     def survive_failures(self):
         self.compose("up", "--detach")
@@ -157,18 +168,16 @@ class Stack(unittest.TestCase):
         token = self.token()
         key = self.check_console(token)
 
-        self.compose("kill", "a", "worker-1")
-        wait_until("Docker restarts the producer, which has lost its node",
-                   lambda: self.inspect("producer", ".RestartCount") != "0")
-        self.compose("start", "a", "worker-1")
+        self.compose("kill", "a", "worker-b", "postgres")
+        self.compose("start", "a", "worker-b", "postgres")
         self.await_progress("kill")
 
-        self.compose("pause", "c", "worker-0")
+        self.compose("pause", "c", "worker-a")
         try:
             wait_until("a finds c dead", lambda: json.loads(
                 self.execute("a", "weft", "info", "-o", "json"))["gossip"]["dead"])
         finally:
-            self.compose("unpause", "c", "worker-0")
+            self.compose("unpause", "c", "worker-a")
         self.await_progress("pause")
 
         self.compose("restart")
@@ -180,12 +189,12 @@ class Stack(unittest.TestCase):
         self.assertEqual(self.check_console(token), key)
 
         self.await_voters()
-        self.compose("kill", "b")
-        self.compose("rm", "--force", "b")
-        run("docker", "volume", "rm", f"{self.project}_b-data")
-        self.compose("up", "--detach")
-        self.await_progress("the loss of a node's volume")
-        self.await_voters()
+        self.scale(3)
+        self.scale(1)
+
+        # One of these two nodes has the active producer, so a standby must take over.
+        self.destroy("a")
+        self.destroy("b")
 
         for node in NODES:
             wait_until(f"{node} is healthy",
@@ -193,7 +202,7 @@ class Stack(unittest.TestCase):
         self.check_totals()
 
     def test_totals_are_exact_after_failures(self):
-        self.compose("build", "producer")
+        self.compose("build", "producer-a", "postgres")
         try:
             self.survive_failures()
         except AssertionError:
@@ -204,7 +213,7 @@ class Stack(unittest.TestCase):
         services = re.split(r"(?m)^  (?=\S)", self.compose("config"))
         built = [re.search(r"(?m)^    image: (.*)", service)[1]
                  for service in services if "\n    build:" in service]
-        self.assertEqual(sorted(built), ["weft", "weft-orders"])
+        self.assertEqual(sorted(built), ["weft", "weft-orders", "weft-postgres"])
 
     def test_existing_key_and_token_are_used(self):
         flags = ("--file", "docker/compose.yaml")

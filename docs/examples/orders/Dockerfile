@@ -1,12 +1,15 @@
 # The image of the example application. Build it in the root of the source tree:
 #   docker build -t weft-orders -f docs/examples/orders/Dockerfile .
 FROM debian:bookworm-slim
-RUN apt-get update && apt-get install -y --no-install-recommends python3 sqlite3 \
-    && rm -rf /var/lib/apt/lists/* \
-    && install -d -o 999 -g 999 /data
+# The psycopg of Debian 12 is too old, so two pure Python packages come from Debian 13.
+RUN apt-get update && apt-get install -y --no-install-recommends python3 libpq5 \
+    && apt-get indextargets --format 'deb $(REPO_URI) trixie main' 'Label: Debian' \
+        | sort -u >/etc/apt/sources.list.d/trixie.list \
+    && apt-get update && apt-get install -y --no-install-recommends \
+        python3-psycopg/trixie python3-typing-extensions/trixie \
+    && rm -rf /var/lib/apt/lists/* /etc/apt/sources.list.d/trixie.list
 COPY clients/python/src/weft /usr/lib/python3/dist-packages/weft
 COPY docs/examples/orders/*.py /app/
 # The node runs as the same user, which gives the programs access to its socket.
 USER 999:999
 ENV WEFT_NODE_SOCKET=/run/weft/weft.sock
-WORKDIR /data

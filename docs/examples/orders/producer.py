@@ -1,4 +1,6 @@
-"""Sends about 200 invented orders a second, and resumes after the last committed one."""
+"""Sends about 200 invented orders a second, and resumes after the last committed one.
+
+A second copy waits as a standby, and takes over when the first copy stops or loses its node."""
 
 import itertools
 import json

@@ -1,32 +1,41 @@
-"""Adds up the orders of one partition's customers, each exactly once. Usage: worker.py I/N"""
+"""Adds up the orders per customer, each exactly once, in the database that DATABASE_URL names."""
 
 import json
+import os
 import signal
-import sqlite3
 import sys
+import time
+from typing import Any
 
-import weft
+import psycopg
+import weft.postgres
 
-ADD = """INSERT INTO totals VALUES (:customer, 1, :cents)
-    ON CONFLICT (customer) DO UPDATE SET orders = orders + 1, cents = cents + :cents"""
-
-signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # Process 1 has no default handler.
-i, n = map(int, sys.argv[1].split("/"))
-db = sqlite3.connect("totals.db")
-db.execute("PRAGMA synchronous = EXTRA")  # Transactions must survive a power cut.
-db.executescript("""
-    PRAGMA journal_mode = WAL; -- so that queries do not block the worker
-    CREATE TABLE IF NOT EXISTS totals (customer TEXT PRIMARY KEY, orders INT, cents INT);
-    CREATE TABLE IF NOT EXISTS done (batch INT)""")
+CREATE = """CREATE TABLE IF NOT EXISTS totals (
+    customer text PRIMARY KEY, orders bigint NOT NULL, cents bigint NOT NULL)"""
+ADD = """INSERT INTO totals VALUES (%(customer)s, 1, %(cents)s) ON CONFLICT (customer)
+    DO UPDATE SET orders = totals.orders + 1, cents = totals.cents + excluded.cents"""
 
 
-def last_batch() -> int:
-    return int(db.execute("SELECT coalesce(max(batch), 0) FROM done").fetchone()[0])
+def create_table(url: str) -> None:
+    """Waits for the database. The lock keeps workers that start together from colliding."""
+    while True:
+        try:
+            with psycopg.connect(url, connect_timeout=5) as db:
+                db.execute("SELECT pg_advisory_xact_lock(hashtext('totals'))")
+                db.execute(CREATE)
+            return
+        except psycopg.OperationalError as error:
+            print(f"waiting for the database: {error}", file=sys.stderr)
+            time.sleep(1)
 
 
-# With sources=0, the worker keeps running after its sources have finished.
-for batch in weft.connect().batches("orders", "batches", last_batch, partition=(i, n), sources=0):
-    with db:  # one transaction: the totals, and the number of the batch
-        db.executemany(ADD, map(json.loads, batch))
-        db.execute("DELETE FROM done")
-        db.execute("INSERT INTO done VALUES (?)", (batch.number,))
+def add_orders(batch: weft.Batch, db: Any) -> None:
+    db.cursor().executemany(ADD, map(json.loads, batch))
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # Process 1 has no default handler.
+    create_table(os.environ["DATABASE_URL"])
+    node = weft.connect()
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)  # This lets `process` install its own handler.
+    weft.postgres.process("orders", os.environ["DATABASE_URL"], add_orders, node=node)
