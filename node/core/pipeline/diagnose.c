@@ -38,17 +38,6 @@ struct finding {
     const struct pipeline_sink *sink; /* NULL for FAULT_NONE and FAULT_WAIT. */
 };
 
-const char *pipeline_state_name(enum pipeline_state state)
-{
-    static const char *const names[] = {[PIPELINE_IDLE] = "idle",
-            [PIPELINE_OK] = "ok",
-            [PIPELINE_BEHIND] = "behind",
-            [PIPELINE_FAILING] = "failing",
-            [PIPELINE_STALLED] = "stalled"};
-
-    return names[state];
-}
-
 /* --- finding the fault --- */
 
 static bool has_waited(const struct pipeline_stage *stage, uint64_t duration_ms)

@@ -20,18 +20,11 @@
 #pragma once
 
 #include "node/core/pipeline/view.h"
+#include "node/core/state/pipeline_state.h"
 #include "node/core/state/state.h"
 
 enum {
     PIPELINE_BEHIND_MS = 10000,
-};
-
-enum pipeline_state {
-    PIPELINE_IDLE,
-    PIPELINE_OK,
-    PIPELINE_BEHIND,
-    PIPELINE_FAILING,
-    PIPELINE_STALLED,
 };
 
 struct pipeline_diagnosis {
@@ -42,5 +35,3 @@ struct pipeline_diagnosis {
 
 void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, struct pipeline_diagnosis *result);
-
-const char *pipeline_state_name(enum pipeline_state state);
