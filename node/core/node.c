@@ -26,6 +26,7 @@
 #include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
+#include "node/core/requests/sampling.h"
 #include "node/core/requests/values.h"
 #include "node/core/state/output.h"
 
@@ -182,6 +183,7 @@ void node_close(struct node *n)
 {
     local_close(&n->local);
     node_gathering_close(n);
+    node_sampling_close(n);
     node_programs_close(n);
     node_events_close(n);
     node_commit_close(n);
@@ -449,6 +451,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_retry_clients(n);
     node_expire_queries(n);
     node_continue_gathering(n);
+    node_check_sampling(n);
 }
 
 /* Rounds up, because a tick before the deadline would do nothing and be repeated at once. */
@@ -468,6 +471,7 @@ uint64_t node_deadline_ms(const struct node *n)
     cores = deadline_earlier(cores, placement_deadline_ms(&n->placement));
     cores = deadline_earlier(cores, node_commit_deadline_ms(n));
     cores = deadline_earlier(cores, node_gathering_deadline_ms(n));
+    cores = deadline_earlier(cores, node_sampling_deadline_ms(n));
     return deadline_earlier(
             cores, deadline_earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
 }

@@ -478,6 +478,22 @@ static void put_backlogs(struct writer *w, const struct node *n)
     free(sums);
 }
 
+/* An expired sample is not exported, because its states may have ended long ago. */
+static void put_stage_states(struct writer *w, const struct node *n)
+{
+    const struct sample *sample = n->sampling.latest;
+    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+
+    put_family(w, "stage_state", "gauge",
+            "1 for the state that weft stages shows for the stage. All nodes report the same one.");
+    for (size_t i = 0; i < count; i++) {
+        for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
+            put(w, "weft_stage_state{stage=\"%s\",state=\"%s\"} %d\n", sample->stages[i].name,
+                    pipeline_state_name(s), sample->stages[i].state == s);
+        }
+    }
+}
+
 /* --- commits --- */
 
 static void put_trouble(struct writer *w, const struct node *n)
@@ -618,6 +634,7 @@ char *node_metrics(const struct node *n)
         put_peers(&w, n);
         put_stages(&w, n);
         put_backlogs(&w, n);
+        put_stage_states(&w, n);
         put_commits(&w, n);
         put_trouble(&w, n);
         put_disks(&w, n);

@@ -25,6 +25,7 @@ struct node_gathering {
     size_t asked_count; /* The members of the view are asked in order. */
     struct query queries[NODE_GATHER_QUERIES_MAX]; /* The outstanding queries, oldest first. */
     size_t queries_count;
+    node_gathered *done; /* NULL if only clients wait for the view. */
 };
 
 static void begin(struct node *n)
@@ -99,6 +100,9 @@ static void finish(struct node *n)
         }
     }
     report_free(all);
+    if (n->gathering->done != NULL) {
+        n->gathering->done(n, n->gathering->view);
+    }
     node_gathering_close(n);
 }
 
@@ -162,6 +166,15 @@ void node_receive_summary(struct node *n, uint64_t peer, uint64_t number, struct
             return;
         }
     }
+}
+
+void node_gather(struct node *n, node_gathered *done)
+{
+    if (n->gathering == NULL) {
+        begin(n);
+    }
+    n->gathering->done = done;
+    node_continue_gathering(n);
 }
 
 void node_request_pipeline(struct node *n, uint32_t client, uint32_t call, const struct request *r)

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "clients/protocol/request.h"
+#include "node/core/pipeline/view.h"
 #include "node/core/state/state.h"
 
 enum {
@@ -16,6 +17,13 @@ enum {
 };
 
 void node_request_pipeline(struct node *n, uint32_t client, uint32_t call, const struct request *r);
+
+/* Receives the completed view, which is valid for the duration of the call. */
+typedef void node_gathered(struct node *n, const struct pipeline_view *view);
+
+/* Begins a gathering or joins the running one, and calls `done` when it ends, which may be before
+ * this function returns. A gathering remembers only one such function. */
+void node_gather(struct node *n, node_gathered *done);
 
 /* Handles a peer's answer to the query with that number. An unexpected answer is ignored. */
 void node_receive_summary(struct node *n, uint64_t peer, uint64_t number, struct bytes text);

@@ -11,6 +11,7 @@
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/pipeline.h"
+#include "node/core/requests/sampling.h"
 
 enum {
     ANSWER_MS = 3000, /* A query needs a timeout, because earlier releases never answer. */
@@ -45,12 +46,21 @@ void node_query_member(struct node *n, uint32_t client, uint64_t peer)
     }
 }
 
+void node_send_answer(struct node *n, uint64_t peer, uint64_t number, const char *json)
+{
+    size_t size = strlen(json) + sizeof("18446744073709551615 ");
+    char *text = xmalloc(size);
+
+    (void)snprintf(text, size, "%" PRIu64 " %s", number, json);
+    (void)shuffle_pool_control(
+            &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_INFO, bytes_text(text), NULL);
+    free(text);
+}
+
 void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
 {
     uint64_t number;
-    size_t size;
     char *info;
-    char *text;
 
     node_note_connected(n);
     if (!bytes_to_u64(question, &number)) {
@@ -64,12 +74,7 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
         report_free(info);
         info = report_error("the answer is too large to forward; query that node directly");
     }
-    size = strlen(info) + sizeof("18446744073709551615 ");
-    text = xmalloc(size);
-    (void)snprintf(text, size, "%" PRIu64 " %s", number, info);
-    (void)shuffle_pool_control(
-            &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_INFO, bytes_text(text), NULL);
-    free(text);
+    node_send_answer(n, peer, number, info);
     report_free(info);
 }
 
@@ -86,6 +91,10 @@ void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
     }
     node_note_connected(n);
     text = bytes_skip(text, at + 1);
+    if (number == NODE_QUERY_SAMPLE) {
+        node_receive_sample(n, text);
+        return;
+    }
     if (number >= NODE_QUERY_SUMMARY) {
         node_receive_summary(n, peer, number, text);
         return;

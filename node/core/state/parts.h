@@ -11,6 +11,7 @@
 #include "gossip/sealing.h"
 #include "node/checkpoint/checkpoint.h"
 #include "node/commit/commit.h"
+#include "node/core/state/sample.h"
 #include "shuffle/stream/streams.h"
 
 enum {
@@ -272,6 +273,14 @@ struct node_events {
     struct node_member_event *members;
     size_t members_count;
     uint64_t leader;
+};
+
+/* The periodic samples of the cluster's stages (requests/sampling.c). */
+struct node_sampling {
+    bool is_candidate;
+    uint64_t check_ms; /* When to check the candidacy and `due_ms` again. */
+    uint64_t due_ms; /* When to take the next sample, if this node is the sampler. */
+    struct sample *latest; /* NULL until the first sample. */
 };
 
 /* The KV entries that were set with --keep (requests/values.c). */

@@ -171,6 +171,9 @@ struct node {
     /* requests/request.c */
     uint64_t forget_ms; /* When to repeat requests to forget a name or node, or UINT64_MAX. */
 
+    /* requests/sampling.c */
+    struct node_sampling sampling;
+
     /* requests/values.c */
     struct node_values values;
 
