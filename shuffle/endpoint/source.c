@@ -146,7 +146,10 @@ static void end_failed(struct shuffle_streams *st, struct shuffle_source *source
             shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
         }
     }
-    source->stage->lost_records += source->input.records - total_confirmed_records(source);
+    /* A named source resumes after its committed records, so it sends the others again. */
+    if (!source->name.is_granted) {
+        source->stage->lost_records += source->input.records - total_confirmed_records(source);
+    }
     notify_summary(st, source);
     shuffle_notify_fail(st, source->program.client, total_confirmed_records(source), code, text);
     shuffle_notify_close(st, source->program.client);
