@@ -274,6 +274,7 @@ void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *s
 
     if (can_outlive_program(st, source)) {
         detach_program(st, source);
+        st->must_recheck = true;
         abandon_input(st, source, why);
         return;
     }
@@ -476,11 +477,30 @@ static void fail_too_large(struct shuffle_streams *st, struct shuffle_source *so
     shuffle_source_fail(st, source, reason);
 }
 
+/* True if the source has outlived its program and has no uncommitted record, but its final cut
+ * would have to wait for a lost sink. Keeping it would only make its stage look stalled. */
+static bool waits_in_vain(const struct shuffle_source *source)
+{
+    bool has_lost_sink = false;
+
+    if (source->program.client != 0 || source->input.state != SHUFFLE_INPUT_ABANDONED) {
+        return false;
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        has_lost_sink |= source->streams[i]->state == SHUFFLE_OUT_LOST;
+    }
+    return has_lost_sink && total_confirmed_records(source) == source->input.records;
+}
+
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (shuffle_source_is_lingering(source) &&
             (has_ended(source) || st->now_ms >= source->linger_until_ms)) {
         complete(st, source);
+        return true;
+    }
+    if (waits_in_vain(source)) {
+        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->input.abandon_reason);
         return true;
     }
     if (source->input.too_large != NULL) {
