@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/commit/state/name_table.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sinks.h"
@@ -270,10 +271,12 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
             .node = n->options.id,
             .generation = n->streams.options.generation,
             .number = action->number};
+    const struct shuffle_name *known = commit_name_table_find(&n->commit, &wanted);
+    bool is_standby = known != NULL && commit_name_table_is_held(&n->commit, known);
     struct shuffle_reason why;
 
     commit_request_source_name(&n->commit, n->now_ms, &wanted, &why);
-    shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->number, &why);
+    shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->number, is_standby, &why);
 }
 
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)

@@ -135,6 +135,7 @@ static void grant_name(
 {
     if (!source->name.is_granted) {
         source->name.is_granted = true;
+        source->name.is_standby = false;
         source->name.base_records = name->records;
         shuffle_open_send_reset_status(st, source);
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_POSITION,
@@ -215,11 +216,15 @@ void shuffle_streams_name_removed(
 }
 
 void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t number, const struct shuffle_reason *why)
+        uint32_t number, bool is_standby, const struct shuffle_reason *why)
 {
     st->now_ms = now_ms;
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->number == number && now_ms >= s->name.waiting_ms + NOTIFY_MS) {
+        if (s->number != number) {
+            continue;
+        }
+        s->name.is_standby = is_standby && !s->name.is_granted;
+        if (now_ms >= s->name.waiting_ms + NOTIFY_MS) {
             shuffle_open_send_notify(st, s, why);
         }
     }

@@ -43,6 +43,7 @@ void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms
 void shuffle_streams_name_removed(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
 
-/* Reports why the source with that number has not been granted its name yet. */
+/* Reports why the source with that number has not been granted its name yet. `is_standby`
+ * means that another source holds the name. */
 void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t number, const struct shuffle_reason *why);
+        uint32_t number, bool is_standby, const struct shuffle_reason *why);

@@ -84,6 +84,7 @@ struct shuffle_source_opening {
 struct shuffle_source_name {
     char text[SHUFFLE_STAGE_MAX + 1]; /* empty if the source has no name */
     bool is_granted; /* the nodes have agreed that this source holds the name */
+    bool is_standby; /* the source is waiting because another source holds the name */
     uint64_t base_records; /* committed under the name by earlier sources */
     /* Input positions that the client has reported. Their counts exclude `base_records`. */
     struct shuffle_positions positions;

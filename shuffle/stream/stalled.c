@@ -126,7 +126,8 @@ static void update_source(
     struct shuffle_reason why;
 
     if (!shuffle_source_is_established(source)) {
-        if (source->opening.waits_for.text[0] != '\0') {
+        /* A standby is meant to wait, and does not hold up its stage. */
+        if (source->opening.waits_for.text[0] != '\0' && !source->name.is_standby) {
             stage_reasons_add(found, stage, &source->opening.waits_for);
         }
         return;
