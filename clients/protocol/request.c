@@ -41,6 +41,7 @@ static const char *const names[] = {
         [REQUEST_FORGET_STAGE] = "forget_stage",
         [REQUEST_OWNER] = "owner",
         [REQUEST_PIPELINE] = "pipeline",
+        [REQUEST_TIMELINE] = "timeline",
 };
 
 const char *request_name(enum request_command command)

@@ -39,6 +39,7 @@ enum request_command {
     REQUEST_FORGET_STAGE, /* removes all partitions of `stage` */
     REQUEST_OWNER, /* finds the partition and the node that hold a key of `stage` */
     REQUEST_PIPELINE, /* describes all stages of the cluster, or only `stage` */
+    REQUEST_TIMELINE, /* returns the recent rates, backlogs and faults of the stages */
 };
 
 enum {

@@ -13,6 +13,7 @@
 #include "node/core/cluster/sink_reports.h"
 #include "node/core/report/metrics.h"
 #include "node/core/report/report_json.h"
+#include "node/core/report/timeline.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/source_names.h"
@@ -633,6 +634,9 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         break;
     case REQUEST_PIPELINE:
         node_request_pipeline(n, client, call, r);
+        break;
+    case REQUEST_TIMELINE:
+        node_answer_report(n, client, call, 0, timeline_answer(n->sampling.timeline, n->now_ms));
         break;
     case REQUEST_KEYS:
         node_answer_report(n, client, call, 0, report_keyring(n));

@@ -7,6 +7,7 @@
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/pipeline/sample_json.h"
+#include "node/core/report/timeline.h"
 #include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
 #include "node/core/state/output.h"
@@ -77,6 +78,8 @@ void node_receive_sample(struct node *n, struct bytes text)
         sample_free(sample);
         return;
     }
+    s->timeline = s->timeline != NULL ? s->timeline : timeline_new();
+    timeline_add(s->timeline, s->latest, sample);
     sample_free(s->latest);
     s->latest = sample;
     s->due_ms = MAX(s->due_ms, sample->taken_ms + SAMPLE_INTERVAL_MS);
@@ -121,5 +124,6 @@ uint64_t node_sampling_deadline_ms(const struct node *n)
 void node_sampling_close(struct node *n)
 {
     sample_free(n->sampling.latest);
-    n->sampling.latest = NULL;
+    timeline_free(n->sampling.timeline);
+    n->sampling = (struct node_sampling){.latest = NULL};
 }

@@ -1,0 +1,62 @@
+/* The timeline: the last 15 minutes of each stage's rates and backlog, and the recent faults and
+ * recoveries. Each node builds it from the samples that it receives, and keeps it only in memory.
+ *
+ * It holds the points of TIMELINE_STAGES_MAX stages, with 7 KiB for each. When it is full, a stage
+ * that is not idle replaces the stage that has been idle for longest, if there is one. The events
+ * cover all stages, and a new event replaces the oldest one. */
+#pragma once
+
+#include "node/core/state/sample.h"
+
+enum {
+    TIMELINE_MS = 15 * 60 * 1000,
+    TIMELINE_POINTS_MAX = TIMELINE_MS / SAMPLE_INTERVAL_MS,
+    TIMELINE_STAGES_MAX = 64,
+    TIMELINE_EVENTS_MAX = 64,
+};
+
+/* Each number except the time may be SAMPLE_UNKNOWN. Rates are in records per second. */
+struct timeline_point {
+    uint64_t at_ms;
+    uint64_t rate_in;
+    uint64_t rate_out;
+    uint64_t backlog_batches;
+    uint64_t backlog_bytes;
+};
+
+struct timeline_series {
+    char name[SHUFFLE_STAGE_MAX + 1];
+    uint64_t active_ms; /* The time of the latest sample in which the stage was not idle, or 0. */
+    size_t points_count; /* All points that were ever added. */
+    struct timeline_point points[TIMELINE_POINTS_MAX]; /* A ring buffer. */
+};
+
+/* A change into, between or out of the fault states. A stage that is absent from a sample counts as
+ * idle. */
+struct timeline_event {
+    uint64_t at_ms;
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    enum pipeline_state state;
+    enum pipeline_state previous;
+    char *cause; /* NULL if there is none. */
+};
+
+struct timeline {
+    bool is_truncated; /* Some stage of the cluster is missing from the latest points. */
+    struct timeline_series *series[TIMELINE_STAGES_MAX];
+    size_t series_count;
+    struct timeline_event events[TIMELINE_EVENTS_MAX]; /* A ring buffer. */
+    size_t events_count; /* All events that were ever added. */
+};
+
+struct timeline *timeline_new(void);
+
+/* `t` may be NULL. */
+void timeline_free(struct timeline *t);
+
+/* Adds a sample. `before` is the previous sample, which must be older, or NULL. */
+void timeline_add(struct timeline *t, const struct sample *before, const struct sample *sample);
+
+/* Returns the answer to the request `timeline`, which the caller frees. If `t` is NULL, the answer
+ * has no stages and no events. */
+char *timeline_answer(const struct timeline *t, uint64_t now_ms);
