@@ -26,7 +26,7 @@ LINES = b"".join(b"record %d\n" % i for i in range(200))
 
 def fault_of(stage):
     """Returns the stage's cause, unless it names only slow disks, which a busy machine may have."""
-    return None if re.match(r"the disks? of nodes? .* slow$|the sink on node \d+ is slow to write",
+    return None if re.match(r"the disks? of nodes? .* slow$|the sink on node .* is slow to write",
                             stage["cause"] or "") else stage["cause"]
 
 
@@ -124,11 +124,11 @@ class Faults(StagesTest):
         text = self.text(one)
         print(text)
         for stage, state, cause in [
-            ("slow", "behind", r"the worker in \S+/slow on node 2 is not keeping up: 1 batch"),
-            ("bad", "failing", r"the pipe in \S+/bad on node 3 has been failing for .*7"),
-            ("full", "stalled", r"the disk of \S+/full on node 2 is full"),
-            ("parts", "stalled", r"partition 1/2 has no worker; it was last held by node 3(;|$)"),
-            ("stranded", "stalled", r"node 4 is dead, and 1 batch \(.*\) is stranded on it$"),
+            ("slow", "behind", r"the worker in \S+/slow on node 2 \(n2\) is not keeping up: 1 "),
+            ("bad", "failing", r"the pipe in \S+/bad on node 3 \(n3\) has been failing for .*7"),
+            ("full", "stalled", r"the disk of \S+/full on node 2 \(n2\) is full"),
+            ("parts", "stalled", r"partition 1/2 has no worker; it was last held by node 3 \(n3\)"),
+            ("stranded", "stalled", r"node 4 \(n4\) is dead, and 1 batch \(.*\) is stranded on it$"),
         ]:
             self.assertRegex(text, rf"(?m)^{stage} +{state} ")
             self.assertRegex(text, rf"(?m)^{stage}: {cause}")

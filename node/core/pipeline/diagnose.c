@@ -7,6 +7,7 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/slow_disks.h"
 #include "node/core/pipeline/complete.h"
 #include "shuffle/wire/released_texts.h"
@@ -138,6 +139,15 @@ static void say_text(struct pipeline_diagnosis *d, const char *before, struct by
     }
 }
 
+/* Appends `before` and, for example, "node 3 (weft-2)". */
+static void say_node(
+        struct pipeline_diagnosis *d, const struct node *n, const char *before, uint64_t id)
+{
+    char text[NODE_PEER_BYTES];
+
+    say(d, "%s%s", before, node_peer_text(n, id, text));
+}
+
 /* Appends, for example, "41 batches (88 MiB) are". */
 static void say_batches(struct pipeline_diagnosis *d, const struct pipeline_backlog *backlog)
 {
@@ -149,14 +159,15 @@ static void say_batches(struct pipeline_diagnosis *d, const struct pipeline_back
 }
 
 /* Appends, for example, "the worker in /data/w1 on node 3". */
-static void say_program(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)
+static void say_program(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
 {
     say(d, "the %s",
             bytes_equal_text(sink->kind, "pipe")   ? "pipe"
             : bytes_equal_text(sink->kind, "recv") ? "sink"
                                                    : "worker");
     say_text(d, sink->is_database ? " of " : " in ", sink->directory);
-    say(d, " on node %" PRIu64, sink->node);
+    say_node(d, n, " on ", sink->node);
 }
 
 static const char *presence_text(enum pipeline_presence presence)
@@ -166,21 +177,23 @@ static const char *presence_text(enum pipeline_presence presence)
                                        : "is not answering";
 }
 
-static void describe_disk(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)
+static void describe_disk(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
 {
     say(d, "the disk");
     say_text(d, " of ", sink->directory);
+    say_node(d, n, " on ", sink->node);
     if (shuffle_released_is_disk_full(sink->error)) {
-        say(d, " on node %" PRIu64 " is full", sink->node);
+        say(d, " is full");
     } else {
-        say(d, " on node %" PRIu64 " cannot be written", sink->node);
+        say(d, " cannot be written");
         say_text(d, ": ", sink->error);
     }
     say(d, "%s", sink->is_stale ? "; its program has stopped, and must be started again" : "");
 }
 
-static void describe_missing(struct pipeline_diagnosis *d, const struct pipeline_stage *stage,
-        const struct pipeline_sink *sink)
+static void describe_missing(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_stage *stage, const struct pipeline_sink *sink)
 {
     size_t missing = 0;
 
@@ -191,7 +204,7 @@ static void describe_missing(struct pipeline_diagnosis *d, const struct pipeline
     if (sink->node == 0) {
         say(d, ", and no node has held it yet");
     } else {
-        say(d, "; it was last held by node %" PRIu64, sink->node);
+        say_node(d, n, "; it was last held by ", sink->node);
     }
     if (sink->presence != PIPELINE_ANSWERED) {
         say(d, ", which %s", presence_text(sink->presence));
@@ -201,7 +214,8 @@ static void describe_missing(struct pipeline_diagnosis *d, const struct pipeline
     }
 }
 
-/* The sentence of a stage's wait begins with "waiting", unless its code is unknown. */
+/* The sentence of a stage's wait begins with "waiting", unless its code is unknown. It mentions a
+ * node only by its id, so the name of that node is added. */
 static void describe_wait(struct pipeline_diagnosis *d, const struct node *n,
         const struct pipeline_view *view, const struct pipeline_wait *wait)
 {
@@ -210,21 +224,26 @@ static void describe_wait(struct pipeline_diagnosis *d, const struct node *n,
 
     d->node = mentioned != 0 ? mentioned : wait->node;
     if (presence != PIPELINE_ANSWERED) {
-        say(d, "node %" PRIu64 " %s, and ", mentioned, presence_text(presence));
+        say_node(d, n, "", mentioned);
+        say(d, " %s, and ", presence_text(presence));
     }
-    say(d, "node %" PRIu64 " %s %s", wait->node,
-            wait->reason.code == SHUFFLE_REASON_UNKNOWN ? "reports:" : "is", wait->text);
+    say_node(d, n, "", wait->node);
+    say(d, " %s %s", wait->reason.code == SHUFFLE_REASON_UNKNOWN ? "reports:" : "is", wait->text);
+    if (presence == PIPELINE_ANSWERED && d->node != wait->node) {
+        say_node(d, n, "; check ", mentioned);
+    }
 }
 
-static void describe_error(struct pipeline_diagnosis *d, const struct pipeline_sink *sink)
+static void describe_error(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
 {
     char duration[FORMAT_TEXT_BYTES];
 
     if (sink->is_disk_error) {
-        describe_disk(d, sink);
+        describe_disk(d, n, sink);
         return;
     }
-    say_program(d, sink);
+    say_program(d, n, sink);
     if (sink->is_stale) {
         say(d, " has stopped after an error");
     } else {
@@ -234,8 +253,8 @@ static void describe_error(struct pipeline_diagnosis *d, const struct pipeline_s
 }
 
 /* A pipe falls behind through no fault of its own if its second stage does not accept records. */
-static void describe_behind(struct pipeline_diagnosis *d, const struct pipeline_view *view,
-        const struct pipeline_sink *sink)
+static void describe_behind(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_sink *sink)
 {
     const struct pipeline_stage *next = pipeline_view_find(view, sink->to);
     char age[FORMAT_TEXT_BYTES];
@@ -245,30 +264,31 @@ static void describe_behind(struct pipeline_diagnosis *d, const struct pipeline_
         say_text(d, "the workers of ", sink->directory);
         say(d, " are not keeping up, or one of them is stuck in its transaction: ");
     } else if (next != NULL && find_fault(next).fault >= FAULT_WAIT) {
-        say_program(d, sink);
+        say_program(d, n, sink);
         say(d, " is held up by the stalled stage %s: ", next->name);
     } else {
-        say_program(d, sink);
+        say_program(d, n, sink);
         say(d, " is not keeping up: ");
     }
     say_batches(d, &sink->backlog);
     say(d, " waiting, the oldest for %s", format_ms(sink->backlog.oldest_ms, age));
 }
 
-static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_view *view,
-        const struct pipeline_stage *stage, struct finding found)
+static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_stage *stage, struct finding found)
 {
     const struct pipeline_sink *sink = found.sink;
 
     d->node = sink->node;
     switch (found.fault) {
     case FAULT_STRANDED:
-        say(d, "node %" PRIu64 " %s, and ", sink->node, presence_text(sink->presence));
+        say_node(d, n, "", sink->node);
+        say(d, " %s, and ", presence_text(sink->presence));
         say_batches(d, &sink->backlog);
         say(d, " stranded on it");
         break;
     case FAULT_ABANDONED:
-        say_program(d, sink);
+        say_program(d, n, sink);
         say(d, " has stopped, and ");
         say_batches(d, &sink->backlog);
         say(d, " stranded in its directory");
@@ -278,27 +298,24 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct pipeline_vi
         say_text(d, "; its last error was: ", sink->error);
         break;
     case FAULT_LAST_SINK:
-        say(d,
-                "node %" PRIu64
-                " is dead and may hold unprocessed batches, and no other node has a sink",
-                sink->node);
+        say_node(d, n, "", sink->node);
+        say(d, " is dead and may hold unprocessed batches, and no other node has a sink");
         break;
     case FAULT_UNKNOWN_BACKLOG:
-        say(d,
-                "node %" PRIu64 " is dead, and the backlog of its partition %" PRIu32 "/%" PRIu32
-                " is unknown",
-                sink->node, sink->partition, stage->partitions);
+        say_node(d, n, "", sink->node);
+        say(d, " is dead, and the backlog of its partition %" PRIu32 "/%" PRIu32 " is unknown",
+                sink->partition, stage->partitions);
         break;
     case FAULT_MISSING:
-        describe_missing(d, stage, sink);
+        describe_missing(d, n, stage, sink);
         break;
     case FAULT_DISK:
     case FAULT_DETACHED:
     case FAULT_ERROR:
-        describe_error(d, sink);
+        describe_error(d, n, sink);
         break;
     case FAULT_BEHIND:
-        describe_behind(d, view, sink);
+        describe_behind(d, n, view, sink);
         break;
     case FAULT_WAIT:
     case FAULT_NONE:
@@ -314,8 +331,9 @@ static void describe_slow_disks(
     uint64_t node = node_describe_slow_disks(n, disks);
 
     if (stage->slow_sink_node != 0) {
-        say(d, "%sthe sink on node %" PRIu64 " is slow to write to its disk",
-                d->cause[0] == '\0' ? "" : "; ", stage->slow_sink_node);
+        say_node(d, n, d->cause[0] == '\0' ? "the sink on " : "; the sink on ",
+                stage->slow_sink_node);
+        say(d, " is slow to write to its disk");
     }
     if (node != 0) {
         say(d, "%s%s", d->cause[0] == '\0' ? "" : "; ", disks);
@@ -357,7 +375,7 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
                     : is_active(stage)            ? PIPELINE_OK
                                                   : PIPELINE_IDLE;
     if (found.sink != NULL) {
-        describe_sink(result, view, stage, found);
+        describe_sink(result, n, view, stage, found);
     } else if (found.fault == FAULT_WAIT) {
         describe_wait(result, n, view, &stage->wait);
     }
