@@ -37,12 +37,18 @@ bool node_report_is_of_database(const struct node_report *report)
     return request_report_kind_is_database(bytes_text(report->kind));
 }
 
+static bool holds_records(const struct node_report *report)
+{
+    return node_report_has_backlog(&report->progress) ||
+           known_or_zero(report->progress.failed_records) > 0;
+}
+
 static bool needs_attention(const struct node *n, const struct node_report *report)
 {
     if (node_report_is_of_database(report)) {
         return report->error[0] != '\0' && n->now_ms < report->received_ms + NODE_REPORT_EXPIRY_MS;
     }
-    return node_report_has_backlog(&report->progress) || report->error[0] != '\0';
+    return holds_records(report) || report->error[0] != '\0';
 }
 
 /* The report of a silent program is hidden instead of dropped, so that its failures are not counted
@@ -117,6 +123,7 @@ struct node_stage_backlog node_sum_reports(
             continue;
         }
         sum.batches += known_or_zero(now.batches);
+        sum.failed_records += known_or_zero(now.failed_records);
         sum.bytes += known_or_zero(now.bytes);
         if (known_or_zero(now.oldest_ms) > sum.oldest_ms) {
             sum.oldest_ms = now.oldest_ms;

@@ -2,8 +2,9 @@
  *
  * A sink reports with the request `status` (docs/requests.md), and the node keeps the latest report
  * for each stage and directory. A report is stale once its program has disconnected, or has been
- * silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog or an error,
- * in which case it stays until it is replaced or forgotten, or its partition moves to another node.
+ * silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog, an error or
+ * records that were set aside. Then it stays until it is replaced or forgotten, or its partition
+ * moves to another node.
  *
  * The backlog of a worker with a database belongs to its stage, and any other worker can process
  * it. The newest such report of a stage therefore replaces the others' backlogs, and a stale report
@@ -58,6 +59,7 @@ struct node_stage_backlog {
     uint64_t batches;
     uint64_t bytes;
     uint64_t oldest_ms;
+    uint64_t failed_records; /* Records that pipes have set aside. */
     uint64_t failures; /* Since the node started. */
     uint64_t failing; /* 1 if any report has an error, and otherwise 0. */
     /* The newest known backlog of the stage's database, which the sums above do not include. Its

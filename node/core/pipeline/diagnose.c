@@ -344,12 +344,29 @@ static void describe_slow_disks(
 }
 
 /* Records that were set aside do not hold the stage up, but someone must deal with them. */
-static void describe_failed_records(struct pipeline_diagnosis *d, uint64_t records)
+static void describe_failed_records(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
 {
+    const struct pipeline_sink *most = NULL;
     char count[FORMAT_TEXT_BYTES];
 
-    say(d, "%s%s %s in the table weft_failed", d->cause[0] == '\0' ? "" : "; ",
-            format_count(records, count), records == 1 ? "record is" : "records are");
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        if (stage->sinks[i].failed_records > (most == NULL ? 0 : most->failed_records)) {
+            most = &stage->sinks[i];
+        }
+    }
+    say(d, "%s%s %s", d->cause[0] == '\0' ? "" : "; ", format_count(stage->failed_records, count),
+            stage->failed_records == 1 ? "record is" : "records are");
+    if (most == NULL) {
+        say(d, " set aside");
+    } else if (most->is_database) {
+        say(d, " in the table weft_failed");
+    } else {
+        say(d, " set aside%s", most->failed_records < stage->failed_records ? ", for example" : "");
+        say_text(d, " in ", most->directory);
+        say_node(d, n, "/failed on ", most->node);
+        d->node = d->node != 0 ? d->node : most->node;
+    }
 }
 
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
@@ -366,11 +383,12 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
 {
     struct finding found = find_fault(stage);
+    bool is_failing = found.fault == FAULT_ERROR || stage->failed_records > 0;
 
     result->node = 0;
     result->cause[0] = '\0';
     result->state = found.fault >= FAULT_WAIT     ? PIPELINE_STALLED
-                    : found.fault == FAULT_ERROR  ? PIPELINE_FAILING
+                    : is_failing                  ? PIPELINE_FAILING
                     : found.fault == FAULT_BEHIND ? PIPELINE_BEHIND
                     : is_active(stage)            ? PIPELINE_OK
                                                   : PIPELINE_IDLE;
@@ -384,6 +402,6 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         describe_slow_disks(result, n, stage);
     }
     if (stage->failed_records > 0) {
-        describe_failed_records(result, stage->failed_records);
+        describe_failed_records(result, n, stage);
     }
 }

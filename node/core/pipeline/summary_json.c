@@ -52,7 +52,7 @@ static void add_stage(
 static bool shows_fault(struct json_object *row)
 {
     return json_number(row, "batches") > 0 || json_text(row, "error").size > 0 ||
-           json_text(row, "obstacle").size > 0;
+           json_number(row, "failed_records") > 0 || json_text(row, "obstacle").size > 0;
 }
 
 /* Appends to `to` those rows of `from` that show a fault, or those that show none, as far as they
@@ -155,6 +155,7 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
             .records = json_number(row, "records"),
             .age_ms = json_number(row, "report_age_ms"),
             .has_backlog = has_number(row, "batches"),
+            .has_failed_records = has_number(row, "failed_records"),
             .failed_records = json_number(row, "failed_records"),
             .is_stale = json_flag(row, "is_stale")};
     struct pipeline_stage *stage =

@@ -155,7 +155,8 @@ static struct bytes copy_text(struct bytes text)
 
 bool pipeline_sink_needs_attention(const struct pipeline_sink *sink)
 {
-    return sink->backlog.batches > 0 || sink->error.size > 0 || sink->is_missing;
+    return sink->backlog.batches > 0 || sink->error.size > 0 || sink->failed_records > 0 ||
+           sink->is_missing;
 }
 
 static void add_backlog(struct pipeline_stage *stage, const struct pipeline_sink *sink)
@@ -164,6 +165,8 @@ static void add_backlog(struct pipeline_stage *stage, const struct pipeline_sink
     add_saturating(&stage->backlog.bytes, sink->backlog.bytes);
     stage->backlog.oldest_ms = MAX(stage->backlog.oldest_ms, sink->backlog.oldest_ms);
     stage->has_unknown_backlog |= !sink->has_backlog;
+    stage->has_failed_records |= sink->has_failed_records;
+    add_saturating(&stage->failed_records, sink->failed_records);
 }
 
 void pipeline_view_add_sink(
@@ -207,11 +210,10 @@ void pipeline_view_add_database(struct pipeline_stage *stage)
     for (size_t i = 0; i < stage->sinks_count; i++) {
         if (stage->sinks[i].is_database && stage->sinks[i].has_backlog) {
             stage->sinks[i].backlog = newest.backlog;
+            stage->sinks[i].failed_records = newest.failed_records;
         }
     }
     add_backlog(stage, &newest);
-    stage->has_failed_records = newest.has_backlog;
-    stage->failed_records = newest.failed_records;
 }
 
 void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,

@@ -62,7 +62,8 @@ struct pipeline_sink {
     uint64_t age_ms; /* The age of the report. Valid only if `has_records` is set. */
     bool has_backlog; /* If this is false, the backlog is unknown. */
     struct pipeline_backlog backlog;
-    uint64_t failed_records;
+    bool has_failed_records; /* If this is false, `failed_records` is unknown. */
+    uint64_t failed_records; /* Records that the program has set aside. */
     bool is_stale; /* The program has exited or no longer reports. */
 };
 
@@ -148,7 +149,7 @@ void pipeline_view_add_sink(
  * newest report of it replaces the backlog in the rows of the other running workers. */
 void pipeline_view_add_database(struct pipeline_stage *stage);
 
-/* Returns true if the sink has a backlog or an error, or is missing. */
+/* Returns true if the sink has a backlog, an error or failed records, or is missing. */
 bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);
 
 /* Returns at most PIPELINE_TEXT_BYTES - 1 bytes of the text, without splitting a character. */

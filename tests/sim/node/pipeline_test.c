@@ -179,6 +179,23 @@ TEST(pipeline_shows_the_batches_that_are_stranded_on_a_dead_node)
     story_end(w);
 }
 
+TEST(records_that_were_set_aside_are_a_fault_until_they_are_dealt_with)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    world_kill_program(w, report(w, 2, "s", NO_BACKLOG ",\"failed_records\":5"));
+    world_run(w, 100000);
+    expect_answer(w, 1, STAGE("s"), 0,
+            "\"failing\",\"cause\":\"5 records are set aside in /data/s/failed on node 2\"");
+    report(w, 3, "s", NO_BACKLOG ",\"failed_records\":1");
+    expect_answer(w, 1, STAGE("s"), 0, "6 records are set aside, for example in /data/s/failed");
+    report(w, 2, "s", NO_BACKLOG ",\"failed_records\":0");
+    report(w, 3, "s", NO_BACKLOG ",\"failed_records\":0");
+    assert_contains(
+            expect_answer(w, 1, STAGE("s"), 0, "\"idle\",\"cause\":null"), "\"failed_records\":0,");
+    story_end(w);
+}
+
 #define DATABASE(worker) "\"kind\":\"postgres\",\"worker\":" #worker ","
 
 TEST(pipeline_counts_only_the_newest_backlog_of_a_database)
@@ -190,7 +207,7 @@ TEST(pipeline_counts_only_the_newest_backlog_of_a_database)
     report(w, 2, "s", DATABASE(2) BACKLOG);
     report(w, 2, "s", DATABASE(3) BACKLOG ",\"failed_records\":2");
     json = expect_answer(w, 3, STAGE("s"), 0, "\"backlog\":{\"batches\":41,");
-    assert_contains(json, "\"behind\",\"cause\":\"the workers of /data/s are not keeping up");
+    assert_contains(json, "\"failing\",\"cause\":\"the workers of /data/s are not keeping up");
     assert_contains(json, "; 2 records are in the table weft_failed\",\"cause_node\":null");
     assert_contains(json, "\"failed_records\":2,");
     assert_contains(json, "\"worker\":3,");
