@@ -198,9 +198,26 @@ void stages_show_all(struct json_object *answer, const struct columns_style *sty
 
 /* --- the sinks and sources of one stage --- */
 
+/* Shows, for example, "3 (weft-2)". */
+static void put_node(struct columns *c, struct json_object *sink)
+{
+    struct bytes id = json_text(sink, "node");
+    char name[CELL_BYTES / 2];
+    char text[CELL_BYTES];
+
+    if (json_text(sink, "name").size == 0) {
+        put_text(c, id);
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "%.*s (%s)", (int)id.size, (const char *)id.data,
+            format_printable(json_text(sink, "name"), name, sizeof(name)));
+    put_cell(c, text);
+}
+
 static void put_sink(struct columns *c, struct json_object *stage, struct json_object *sink)
 {
     bool is_stale = json_flag(sink, "is_stale");
+    bool is_standby = bytes_equal_text(json_text(sink, "kind"), "standby");
     const char *fault = !json_flag(sink, "live")            ? "node down"
                         : json_flag(sink, "is_missing")     ? "missing"
                         : is_stale                          ? "stopped"
@@ -212,10 +229,13 @@ static void put_sink(struct columns *c, struct json_object *stage, struct json_o
         (void)snprintf(partition, sizeof(partition), "%" PRIu64 "/%" PRIu64,
                 json_number(sink, "partition"), json_number(stage, "partitions"));
     }
-    put_text(c, json_text(sink, "node"));
+    put_node(c, sink);
     put_cell(c, partition);
-    put_text(c, json_text(sink, "kind"));
-    columns_coloured(c, bytes_text(fault != NULL ? fault : "running"),
+    put_text(c, is_standby ? bytes_text("") : json_text(sink, "kind"));
+    columns_coloured(c,
+            bytes_text(fault != NULL ? fault
+                       : is_standby  ? "standby"
+                                     : "running"),
             fault != NULL ? COLUMNS_BAD : COLUMNS_PLAIN);
     put_number(c, sink, "rate", format_rate, is_stale ? "-" : "?");
     put_backlog(c, sink, absent_text(stage));

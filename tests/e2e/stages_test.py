@@ -134,7 +134,7 @@ class Faults(StagesTest):
             self.assertRegex(text, rf"(?m)^{stage}: {cause}")
         self.assertNotRegex(text, r"(?m)^(good|out): (?!.* slow)")
         self.assertLessEqual(max(map(len, text.split("\n\n")[0].splitlines())), 100)
-        self.assertRegex(self.text(two, "parts"), r"(?m)^ +3 +1/2 .* missing ")
+        self.assertRegex(self.text(two, "parts"), r"(?m)^ *3 \(n3\) +1/2 .* missing ")
         self.assertRegex(two.run("info").stdout.decode(), r"(?m)^slow in \S+: backlog of 1 batch ")
 
         self.start(self.recv_command(three, "parts", "p1", "--follow", "--partition", "1/2"))

@@ -292,7 +292,7 @@ void node_check_backlog(struct node *n)
         return;
     }
     n->backlog.check_ms = n->now_ms + CHECK_MS;
-    node_drop_moved_reports(n);
+    node_drop_outdated_reports(n);
     update_entry(n, NODE_BACKLOG_KEY, backlog_rank, &n->backlog.backlogs);
     update_entry(n, NODE_FAULTS_KEY, fault_rank, &n->backlog.faults);
     pass_on_disk_errors(n);

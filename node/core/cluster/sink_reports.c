@@ -9,6 +9,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "node/core/state/output.h"
+#include "shuffle/stream/report.h"
 
 enum {
     LOGGED_DIRECTORY_BYTES = 128, /* A longer path is truncated, to leave room for the error. */
@@ -230,7 +231,9 @@ static struct node_report *report_of(struct node *n, const struct request *r)
             return &table->reports[i];
         }
     }
-    drop_predecessors(table, r);
+    if (!bytes_equal_text(r->report.kind, NODE_REPORT_STANDBY)) {
+        drop_predecessors(table, r);
+    }
     if (table->count == NODE_REPORTS_MAX && !evict_stale_report(n)) {
         return NULL;
     }
@@ -371,17 +374,50 @@ uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_
     return all[partition].holder.node;
 }
 
-void node_drop_moved_reports(struct node *n)
+static bool has_sink(const struct node *n, const char *stage)
+{
+    struct shuffle_stage_info own = {.stage = NULL};
+
+    while (shuffle_streams_next_stage(&n->streams, &own)) {
+        if (own.sinks > 0 && bytes_equal_text(own.name, stage)) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < n->streams.members.count; i++) {
+        const struct shuffle_member *m = &n->streams.members.items[i].facts;
+
+        for (size_t k = 0; m->live && k < m->sinks_count; k++) {
+            if (bytes_equal_text(m->sinks[k].stage, stage)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static bool is_outdated(const struct node *n, const struct node_report *report)
+{
+    struct bytes stage = bytes_text(report->stage);
+    const struct shuffle_partition *all =
+            shuffle_partitions_of(&n->commit.partitions.entries, stage);
+    uint64_t holder = node_partition_holder(n, stage, report->progress.partition);
+    bool is_partition_free = holder == 0 && all != NULL && report->progress.partition < all->count;
+
+    if (holder != 0 && holder != n->options.id) {
+        return true;
+    }
+    return report->client == LOCAL_NO_CLIENT &&
+           age_ms(n, report->received_ms) >= NODE_REPORT_EXPIRY_MS &&
+           known_or_zero(report->progress.records) == 0 && !holds_records(report) &&
+           !report->is_disk_error && !is_partition_free && has_sink(n, report->stage);
+}
+
+void node_drop_outdated_reports(struct node *n)
 {
     for (size_t i = n->programs.count; i-- > 0;) {
         const struct node_report *report = &n->programs.reports[i];
-        uint64_t holder;
 
-        if (!node_report_is_stale(n, report)) {
-            continue;
-        }
-        holder = node_partition_holder(n, bytes_text(report->stage), report->progress.partition);
-        if (holder != 0 && holder != n->options.id) {
+        if (node_report_is_stale(n, report) && is_outdated(n, report)) {
             drop(&n->programs, i);
         }
     }

@@ -10,11 +10,16 @@
  * it. The newest such report of a stage therefore replaces the others' backlogs, and a stale report
  * has none. Its error stays for NODE_REPORT_EXPIRY_MS, so that an operator can see why it exited.
  *
+ * A standby reports only so that it can be shown. It replaces no other report.
+ *
  * The table holds NODE_REPORTS_MAX reports. When it is full, a new report replaces the stale report
  * that was received first, and is rejected if none is stale. The table is not stored on disk. */
 #pragma once
 
 #include "node/core/state/state.h"
+
+/* The kind of a program that waits for a directory or partition which another program holds. */
+#define NODE_REPORT_STANDBY "standby"
 
 enum {
     NODE_REPORT_STALE_MS = 15000,
@@ -35,9 +40,12 @@ void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partit
 /* Returns the node whose sink holds the partition in the decided table, or 0 if there is none. */
 uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_t partition);
 
-/* Drops the stale reports of partitions that another node now holds. A partition moves together
- * with its directory, so the new holder reports whatever backlog is left. */
-void node_drop_moved_reports(struct node *n);
+/* Drops the stale reports that no longer describe a fault:
+ *   - Another node now holds the partition. A partition moves together with its directory, so the
+ *     new holder reports whatever backlog is left.
+ *   - The program failed more than NODE_REPORT_EXPIRY_MS ago without having stored anything, for
+ *     example because it was refused, and other sinks are doing its work. */
+void node_drop_outdated_reports(struct node *n);
 
 void node_programs_close(struct node *n);
 

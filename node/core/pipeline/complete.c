@@ -76,7 +76,7 @@ static struct pipeline_sink *find_report(
     for (size_t i = 0; i < stage->sinks_count; i++) {
         struct pipeline_sink *sink = &stage->sinks[i];
 
-        if (!sink->has_partition || sink->partition != partition->index) {
+        if (sink->is_standby || !sink->has_partition || sink->partition != partition->index) {
             continue;
         }
         /* A running worker has precedence, even if its claim has not been granted yet. */

@@ -54,7 +54,7 @@ static bool is_gone(enum pipeline_presence presence)
 static bool has_running_sink(const struct pipeline_stage *stage)
 {
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        if (!stage->sinks[i].is_stale) {
+        if (!stage->sinks[i].is_stale && !stage->sinks[i].is_standby) {
             return true;
         }
     }

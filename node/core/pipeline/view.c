@@ -178,7 +178,7 @@ void pipeline_view_add_sink(
 
     if (sink->is_database) {
         stage->has_database = true;
-    } else {
+    } else if (!sink->is_standby) {
         add_backlog(stage, sink);
     }
     if (view->sink_rows >= limit) {

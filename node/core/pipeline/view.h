@@ -50,6 +50,7 @@ struct pipeline_sink {
     struct bytes directory;
     struct bytes error;
     bool is_database; /* The backlog is shared with the stage's other workers of this kind. */
+    bool is_standby; /* The program is waiting to take over from another program. */
     bool has_worker;
     uint64_t worker; /* Distinguishes the sinks that share a directory or a database. */
     bool is_disk_error;

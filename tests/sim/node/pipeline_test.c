@@ -196,6 +196,34 @@ TEST(records_that_were_set_aside_are_a_fault_until_they_are_dealt_with)
     story_end(w);
 }
 
+TEST(standby_does_not_hide_the_error_of_the_program_that_it_waits_for)
+{
+    struct world *w = begin_with_disks(2, NULL);
+
+    world_kill_program(w, report(w, 2, "s", NO_BACKLOG ",\"error\":\"boom\""));
+    world_run(w, 10);
+    report(w, 2, "s", "\"kind\":\"standby\",\"worker\":77");
+    assert_contains(expect_answer(w, 1, STAGE("s"), 0, "has stopped after an error: boom"),
+            "\"is_partial\":false");
+    story_end(w);
+}
+
+TEST(refusal_stays_visible_until_another_sink_does_the_work)
+{
+    struct world *w = begin_with_disks(2, NULL);
+    size_t refused = call(
+            w, 2, "{\"cmd\":\"status\",\"key\":\"s\",\"directory\":\"/d\",\"error\":\"refused\"}");
+
+    world_run(w, 10);
+    world_kill_program(w, refused);
+    world_run(w, 100000);
+    expect_answer(w, 1, STAGE("s"), 0, "\"failing\"");
+    world_sink(w, &(struct world_sink_options){.node = 1, .stage = "s", .commits = true});
+    world_run(w, 5000);
+    expect_answer(w, 1, STAGE("s"), 0, "\"idle\",\"cause\":null");
+    story_end(w);
+}
+
 #define DATABASE(worker) "\"kind\":\"postgres\",\"worker\":" #worker ","
 
 TEST(pipeline_counts_only_the_newest_backlog_of_a_database)

@@ -108,6 +108,14 @@ TEST(one_stage_is_shown_with_its_sinks_and_named_sources)
             "rows left out: 2\n");
 }
 
+TEST(standby_is_shown_with_the_name_of_its_node)
+{
+    expect_shown(stages_show_one,
+            ANSWER(1, "\"sink_rows\":[{\"node\":\"7\",\"name\":\"weft-2\",\"live\":true,"
+                      "\"kind\":\"standby\"}]"),
+            "7 (weft-2)  -          -     standby");
+}
+
 TEST(info_shows_the_backlog_and_the_errors_of_local_programs)
 {
     expect_shown(show_info,
