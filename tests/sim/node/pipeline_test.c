@@ -135,19 +135,22 @@ TEST(pipeline_names_a_slow_worker_a_failing_program_and_a_full_disk)
     expect_answer(w, 1, STAGE("idle"), 0, "\"state\":\"idle\",\"cause\":null");
     expect_answer(w, 1, STAGE("busy"), 0, "\"state\":\"ok\",\"cause\":null");
     expect_answer(w, 1, STAGE("slow"), 0,
-            "\"behind\",\"cause\":\"the worker in /data/slow on node 2 is not keeping up: 41 "
+            "\"behind\",\"cause\":\"the worker in /data/slow on node 2 (loom) is not keeping up: "
+            "41 "
             "batches (88.0 MiB) are waiting, the oldest for 20.");
     expect_answer(w, 1, STAGE("bad"), 0,
-            "\"failing\",\"cause\":\"the pipe in /data/bad on node 2 has been failing for 5m 00s: "
+            "\"failing\",\"cause\":\"the pipe in /data/bad on node 2 (loom) has been failing for "
+            "5m 00s: "
             "exit 1\",\"cause_node\":\"2\",\"error\":\"exit 1\"");
     expect_answer(w, 1, STAGE("full"), 0,
-            "\"stalled\",\"cause\":\"the disk of /data/full on node 2 is full\"");
+            "\"stalled\",\"cause\":\"the disk of /data/full on node 2 (loom) is full\"");
     expect_answer(w, 1, STAGE("held"), 0, "is held up by the stalled stage full");
     world_run(w, 16000);
     expect_answer(w, 1, STAGE("slow"), 0,
             "directory; the last batch that it read may already be processed");
     expect_answer(w, 1, STAGE("busy"), 0,
-            "\"stalled\",\"cause\":\"the worker in /data/busy on node 2 has stopped, and 2 batches "
+            "\"stalled\",\"cause\":\"the worker in /data/busy on node 2 (loom) has stopped, and 2 "
+            "batches "
             "(9 B) are stranded in its directory\"");
     story_end(w);
 }
@@ -163,13 +166,14 @@ TEST(pipeline_shows_the_batches_that_are_stranded_on_a_dead_node)
     world_run(w, 3000);
     world_apply(w, 3, WORLD_LOSE);
     world_run(w, 10000);
-    assert_int_equal(times(expect_answer(w, 2, STAGE("s"), 0,
-                                   "\"stalled\",\"cause\":\"node 3 is dead, and 41 batches (88.0 "
-                                   "MiB) are stranded on it\",\"cause_node\":\"3\""),
-                             "\"live\":false"),
+    assert_int_equal(
+            times(expect_answer(w, 2, STAGE("s"), 0,
+                          "\"stalled\",\"cause\":\"node 3 (loom) is dead, and 41 batches (88.0 "
+                          "MiB) are stranded on it\",\"cause_node\":\"3\""),
+                    "\"live\":false"),
             1);
     assert_contains(expect_answer(w, 2, STAGE("t"), 0, "\"backlog\":null"),
-            "\"stalled\",\"cause\":\"node 3 is dead and may hold unprocessed batches");
+            "\"stalled\",\"cause\":\"node 3 (loom) is dead and may hold unprocessed batches");
     world_sink(w, &(struct world_sink_options){.node = 1, .stage = "t", .commits = true});
     (void)call(w, 1, "{\"cmd\":\"forget_stage\",\"stage\":\"s\"}");
     world_run(w, 5000);
@@ -186,7 +190,7 @@ TEST(records_that_were_set_aside_are_a_fault_until_they_are_dealt_with)
     world_kill_program(w, report(w, 2, "s", NO_BACKLOG ",\"failed_records\":5"));
     world_run(w, 100000);
     expect_answer(w, 1, STAGE("s"), 0,
-            "\"failing\",\"cause\":\"5 records are set aside in /data/s/failed on node 2\"");
+            "\"failing\",\"cause\":\"5 records are set aside in /data/s/failed on node 2 (loom)\"");
     report(w, 3, "s", NO_BACKLOG ",\"failed_records\":1");
     expect_answer(w, 1, STAGE("s"), 0, "6 records are set aside, for example in /data/s/failed");
     report(w, 2, "s", NO_BACKLOG ",\"failed_records\":0");
@@ -267,8 +271,9 @@ TEST(pipeline_prefers_the_error_of_a_database_to_the_wait_that_it_causes)
     attach_source(w, 2, "s");
     world_run(w, 7000);
     report(w, 1, "s", DATABASE(1) "\"error\":\"connection refused\",\"error_ms\":7000");
-    assert_contains(expect_answer(w, 2, STAGE("s"), 0,
-                            "\"stalled\",\"cause\":\"the worker of /data/s on node 1 has been"),
+    assert_contains(
+            expect_answer(w, 2, STAGE("s"), 0,
+                    "\"stalled\",\"cause\":\"the worker of /data/s on node 1 (loom) has been"),
             ": connection refused");
     story_end(w);
 }
@@ -298,10 +303,11 @@ TEST(pipeline_names_a_missing_partition_and_its_last_holder)
     expect_answer(w, 2, PIPELINE, 0, "\"partitions\":3,\"state\":\"idle\"");
     world_apply(w, 3, WORLD_LOSE);
     world_run(w, 12000);
-    assert_int_equal(times(expect_answer(w, 2, PIPELINE, 0,
-                                   "partition 2/3 has no worker; it was last held by node 3, which "
-                                   "is dead\",\"cause_node\":\"3\""),
-                             "\"is_missing\":true"),
+    assert_int_equal(
+            times(expect_answer(w, 2, PIPELINE, 0,
+                          "partition 2/3 has no worker; it was last held by node 3 (loom), which "
+                          "is dead\",\"cause_node\":\"3\""),
+                    "\"is_missing\":true"),
             1);
     story_end(w);
 }
@@ -351,7 +357,7 @@ TEST(pipeline_names_a_dead_holder_whose_backlog_is_unknown)
     world_apply(w, 3, WORLD_LOSE);
     world_run(w, 12000);
     expect_answer(w, 1, STAGE("s"), 0,
-            "node 3 is dead, and the backlog of its partition 0/1 is "
+            "node 3 (loom) is dead, and the backlog of its partition 0/1 is "
             "unknown\",\"cause_node\":\"3\"");
     start_only_worker(w, 2);
     expect_answer(w, 1, STAGE("s"), 0, "\"cause\":null");
@@ -367,7 +373,7 @@ TEST(pipeline_reports_a_source_without_a_sink_only_after_some_seconds)
     expect_answer(w, 1, PIPELINE, 0, "\"state\":\"idle\"");
     world_run(w, 5000);
     expect_answer(w, 1, PIPELINE, 0,
-            "\"stalled\",\"cause\":\"node 2 is waiting for a sink of stage s: no node has "
+            "\"stalled\",\"cause\":\"node 2 (loom) is waiting for a sink of stage s: no node has "
             "one\",\"cause_node\":\"2\"");
     story_end(w);
 }
