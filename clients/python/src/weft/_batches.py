@@ -114,6 +114,7 @@ class BatchReader:
             if self.shared.ready > self.shared.taken or not self._stores_number:
                 directory.sync()
             self._current = []
+            self._reporter.finish_batch()
         self.shared.is_busy = False
 
     def next(self) -> Optional[Batch]:

@@ -17,7 +17,7 @@ from . import _steps
 from ._blocking import run
 from ._encoded import EncodedSinkStream
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
-from ._reporter import DISK, Reporter, StatusText
+from ._reporter import DISK, Reporter, StatusText, describe
 from ._shared import PAUSE_S, POLL_S, Closed, Result, Shared
 from ._storage import Ask, AtLimit, Runs, Storage
 
@@ -157,9 +157,10 @@ class CommittingSink:
         """Stores batches until the input ends, the program closes the batches, or an unrecoverable
         error occurs."""
         try:
+            self._reporter.start()
             self._open_storage()
             self._attach_until_end()
-            self._reporter.start()  # A job that was already complete has claimed no partition.
+            self._reporter.activate()  # A job that was already complete has never attached.
             self._settle_last()
         except Closed:
             pass
@@ -168,19 +169,25 @@ class CommittingSink:
                                     f"{error.strerror or error}")
             self._error.__cause__ = error
             if _is_disk_full(error):
-                self._reporter.add_full_disk()
+                self._reporter.add_full_disk(is_fatal=True)
         except BaseException as error:
             self._error = error
         finally:
             try:
+                if self._error is not None and not self._shared.is_closing:
+                    self._reporter.fail(self._describe(self._error))
                 self._disconnect()
                 self._close_storage()
             finally:
                 self._shared.finish(Result(self._error, self._records))
 
     def _open_storage(self) -> None:
+        self._storage.lock()
+        self._reporter.own()
         self._storage.open()
-        self._reporter.start()
+
+    def _describe(self, error: BaseException) -> str:
+        return describe(error)
 
     def _close_storage(self) -> None:
         self._storage.close(is_rejected=isinstance(self._error, Rejected))
@@ -308,7 +315,12 @@ class CommittingSink:
         return EncodedSinkStream(
             self._options.stage, self._options.sources, self._on_mark, self._on_outcome,
             self._storage.set_header, is_committing=True, since=self._since, ended=self._ended,
-            interval_ms=self._interval_ms(is_waiting=self._storage.must_settle), **options)
+            interval_ms=self._interval_ms(is_waiting=self._storage.must_settle),
+            on_state=self._on_state, **options)
+
+    def _on_state(self, stream: EncodedSinkStream) -> None:
+        if stream.is_attached:
+            self._reporter.activate()
 
     def _store_input(self, stream: EncodedSinkStream) -> bool:
         """Returns True at the end of the input, and False after the sink has waited for room."""

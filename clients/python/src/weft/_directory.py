@@ -84,10 +84,17 @@ class DirectoryStorage:
             self._directory = Directory(self.name, self._stage)
         return self._directory.lock()
 
+    def lock(self) -> None:
+        until = time.monotonic() + LOCK_S
+        while not self.try_lock():
+            if time.monotonic() >= until:
+                raise WeftError(f"another program is reading the batches in {self.name}; each "
+                                "program needs its own directory")
+            self._shared.pause(PAUSE_S)
+
     def open(self) -> None:
-        """Locks the directory, removes the processed batches, and hands it to the program."""
+        """Removes the processed batches, and hands the locked directory to the program."""
         shared = self._shared
-        self._wait_for_lock()
         _partition.check(self.directory, self._partition)
         shared.gaps += 1
         if self._reads_after:
@@ -100,14 +107,6 @@ class DirectoryStorage:
         self._scan(shared.taken)
         shared.directory = self.directory
         shared.on_change()
-
-    def _wait_for_lock(self) -> None:
-        until = time.monotonic() + LOCK_S
-        while not self.try_lock():
-            if time.monotonic() >= until:
-                raise WeftError(f"another program is reading the batches in {self.name}; each "
-                                "program needs its own directory")
-            self._shared.pause(PAUSE_S)
 
     def _scan(self, after: int) -> None:
         final, unfinished = self.directory.batches(), self.directory.unfinished()

@@ -8,7 +8,7 @@ from __future__ import annotations
 import io
 import itertools
 import struct
-from typing import Optional
+from typing import Any, Callable, Optional
 
 from ._protocol import MARK, WINDOW_BYTES, SinkStream
 
@@ -54,6 +54,18 @@ class EncodedSinkStream(SinkStream):
     waiting for the acknowledgement, so the owner must call `count_rest` if no frame arrives."""
 
     uncounted: Optional[bytes] = None  # Records that were processed but not yet acknowledged.
+
+    def __init__(self, *arguments: Any,
+                 on_state: Optional[Callable[[EncodedSinkStream], None]] = None,
+                 **options: Any) -> None:
+        """`on_state` is called when the sink has attached, or has a new reason to wait. The other
+        arguments are those of SinkStream."""
+        super().__init__(*arguments, **options)
+        self._on_state = on_state
+
+    def _handle_state(self, payload: bytes) -> None:
+        super()._handle_state(payload)
+        self._report(self._on_state, self)
 
     def count_rest(self) -> None:
         """Counts and acknowledges the records of the latest frame."""

@@ -136,11 +136,10 @@ class PartitionSink(CommittingSink):
     # --- the directory ---
 
     def _open_storage(self) -> None:
-        """Sends no reports yet, because they would replace the partition holder's reports."""
         if not self._storage.try_lock():
             self._stand_by()
         self._grants_at_open = self._grants
-        self._storage.open()
+        super()._open_storage()
 
     def _stand_by(self) -> None:
         storage = self._storage
@@ -158,7 +157,7 @@ class PartitionSink(CommittingSink):
     def _give_up_directory(self, is_rejected: bool) -> None:
         """Lets a standby take over, unless the program is still processing a batch."""
         if self._shared.withdraw_directory():
-            self._reporter.pause()
+            self._reporter.disown()
             self._storage.unlock(is_rejected)
 
     def _close_storage(self) -> None:
@@ -231,7 +230,7 @@ class PartitionSink(CommittingSink):
         self._grants += 1
         self._holds_partition = True
         self._shared.extend_lease(self._attached_at)
-        self._reporter.start()
+        self._reporter.activate()
         self._shared.on_change()
 
     def _disconnect(self) -> None:

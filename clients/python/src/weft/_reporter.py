@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import enum
 import math
 import os
 import threading
@@ -22,9 +23,16 @@ TICK_S = 1.0  # The minimum time between two reports.
 REPEAT_S = 5.0  # The maximum time between two reports.
 STOP_S = 0.5  # How long a program that is stopping waits for its last report.
 SLICE_S = 0.05  # While it waits for an answer, the thread checks this often for a stop.
+ERROR_CHARACTERS = 1000  # The node keeps only the beginning of an error anyway.
 DISK = "disk"  # The origin of failures that are caused by a full disk.
+FATAL = "fatal"  # The origin of any other failure that ends the worker.
 
 Subject = Callable[[], dict[str, Any]]  # Returns the fields that identify a report.
+
+
+class _Role(enum.Enum):
+    SILENT = enum.auto()  # The worker has not been accepted yet, or has given up its directory.
+    ACTIVE = enum.auto()
 
 
 class _Trouble(NamedTuple):
@@ -42,6 +50,17 @@ def directory_subject(path: str, partition: Optional[Partition]) -> Subject:
     if partition is not None:
         fields.update(partition=partition.number, partitions=partition.total)
     return fields.copy
+
+
+def describe(error: BaseException) -> str:
+    """Returns the text of an error on one line. Weft's own errors need no type."""
+    try:
+        text = " ".join(str(error)[:ERROR_CHARACTERS].split())
+    except Exception:  # The program's exception has a faulty __str__.
+        text = ""
+    if isinstance(error, WeftError):
+        return text
+    return f"{type(error).__name__}: {text}".removesuffix(": ")
 
 
 def _milliseconds(seconds: float) -> int:
@@ -87,7 +106,10 @@ class Reporter:
 
     Once a second, the thread sends a report if something has changed, or if the previous report is
     five seconds old. It reconnects to a node that restarts. Reports are only informative, so errors
-    are ignored, and a node that does not announce support for reports receives none."""
+    are ignored, and a node that does not announce support for reports receives none.
+
+    A worker is silent until it is accepted, finishes a batch or fails. A refused worker that a
+    supervisor restarts therefore never replaces its predecessor's error with a healthy report."""
 
     def __init__(self, path: str, stage: str, subject: Subject,
                  backlog: Callable[[bool], Optional[Backlog]]) -> None:
@@ -101,8 +123,12 @@ class Reporter:
 
         # Written by the sink's thread.
         self._thread: Optional[threading.Thread] = None
-        self._is_paused = False
+        self._is_owner = False
         self._records = 0
+
+        # Written by both the sink's thread and the program.
+        self._role = _Role.SILENT
+        self._has_failed = False
 
         # Written by the program.
         self._is_stopped = self._is_final = False
@@ -117,37 +143,56 @@ class Reporter:
     # --- for the sink's thread ---
 
     def start(self) -> None:
-        """Begins to report. Call this once the program owns the directory, because a standby must
-        not replace the reports of the active worker. It also ends a pause."""
-        self._is_paused = False
-        if self._thread is None and not self._is_stopped:
+        if not self._is_stopped:
             thread = threading.Thread(target=self._run, name="weft-reports", daemon=True)
             with contextlib.suppress(RuntimeError):  # The system has no thread to spare.
                 thread.start()
                 self._thread = thread
 
-    def pause(self) -> None:
-        """Stops reporting, because the program no longer owns the directory."""
-        self._is_paused = True
+    def own(self) -> None:
+        """Notes that the worker has locked its directory. Only the owner may report on it, because
+        a report replaces the directory's previous report."""
+        self._is_owner = True
+
+    def disown(self) -> None:
+        """Stops reporting, because the worker no longer owns the directory."""
+        self._is_owner = False
+        self._set_role(_Role.SILENT)
 
     def add_records(self, records: int) -> None:
         """Counts committed records."""
         self._records += records
 
-    def add_full_disk(self) -> None:
-        """Counts a failure, and reports it even if the sink has not reported anything yet."""
+    def add_full_disk(self, is_fatal: bool = False) -> None:
+        self._has_failed |= is_fatal
         self.add_failure(DISK, f"the disk that holds {self._subject()['directory']} {DISK_FULL}")
-        self.start()
 
     # --- for any thread ---
+
+    def _set_role(self, role: _Role) -> None:
+        if role is not self._role:
+            self._role = role
+            self._wakeup.notify()
+
+    def activate(self) -> None:
+        """Begins to report on the directory, if the worker owns it."""
+        if self._is_owner:
+            self._set_role(_Role.ACTIVE)
+
+    def fail(self, text: str) -> None:
+        """Reports the error that ends the worker. Later errors are only its consequences."""
+        if not self._has_failed:
+            self._has_failed = True
+            self.add_failure(FATAL, text)
 
     def add_failure(self, origin: str, text: str) -> None:
         """Counts a failure, and reports its text until `end_failures` is called for the origin."""
         now = time.monotonic()
         last = self._troubles.get(origin, _Trouble("", now, now, 0))
-        self._troubles[origin] = _Trouble(text.encode(errors="replace").decode(),
+        self._troubles[origin] = _Trouble(text[:ERROR_CHARACTERS].encode(errors="replace").decode(),
                                           last.began if now < last.ends else now, math.inf,
                                           last.failures + 1)
+        self.activate()
 
     def end_failures(self, origin: str, delay: float) -> None:
         """Ends the series of failures after `delay`, unless there is another failure by then."""
@@ -156,6 +201,9 @@ class Reporter:
             self._troubles[origin] = last._replace(ends=time.monotonic() + delay)
 
     # --- for the program ---
+
+    def finish_batch(self) -> None:
+        self.activate()
 
     def stop(self, is_final: bool = False) -> None:
         """Sends a last report, and waits for it because the process may be about to exit. Call this
@@ -183,7 +231,7 @@ class Reporter:
         self._disconnect()
 
     def _report_if_due(self, is_last: bool) -> None:
-        if self._is_paused:
+        if self._role is _Role.SILENT:
             self._disconnect()
             return
         try:

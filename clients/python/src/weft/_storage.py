@@ -35,9 +35,9 @@ class Storage(Protocol):
     """Stores the records of a committing sink, and turns those that are committed into batches. It
     never talks to the node. The sink's thread makes all calls except `backlog`, in this order:
 
-                ┌──────────────── attach again ────────────────┐
-                ▼                                              │
-        open ─► begin ─► settle ─► write, mark, outcome ─► abandon ─► close
+                        ┌──────────────── attach again ────────────────┐
+                        ▼                                              │
+        lock ─► open ─► begin ─► settle ─► write, mark, outcome ─► abandon ─► close
 
     Records that were marked by an earlier attachment or program, and whose outcome has not arrived,
     are unsettled. They hold back all later batches."""
@@ -45,11 +45,14 @@ class Storage(Protocol):
     name: str  # Identifies the storage in messages and reports.
     must_settle: bool  # There may be unsettled records.
 
-    def open(self) -> None:
+    def lock(self) -> None:
         """Waits until this sink may use the storage."""
 
+    def open(self) -> None:
+        """Checks the storage, and lets the program read its batches."""
+
     def close(self, is_rejected: bool) -> None:
-        """Also follows an `open` that has failed. If the cluster has rejected the sink, an unused
+        """Also follows a `lock` or an `open` that has failed. If the cluster has rejected the sink, an unused
         storage must remain usable with other arguments."""
 
     @property

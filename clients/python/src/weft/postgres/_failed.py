@@ -23,6 +23,11 @@ def describe(database: Database, error: BaseException) -> str:
     return f"{type(error).__name__}: {database.describe(error)}".removesuffix(": ")
 
 
+def describe_fatal(database: Database, error: BaseException) -> str:
+    """Returns the text of an error that ends the worker. Weft's own errors need no type."""
+    return str(error) if isinstance(error, WeftError) else describe(database, error)
+
+
 def _storable(session: Session, error: Exception) -> str:
     """Returns the text of an error without the characters that the database would reject."""
     text = describe(session.database, error).replace("\0", "\\x00")

@@ -114,6 +114,9 @@ class Inbox:
         self._frames = bytearray()
         self._marked: Optional[Held] = None
 
+    def lock(self) -> None:
+        """Does nothing, because all workers share the database."""
+
     def open(self) -> None:
         """Does nothing, because the connection is opened on demand."""
 

@@ -14,6 +14,7 @@ from .._committing import BEGIN_S, CommittingSink, HistoryLost, NotReady, Option
 from .._protocol import Mark, Outcome, WeftError
 from .._reporter import Reporter
 from .._shared import PAUSE_S, Closed, Shared
+from . import _failed
 from ._database import is_temporary
 from ._inbox import Detach, Inbox
 from ._trouble import Trouble
@@ -36,6 +37,9 @@ class InboxSink(CommittingSink):
         self._next_epoch = 0  # The epoch after the latest commit that this attachment has seen.
         self._undecided = (0, 0.0)  # The first undecided epoch, and since when rows have waited.
         self._has_hard_error = False
+
+    def _describe(self, error: BaseException) -> str:
+        return _failed.describe_fatal(self._storage.session.database, error)
 
     # --- attaching ---
 

@@ -107,8 +107,7 @@ class Worker:
                 pass
             except Exception as error:
                 has_failed = True
-                self._reporter.add_failure("exiting", str(error) if isinstance(error, WeftError)
-                                           else _failed.describe(self._database, error))
+                self._reporter.fail(_failed.describe_fatal(self._database, error))
                 raise
             finally:
                 self._batch_began = None
@@ -188,7 +187,6 @@ class Worker:
         raises the sink's error. Later batches are the business of other workers."""
         error = self._shared.result.error if self._shared.result is not None else None
         last = max([self._inbox.survey.epoch or 0, *(batch.epoch for batch in self._inbox.held)])
-        self._reporter.add_failure("storing", str(error))
         while last and not self._is_stopping and self._try_next(last) == "taken":
             pass
         raise error or WeftError("the worker's sink has stopped")
@@ -243,6 +241,7 @@ class Worker:
         self._batch_began = began
         self._process(taken, self._parts_of(taken, own))
         self._batch_began = None
+        self._reporter.finish_batch()
         return taken.state
 
     def _parts_of(self, taken: _Taken, own: Optional[Held]) -> Iterable[Part]:

@@ -1,0 +1,67 @@
+"""What Python workers report about their refusals, their exceptions and their waits."""
+
+import os
+import shutil
+import subprocess
+import sys
+import textwrap
+import unittest
+
+from backlog_test import Reports
+from support import ROOT
+from support.cluster import wait_until
+
+PROLOGUE = """\
+import asyncio, os, sys, time, weft, weft.aio
+path, stage, directory = sys.argv[1:]
+
+def batches(partition=(0, 1)):
+    return weft.connect(path).batches(stage, directory, None, sources=0, partition=partition)
+"""
+WORKING = "for batch in batches(): pass"
+
+
+class Workers(Reports):
+    def setUp(self):
+        super().setUp()
+        self.directory = self.path("batches")
+
+    def worker(self, code, directory=None):
+        worker = subprocess.Popen(
+            [sys.executable, "-c", PROLOGUE + textwrap.dedent(code), self.nodes[0].socket,
+             self.stage(), directory or self.directory], stderr=subprocess.PIPE,
+            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
+        self.addCleanup(worker.communicate)
+        self.addCleanup(worker.kill)
+        return worker
+
+    def feed(self, data):
+        sent = self.send(self.nodes[0], data)
+        self.assertEqual(sent.returncode, 0, sent.stderr)
+
+    def run_worker(self, code):
+        """Returns the last line that the worker has printed."""
+        return self.worker(code).communicate(timeout=60)[1].decode().strip().split("\n")[-1]
+
+
+class Refusals(Workers):
+    def test_lost_directory_is_reported_until_a_worker_is_accepted(self):
+        worker = self.worker(WORKING)
+        self.feed(b"a\n")
+        self.await_report(self.directory, records=1, batches=0)
+        worker.kill()
+        worker.wait()
+        shutil.rmtree(self.directory)
+        for _ in range(2):
+            self.assertIn("weft forget partition", self.run_worker(WORKING))
+            report = self.await_report(self.directory, is_stale=True, failures=1)
+            self.assertIn("is at epoch 0, but partition 0/1", report["error"])
+        self.assertNotIn("has recovered", self.nodes[0].log())
+        wait_until("the partition is forgotten", lambda: self.nodes[0].run(
+            "forget", "partition", self.stage(), "0").returncode == 0)
+        self.worker(WORKING)
+        self.await_report(self.directory, is_stale=False, error=None)
+
+
+if __name__ == "__main__":
+    unittest.main()
