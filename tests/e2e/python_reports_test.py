@@ -63,5 +63,54 @@ class Refusals(Workers):
         self.await_report(self.directory, is_stale=False, error=None)
 
 
+class Exceptions(Workers):
+    def test_each_kind_of_loop_reports_its_exception(self):
+        self.worker("for batch in batches(): break")
+        self.feed(b"a\n")
+        for name, code in {
+            "plain": "for batch in batches(): raise KeyError('plain')",
+            "named": "loop = batches()\nfor batch in loop: raise KeyError('named')",
+            "caught": """
+                try:
+                    with batches() as loop:
+                        for batch in loop: raise KeyError('caught')
+                except KeyError:
+                    pass""",
+            "asyncio": """
+                async def main():
+                    node = await weft.aio.connect(path)
+                    async with node.batches(stage, directory, None, 0, partition=(0, 1)) as loop:
+                        async for batch in loop: raise KeyError('asyncio')
+                try:
+                    asyncio.run(main())
+                except KeyError:
+                    pass"""}.items():
+            self.run_worker(code)
+            self.await_report(self.directory, error=f"KeyError: '{name}'", failures=1, batches=1,
+                              is_stale=True)
+
+    def test_deliberate_exits_are_not_errors(self):
+        self.worker("for batch in batches(): break")
+        self.feed(b"a\n")
+        for code in ("for batch in batches(): break", "for batch in batches(): sys.exit(3)",
+                     "for batch in batches(): raise KeyboardInterrupt",
+                     "with batches() as loop: next(loop); raise KeyboardInterrupt",
+                     "with batches() as loop: next(loop)\nraise KeyError"):
+            self.run_worker(code)
+            self.await_report(self.directory, error=None, batches=1, is_stale=True)
+        self.assertNotIn("is failing", self.nodes[0].log())
+
+    def test_error_lasts_until_a_batch_is_finished(self):
+        self.worker("for batch in batches(): raise KeyError('bad')")
+        self.feed(b"a\n")
+        self.await_report(self.directory, error="KeyError: 'bad'", is_stale=True)
+        self.worker("""
+            for batch in batches():
+                while not os.path.exists(directory + ".go"): time.sleep(0.02)""")
+        self.await_report(self.directory, error="KeyError: 'bad'", is_stale=False, failures=0)
+        self.path("batches.go", "")
+        self.await_report(self.directory, error=None, batches=0)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -14,12 +14,13 @@ fixed partition. DirectoryStorage (_directory.py) writes the files that BatchRea
 from __future__ import annotations
 
 import os
+import sys
 import threading
 import time
 import weakref
 from typing import Callable, Optional, Union
 
-from . import _partition
+from . import _crashes, _partition
 from ._arguments import check_number, interval_ms_of
 from ._batch import Batch
 from ._blocking import deadline_of
@@ -29,7 +30,7 @@ from ._files import File
 from ._link import left_to_parent
 from ._partition_sink import PartitionSink
 from ._protocol import SinkStream, StreamError, WeftError
-from ._reporter import Reporter, directory_subject
+from ._reporter import Reporter, describe, directory_subject
 from ._shared import Result, Shared
 from ._steps import summarize_losses
 from ._threads import Wakeup
@@ -77,6 +78,8 @@ class BatchReader:
                 if self._partition is None
                 else PartitionSink(options, storage, shared, self._reporter, self._partition))
         left_to_parent.add(self)
+        self._name = storage.name
+        _crashes.watch(self._name, self._reporter)
         self._thread = threading.Thread(target=sink.run, name="weft-batches", daemon=True)
         self._thread.start()
 
@@ -165,6 +168,7 @@ class BatchReader:
         shared = self.shared
         if result.error is None and shared.directory is not None:
             shared.directory.end_run()
+        _crashes.forget(self._name, self._reporter)
         self._reporter.stop(is_final=result.error is None)
         shared.release_directory()
         if result.error is not None:
@@ -179,6 +183,15 @@ class BatchReader:
             reason = ("waiting for the cluster to confirm that no other worker holds partition "
                       f"{self._partition}; {reason}")
         return f"timed out before the next batch: {reason}"
+
+    def note_exit(self, error: Optional[BaseException]) -> None:
+        """Notes that the program is about to close the batches, and the exception that it is
+        handling, if any. An exception during a batch is reported at once. Any other exception, such
+        as a timeout, may be expected, so it is reported only if the program dies of it."""
+        if not isinstance(error, Exception):
+            _crashes.forget(self._name, self._reporter)
+        elif self._current:
+            self._reporter.fail(describe(error))
 
     def close(self, waits: bool = True) -> None:
         """Stops the sink. The latest batch stays in the directory. A signal handler may call this
@@ -238,11 +251,14 @@ class Batches:
 
     def close(self) -> None:
         """Closes the sink. The latest batch stays in the directory."""
+        if sys.exc_info()[1] is None:
+            self._reader.note_exit(None)
         self._finalizer.detach()
         self._reader.close()
 
     def __enter__(self) -> Batches:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: object, error: Optional[BaseException], traceback: object) -> None:
+        self._reader.note_exit(error)
         self.close()

@@ -109,7 +109,9 @@ class Reporter:
     are ignored, and a node that does not announce support for reports receives none.
 
     A worker is silent until it is accepted, finishes a batch or fails. A refused worker that a
-    supervisor restarts therefore never replaces its predecessor's error with a healthy report."""
+    supervisor restarts therefore never replaces its predecessor's error with a healthy report.
+    For the same reason, a worker that finds a backlog repeats the error of its predecessor, which
+    it learns from the node, until it has finished a batch."""
 
     def __init__(self, path: str, stage: str, subject: Subject,
                  backlog: Callable[[bool], Optional[Backlog]]) -> None:
@@ -131,6 +133,7 @@ class Reporter:
         self._has_failed = False
 
         # Written by the program.
+        self._has_finished_batch = False
         self._is_stopped = self._is_final = False
         self._stop_deadline = math.inf
 
@@ -139,6 +142,8 @@ class Reporter:
         self._connect_due = 0.0
         self._report_due = 0.0
         self._sent: object = None  # The values in the latest report.
+        self._reported: dict[str, Any] = {}  # The subject of the latest report.
+        self._inherited: Optional[_Trouble] = None  # The error with which the predecessor exited.
 
     # --- for the sink's thread ---
 
@@ -203,6 +208,7 @@ class Reporter:
     # --- for the program ---
 
     def finish_batch(self) -> None:
+        self._has_finished_batch = True
         self.activate()
 
     def stop(self, is_final: bool = False) -> None:
@@ -218,6 +224,23 @@ class Reporter:
         # The garbage collector may close the batches on any thread.
         if self._thread is not None and self._thread is not threading.current_thread():
             self._thread.join(STOP_S)
+
+    def report_crash(self, text: str) -> None:
+        """Reports the exception of which the program is dying. If the thread has already stopped,
+        the caller takes its place, unless another worker has begun to report on the directory."""
+        if self._has_failed or not self._is_owner:
+            return
+        self.fail(text)
+        if not self._is_stopped:
+            self.stop()
+        elif self._thread is None or not self._thread.is_alive():
+            self._stop_deadline = time.monotonic() + STOP_S
+            with contextlib.suppress(WeftError, OSError):
+                link = self._connect()
+                if link is not None and all(
+                        row.get("is_stale") for row in self._find_reports(link, self._subject())):
+                    self._report_if_due(is_last=True)
+            self._disconnect()
 
     # --- the reporter's thread ---
 
@@ -238,28 +261,58 @@ class Reporter:
             link = self._connect()
             if link is None:
                 return
+            subject = self._subject()
+            if subject != self._reported:
+                self._reported = subject
+                self._inherit_error(link, subject)
             backlog = self._backlog(is_last)
             now = time.monotonic()
-            troubles = self._troubles.copy()
+            troubles = self._current_troubles(backlog)
             values = (backlog, self._records, [(t, now < t.ends) for t in troubles.values()])
             if is_last or values != self._sent or now >= self._report_due:
                 self._sent, self._report_due = values, now + REPEAT_S - TICK_S / 2
-                self._call(link, "status", self._fields(backlog, troubles, is_last))
+                self._call(link, "status", {**subject, **self._fields(backlog, troubles, is_last)})
         except (WeftError, OSError):
             self._disconnect()
 
+    def _find_reports(self, link: Link, subject: dict[str, Any]) -> list[dict[str, Any]]:
+        """Returns the reports that the node holds for the subject's directory."""
+        return [row for row in self._call(link, "info", {}).get("programs", ())
+                if (row["stage"], row.get("kind"), row.get("directory"))
+                == (self._stage, subject["kind"], subject["directory"])]
+
+    def _inherit_error(self, link: Link, subject: dict[str, Any]) -> None:
+        """A full disk is not inherited, because the sink finds out by itself."""
+        for row in self._find_reports(link, subject):
+            if row.get("is_stale") and row.get("error_kind") == "program":
+                began = time.monotonic() - row.get("error_ms", 0) / 1000
+                self._inherited = _Trouble(row["error"], began, math.inf, 0)
+
+    def _current_troubles(self, backlog: Optional[Backlog]) -> dict[str, _Trouble]:
+        """A worker that fails like its predecessor continues the predecessor's series."""
+        troubles = self._troubles.copy()
+        is_drained = backlog is not None and backlog.batches == 0 and FATAL not in troubles
+        if self._has_finished_batch or is_drained:
+            self._inherited = None
+        if self._inherited is not None:
+            troubles[FATAL] = troubles.get(FATAL, self._inherited)._replace(
+                began=self._inherited.began)
+        return troubles
+
     def _fields(self, backlog: Optional[Backlog], troubles: dict[str, _Trouble],
                 is_last: bool) -> dict[str, Any]:
-        """Of several current errors, the report contains the one whose series began last."""
-        fields = dict(self._subject(), key=self._stage, value="", records=self._records,
-                      failures=sum(trouble.failures for trouble in troubles.values()))
+        """Of several current errors, the report contains the one that has ended the worker, or else
+        the one whose series began last."""
+        fields: dict[str, Any] = {"key": self._stage, "value": "", "records": self._records,
+                                  "failures": sum(each.failures for each in troubles.values())}
         if backlog is not None:
             fields.update(batches=backlog.batches, bytes=backlog.size,
                           oldest_ms=_milliseconds(time.time() - backlog.oldest))
             if backlog.failed is not None:
                 fields["failed_records"] = backlog.failed
         now = time.monotonic()
-        for origin, trouble in sorted(troubles.items(), key=lambda item: item[1].began):
+        for origin, trouble in sorted(troubles.items(), key=lambda item: (
+                item[0] == FATAL and self._has_failed, item[1].began)):
             if now < trouble.ends:
                 fields.update(error=trouble.text, error_ms=_milliseconds(now - trouble.began),
                               error_kind="disk" if origin == DISK else "program")

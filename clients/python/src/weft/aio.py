@@ -15,6 +15,7 @@ import asyncio
 import inspect
 import math
 import os
+import sys
 import threading
 import time
 import weakref
@@ -576,11 +577,15 @@ class Batches:
                 timer.cancel()
 
     async def close(self) -> None:
+        if sys.exc_info()[1] is None:
+            self._reader.note_exit(None)
         self._finalizer.detach()
         await self._run_in_thread(self._reader.close, is_optional=False)
 
     async def __aenter__(self) -> Batches:
         return self
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, kind: object, error: Optional[BaseException],
+                        traceback: object) -> None:
+        self._reader.note_exit(error)
         await self.close()
