@@ -162,7 +162,7 @@ class DatabaseOutages(SharedPostgresTest):
             worker, source = self.worker(), self.start_sending(["a"])
             self.expect_log(worker, f"the worker of stage {self.name} is retrying: cannot store")
             self.expect_report("Connection refused", "cause")
-            self.assertEqual(self.stage()["state"], "stalled")
+            self.expect_report("stalled", "state")  # It is failing until the source has waited.
             self.expect_metric("stage_failing", 1)
         finally:
             self.postgres.start()
