@@ -442,6 +442,8 @@ static const struct stage_metric backlog_metrics[] = {
                 SUM_AT(failures), 1},
         {"stage_failing", "gauge", "1 while a local program reports an error.", "", SUM_AT(failing),
                 1},
+        {"stage_failed_records", "gauge", "Records that local pipes have set aside.", "",
+                SUM_AT(failed_records), 1},
         {"database_backlog_batches", "gauge",
                 "Unprocessed batches in the stage's database. All nodes report the same ones.", "",
                 SUM_AT(database.batches), 1},
@@ -483,12 +485,14 @@ static void put_stage_states(struct writer *w, const struct node *n)
 {
     const struct sample *sample = n->sampling.latest;
     size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    char cluster[LABEL_BYTES];
 
     put_family(w, "stage_state", "gauge",
             "1 for the state that weft stages shows for the stage. All nodes report the same one.");
     for (size_t i = 0; i < count; i++) {
         for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
-            put(w, "weft_stage_state{stage=\"%s\",state=\"%s\"} %d\n", sample->stages[i].name,
+            put(w, "weft_stage_state{cluster=\"%s\",stage=\"%s\",state=\"%s\"} %d\n",
+                    label(bytes_text(n->options.cluster), cluster), sample->stages[i].name,
                     pipeline_state_name(s), sample->stages[i].state == s);
         }
     }
