@@ -1,11 +1,28 @@
 # Alerts for Prometheus on the metrics of Weft nodes: list this file under `rule_files`.
-# They work at scrape intervals of up to a minute.
+# They work at scrape intervals of up to a minute. Each waits for longer than it takes to restart a
+# node, so that a rolling restart fires none of them.
 groups:
   - name: weft
     rules:
+      - alert: WeftStageStalled
+        expr: max by (job, cluster, stage) (weft_stage_state{state="stalled"}) == 1
+        for: 3m
+        annotations:
+          summary: "Stage {{ $labels.stage }} is stalled; run `weft stages` to see why"
+      # A program that keeps crashing makes its stage alternate between failing and stalled, so a
+      # short stall does not interrupt this alert.
+      - alert: WeftStageFailing
+        expr: >-
+          max by (job, cluster, stage) (max_over_time(weft_stage_state{state="failing"}[2m])) == 1
+          and max by (job, cluster, stage) (weft_stage_state{state=~"failing|stalled"}) == 1
+        for: 3m
+        annotations:
+          summary: >-
+            A program of stage {{ $labels.stage }} has failed, or has set records aside; run
+            `weft stages` to see which
       - alert: WeftNodeDown
         expr: up{job="weft"} == 0
-        for: 1m
+        for: 2m
         annotations:
           summary: "{{ $labels.instance }} is not responding; check that its node is running"
       - alert: WeftNodeNotActive
@@ -37,17 +54,20 @@ groups:
             Node {{ $labels.id }} ({{ $labels.name }}) is suspended, because it made checkpoints
             fail; check whether one of its sinks has stopped reading
       # The count has changed within 5 minutes, or begins above 0: a source can come and
-      # fail between two scrapes.
+      # fail between two scrapes. The earlier count is the last one that was scraped, so that
+      # failed scrapes do not make an old loss look new.
       - alert: WeftRecordsLost
         expr: >-
           weft_stage_lost_records_total > 0 unless
-          weft_stage_lost_records_total == weft_stage_lost_records_total offset 5m
+          weft_stage_lost_records_total ==
+          last_over_time(weft_stage_lost_records_total[1d] offset 5m)
         annotations:
           summary: >-
             Sources of {{ $labels.stage }} at {{ $labels.instance }} failed, and
             {{ printf "%.0f" $value }} records may have been lost since the node started
       - alert: WeftCheckpointsFail
         expr: weft_checkpoints_aborted_in_a_row >= 3
+        for: 2m
         annotations:
           summary: >-
             The last {{ $value }} checkpoints were aborted;

@@ -13,6 +13,7 @@ import signal
 import socket
 import struct
 import subprocess
+import tempfile
 import threading
 import time
 import unittest
@@ -33,11 +34,14 @@ CLIENTS = 4  # of a node whose loop is busy
 class Recording:
     """All that Prometheus would get of a cluster's nodes."""
 
-    def __init__(self, cluster, minute=1.0):
+    def __init__(self, cluster, minute=1.0, ignored=("weft_stage_state",)):
+        """The nodes sample the states of stages only every five seconds, which would be many
+        minutes here. A test that does not wait for these samples must ignore them."""
         self.cluster = cluster
         self.minute = minute  # its length in seconds
         with open(RULES, encoding="utf-8") as f:
-            self.names = set(re.findall(r"\bweft_\w+", f.read()))
+            self.names = set(re.findall(r"\bweft_\w+", f.read())) - set(ignored)
+        self.undiscovered = set()  # the numbers of the nodes that are no longer targets
         self.start = time.monotonic()
         self.scrapes = []  # (second, {instance: samples, or None if it does not answer})
         self.expected = []  # (second, names of the alerts that fire)
@@ -67,7 +71,7 @@ class Recording:
         while not self.ended.wait(self.minute / 8):
             with self.paused:
                 nodes = {node.number: node for node in self.cluster.nodes if node.process}
-                samples = {f"n{n}": self.scrape(nodes[n]) for n in nodes}
+                samples = {f"n{n}": self.scrape(nodes[n]) for n in nodes.keys() - self.undiscovered}
                 self.scrapes.append((self.now(), samples))
 
     def expect(self, after, *alerts):
@@ -134,6 +138,46 @@ class AlertRules(unittest.TestCase):
                 text = f.read()
             self.assertEqual([alert for alert in alerts if alert not in text], [], path)
 
+    def check(self, series, **firing):
+        """`series` has a value for each minute, and `firing` has the minutes in which each alert
+        fires. No other alert may fire."""
+        minutes = max(len(values.split()) for values in series.values())
+        test = {
+            "interval": "1m",
+            "input_series": [{"series": name, "values": series[name]} for name in series],
+            "promql_expr_test": [{
+                "expr": 'count by (alertname) (ALERTS{alertstate="firing"})',
+                "eval_time": f"{minute}m",
+                "exp_samples": [{"labels": f'{{alertname="{alert}"}}', "value": 1}
+                                for alert in firing if minute in firing[alert]],
+            } for minute in range(minutes)]}
+        with tempfile.NamedTemporaryFile("w", encoding="utf-8") as f:
+            json.dump({"rule_files": [RULES], "tests": [test]}, f)
+            f.flush()
+            promtool("test", "rules", f.name)
+
+    def check_states(self, states, **firing):
+        """Two nodes report these states of a stage, one for each minute."""
+        self.check({
+            f'weft_stage_state{{job="weft",instance="{node}",stage="s",state="{state}"}}':
+                " ".join(str(int(state == current)) for current in states)
+            for node in "ab" for state in set(states)}, **firing)
+
+    def test_lasting_state_fires_one_alert_for_all_nodes(self):
+        self.check_states(["ok"] + 5 * ["stalled"] + ["ok"], WeftStageStalled=(4, 5))
+        self.check_states(["ok"] + 5 * ["failing"] + ["ok"], WeftStageFailing=(4, 5))
+
+    def test_short_faults_of_a_rolling_restart_fire_nothing(self):
+        self.check_states(3 * ["ok", "stalled", "failing", "stalled", "behind"])
+        self.check({'up{job="weft",instance="a"}': "1 0 0 1 1 0 stale _ _ _"})
+
+    def test_stage_that_alternates_between_failing_and_stalled_is_reported(self):
+        self.check_states(3 * ["failing", "stalled"] + ["ok"], WeftStageFailing=(3, 4, 5))
+
+    def test_failed_scrape_does_not_repeat_an_old_loss(self):
+        self.check({'weft_stage_lost_records_total{stage="s"}': "0 7 7 7 7 7 7 stale" + 8 * " 7"},
+                   WeftRecordsLost=range(1, 6))
+
 
 class Alerts(ClusterTest, Stories):
     def record(self, nodes, **kwargs):
@@ -171,7 +215,9 @@ class AlertsOfNodes(Alerts):
         agree(nodes[:2], (1, 2, 3))
         recording.expect(2)
         nodes[1].stop()
-        recording.expect(4, "WeftNodeDown")  # Prometheus still expects it
+        recording.expect(5, "WeftNodeDown")  # Prometheus still expects it
+        recording.undiscovered.add(2)
+        recording.expect(3)
         recording.check()
 
     def test_node_that_is_alone_is_reported(self):
@@ -248,34 +294,29 @@ class AlertsOfPrograms(Alerts):
 
         return report
 
-    def test_growing_backlog_is_reported_and_a_shrinking_one_is_not(self):
+    def check_growing_backlog(self, alert, reporting_nodes, **sink):
         nodes = self.start(2)
         recording = self.record(nodes, minute=0.5)
-        report = self.reporter(nodes[0])
-        for size in range(1, 9):
-            report(batches=size, bytes=1000 * size, oldest_ms=61000 * size)
-            time.sleep(recording.minute)
-        recording.expect(0, "WeftBacklogGrowing")
-        report(batches=1, bytes=500, oldest_ms=600000)
-        recording.expect(3)
-        recording.check()
-
-    def test_growing_backlog_in_a_database_is_reported_and_a_shrinking_one_is_not(self):
-        nodes = self.start(2)
-        recording = self.record(nodes, minute=0.5)
-        reporters = list(map(self.reporter, nodes))
+        reporters = list(map(self.reporter, nodes[:reporting_nodes]))
 
         def report(**backlog):
             for reporter in reporters:
-                reporter(kind="postgres", directory="postgresql://db/shop", **backlog)
+                reporter(**sink, **backlog)
 
         for size in range(1, 9):
             report(batches=size, bytes=1000 * size, oldest_ms=61000 * size)
             time.sleep(recording.minute)
-        recording.expect(0, "WeftDatabaseBacklogGrowing")
+        recording.expect(0, alert)
         report(batches=1, bytes=500, oldest_ms=600000)
         recording.expect(3)
         recording.check()
+
+    def test_growing_backlog_is_reported_and_a_shrinking_one_is_not(self):
+        self.check_growing_backlog("WeftBacklogGrowing", 1)
+
+    def test_growing_backlog_in_a_database_is_reported_and_a_shrinking_one_is_not(self):
+        self.check_growing_backlog("WeftDatabaseBacklogGrowing", 2, kind="postgres",
+                                   directory="postgresql://db/shop")
 
     def test_failing_program_is_reported_until_it_recovers(self):
         nodes = self.start(2)
@@ -285,6 +326,22 @@ class AlertsOfPrograms(Alerts):
         recording.expect(1)
         recording.expect(4, "WeftProgramFailing")
         report(failures=1)
+        recording.expect(3)
+        recording.check()
+
+    def test_stalled_stage_is_reported_until_it_has_a_sink(self):
+        nodes = self.start(2)
+        recording = self.record(nodes, minute=0.5, ignored=())
+
+        def wait_for(sample):
+            wait_until(f"all nodes export {sample}", lambda: all(
+                sample in ask(node, "GET", "/metrics").text for node in nodes), timeout=60)
+
+        self.source(nodes[0]).write([b"weft"])
+        wait_for('state="stalled"} 1')
+        recording.expect(6, "WeftStageStalled")
+        self.recv(nodes[1], "--follow")
+        wait_for('state="stalled"} 0')
         recording.expect(3)
         recording.check()
 
@@ -341,7 +398,7 @@ class AlertsOfCheckpoints(Alerts):
         recording.expect(3)
         for _ in range(2):
             self.assertEqual(nodes[0].call("barrier")[0], 1)
-        recording.expect(2, "WeftCheckpointsFail")
+        recording.expect(5, "WeftCheckpointsFail")
         sink.process.send_signal(signal.SIGCONT)
         wait_until("a checkpoint commits", lambda: nodes[0].call("barrier")[0] == 0)
         recording.expect(2)
