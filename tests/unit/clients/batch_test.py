@@ -10,12 +10,13 @@ import struct
 import sys
 import tempfile
 import threading
+import time
 import unittest
 from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"))
 
-from weft import Batch, WeftError, _batches, _files
+from weft import Batch, WeftError, _batches, _directory, _files
 from weft._encoded import EncodedSinkStream
 from weft._protocol import DATA, GRANT, MARK, Frames, frame
 from weft._threads import Wakeup
@@ -233,6 +234,32 @@ class Markers(unittest.TestCase):
             directory = _files.Directory(path, "a-1")
             self.assertEqual(directory.batches(), [_files.File(7, 2)])
             self.assertEqual(directory.unfinished(), [_files.File(10, 2, 55)])
+
+
+class Ages(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.batch = pathlib.Path(directory.name, _files.File(1, 1).final_name("s"))
+        self.meter = _directory._Meter(directory.name, "s")
+
+    def oldest(self, step_s):
+        with mock.patch("time.time", return_value=time.time() + step_s):
+            return self.meter.read(is_last=True).oldest
+
+    def test_steps_of_the_clock_do_not_change_the_time_of_a_commit(self):
+        for step_s in (3600, -3600):
+            before = time.monotonic()
+            self.oldest(0)
+            self.batch.touch()
+            committed = self.oldest(step_s)
+            self.assertTrue(before <= committed <= time.monotonic())
+            self.assertEqual(self.oldest(-step_s), committed)
+            self.batch.unlink()
+
+    def test_inherited_batch_has_the_age_of_its_file(self):
+        self.batch.touch()
+        self.assertLess(self.oldest(3600), time.monotonic() - 3500)
 
 
 class Removals(unittest.TestCase):

@@ -418,14 +418,18 @@ class _Meter:
         # change just after a measurement may not advance them, and each one is measured twice.
         self._modified = (-1, -1)
         self._due = 0.0
+        self._listed_at = -math.inf  # When `_files` was last known to be complete.
 
     def read(self, is_last: bool) -> Optional[Backlog]:
         """Returns None if the directory cannot be read."""
         began = time.monotonic()
         try:
             modified = os.stat(self._directory).st_mtime_ns
-            if is_last or (began >= self._due and self._modified != (modified, modified)):
+            if self._modified == (modified, modified) and not is_last:
+                self._listed_at = began
+            elif is_last or began >= self._due:
                 self._backlog = self._measure()
+                self._listed_at = began
                 self._modified = (self._modified[1], modified)
                 self._due = began + MEASURE_PAUSE_FACTOR * (time.monotonic() - began)
         except OSError:
@@ -434,7 +438,8 @@ class _Meter:
 
     def _measure(self) -> Backlog:
         """Committed files never change, so each one is examined only once. Renaming a file sets its
-        change time, so that is the time of its commit."""
+        change time, so that is the time of its commit. The wall clock may have been stepped, so a
+        new file is never taken to be older than the previous listing."""
         files = {}
         for name in os.listdir(self._directory):
             if name in self._files:
@@ -442,7 +447,8 @@ class _Meter:
             elif parse(self._stage, name, is_final=True) is not None:
                 with contextlib.suppress(FileNotFoundError):
                     found = os.stat(os.path.join(self._directory, name))
-                    files[name] = found.st_size, found.st_ctime
+                    committed = time.monotonic() - max(time.time() - found.st_ctime, 0)
+                    files[name] = found.st_size, max(committed, self._listed_at)
         self._files = files
         return Backlog(len(files), sum(size for size, _ in files.values()),
                        min((committed for _, committed in files.values()), default=math.inf))

@@ -307,7 +307,7 @@ class Reporter:
                                   "failures": sum(each.failures for each in troubles.values())}
         if backlog is not None:
             fields.update(batches=backlog.batches, bytes=backlog.size,
-                          oldest_ms=_milliseconds(time.time() - backlog.oldest))
+                          oldest_ms=_milliseconds(time.monotonic() - backlog.oldest))
             if backlog.failed is not None:
                 fields["failed_records"] = backlog.failed
         now = time.monotonic()

@@ -27,7 +27,7 @@ class Backlog(NamedTuple):
 
     batches: int
     size: int
-    oldest: float  # The Unix time at which the oldest batch was committed, or infinity.
+    oldest: float  # The monotonic time at which the oldest batch was committed, or infinity.
     failed: Optional[int] = None  # The records that were set aside, if the storage can hold any.
 
 

@@ -66,8 +66,25 @@ class _Survey(NamedTuple):
     batches: int = 0
     size: int = 0
     age_s: float = 0.0
+    first_epoch: Optional[int] = None  # The epoch of the oldest committed batch.
     failed: int = 0
     unresolved: Sequence[str] = ()
+
+
+class _Oldest:
+    """Dates the oldest batch on the monotonic clock. The server's clock may be stepped, so it is
+    consulted only once for each epoch, and only within the bounds that earlier surveys have set."""
+
+    def __init__(self) -> None:
+        self._epoch: Optional[int] = None
+        self._committed = -math.inf  # No unprocessed batch was committed before this time.
+
+    def update(self, survey: _Survey) -> float:
+        """Returns the time of the oldest batch's commit, or infinity."""
+        if survey.first_epoch is None or survey.first_epoch != self._epoch:
+            self._committed = max(self._committed, time.monotonic() - max(survey.age_s, 0))
+        self._epoch = survey.first_epoch
+        return math.inf if survey.first_epoch is None else self._committed
 
 
 def stopped_error(stage: str, database: Database) -> WeftError:
@@ -104,6 +121,7 @@ class Inbox:
         self._max_bytes = max_bytes
         self._timeout_s = timeout_s
         self._backlog: Optional[Backlog] = None
+        self._oldest = _Oldest()
         self._survey_at = self._sweep_at = 0.0
         self._checked: Optional[_Survey] = None  # The survey that the history check is examining.
         self._inserts = 0
@@ -152,8 +170,7 @@ class Inbox:
                                                   self.history, self.worker, self._previous_insert))
         self.name = self.session.database.name  # Only a connection reveals the complete name.
         self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
-        oldest = time.time() - survey.age_s if survey.batches else math.inf
-        self._backlog = Backlog(survey.batches, survey.size, oldest, survey.failed)
+        self._backlog = Backlog(survey.batches, survey.size, self._oldest.update(survey), survey.failed)
         if survey.is_stopped:
             raise stopped_error(self._stage, self.session.database)
         self.sightings += survey.batches > 0

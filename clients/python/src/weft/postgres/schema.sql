@@ -158,8 +158,8 @@ END $$;
 -- lost the worker's latest insert. Each item of `unresolved` is "EPOCH CUT HISTORY".
 CREATE FUNCTION weft_survey(stage_ text, own_history text, worker_ bigint, previous bigint,
     OUT history_ text, OUT is_stopped_ boolean, OUT epoch_ bigint, OUT cut_ text,
-    OUT batches bigint, OUT bytes bigint, OUT age double precision, OUT failed_ bigint,
-    OUT unresolved text[]) LANGUAGE plpgsql AS $$
+    OUT batches bigint, OUT bytes bigint, OUT age double precision, OUT first_epoch bigint,
+    OUT failed_ bigint, OUT unresolved text[]) LANGUAGE plpgsql AS $$
 DECLARE
     oldest_ bigint;
 BEGIN
@@ -178,10 +178,10 @@ BEGIN
              WHERE c.stage = stage_ AND c.epoch = b.epoch AND c.cut = b.cut) AS recorded
         FROM weft_batches b WHERE stage = stage_ AND epoch >= coalesce(oldest_, 0))
     SELECT count(*) FILTER (WHERE part = 0), coalesce(sum(size), 0),
-        coalesce(extract(epoch FROM now() - min(recorded)), 0),
+        coalesce(extract(epoch FROM now() - min(recorded)), 0), min(epoch),
         ARRAY(SELECT concat_ws(' ', epoch, cut, history) FROM pending WHERE recorded IS NULL
               GROUP BY epoch, cut, history ORDER BY epoch LIMIT 100)
-        INTO batches, bytes, age, unresolved FROM pending WHERE recorded IS NOT NULL;
+        INTO batches, bytes, age, first_epoch, unresolved FROM pending WHERE recorded IS NOT NULL;
 END $$;
 
 -- Deletes rows that are no longer needed. A batch below the bound is the late insert of a worker

@@ -1,0 +1,25 @@
+"""What a PostgreSQL worker reports about the age of its backlog, and about its crashes."""
+
+import unittest
+
+from support.postgres_workers import SharedPostgresTest
+
+
+class WorkerReports(SharedPostgresTest):
+    def reports(self):
+        return [row for row in self.nodes[0].info().get("programs", ())
+                if row["stage"] == self.name and row.get("kind") == "postgres"]
+
+    def expect_age(self, least_ms):
+        self.wait_until(f"the worker reports an age of {least_ms} ms", lambda: any(
+            row.get("oldest_ms", 0) - row["report_age_ms"] >= least_ms for row in self.reports()))
+
+    def test_age_grows_after_the_clock_of_the_server_is_set_back(self):
+        self.holder(["a"])
+        self.expect_age(1)
+        self.postgres.query("UPDATE weft_commits SET recorded = recorded + interval '1 hour'")
+        self.expect_age(self.reports()[0]["oldest_ms"] + 1500)
+
+
+if __name__ == "__main__":
+    unittest.main()
