@@ -4,6 +4,14 @@ import unittest
 
 from support.postgres_workers import SharedPostgresTest
 
+# With this code, a worker cannot connect to its database until `release`.
+LATE = """
+def database(url=database):
+    if not os.path.exists(f"{stage}.released"):
+        raise psycopg.OperationalError("not yet")
+    return psycopg.connect(url)
+"""
+
 
 class WorkerReports(SharedPostgresTest):
     def reports(self):
@@ -19,6 +27,19 @@ class WorkerReports(SharedPostgresTest):
         self.expect_age(1)
         self.postgres.query("UPDATE weft_commits SET recorded = recorded + interval '1 hour'")
         self.expect_age(self.reports()[0]["oldest_ms"] + 1500)
+
+    def test_successor_replaces_the_report_of_a_crashed_worker(self):
+        """The successor fails before it has connected, and so before it knows the database."""
+        crashed = self.worker("def function(batch, db): raise KeyError('bad')", "max_failed=0")
+        self.send(["a"])
+        self.expect_exit(crashed, "KeyError")
+        self.expect_report("KeyError")
+        self.worker(LATE)
+        self.wait_until("both workers are failing", lambda: len(self.reports()) == 2)
+        self.release()
+        self.expect_lines(["a"])
+        self.wait_until("only the successor is reported", lambda: [
+            row["is_stale"] for row in self.reports()] == [False], timeout=45)
 
 
 if __name__ == "__main__":

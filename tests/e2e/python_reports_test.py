@@ -11,6 +11,10 @@ from backlog_test import Reports
 from support import ROOT
 from support.cluster import wait_until
 
+LIBRARY = os.path.join(ROOT, "clients", "python", "src")
+sys.path.insert(0, LIBRARY)
+import weft  # noqa: E402
+
 PROLOGUE = """\
 import asyncio, os, sys, time, weft, weft.aio
 path, stage, directory = sys.argv[1:]
@@ -30,7 +34,7 @@ class Workers(Reports):
         worker = subprocess.Popen(
             [sys.executable, "-c", PROLOGUE + textwrap.dedent(code), self.nodes[0].socket,
              self.stage(), directory or self.directory], stderr=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
+            env={**os.environ, "PYTHONPATH": LIBRARY})
         self.addCleanup(worker.communicate)
         self.addCleanup(worker.kill)
         return worker
@@ -110,6 +114,24 @@ class Exceptions(Workers):
         self.await_report(self.directory, error="KeyError: 'bad'", is_stale=False, failures=0)
         self.path("batches.go", "")
         self.await_report(self.directory, error=None, batches=0)
+
+
+class Reconnections(Workers):
+    def test_failures_are_not_counted_again(self):
+        self.worker("""
+            loop = batches()
+            reporter = loop._reader._reporter
+            reporter.add_failure("test", "it has failed")
+            for batch in loop:
+                reporter.disown()
+                while reporter._link is not None: time.sleep(0.02)
+                reporter.own()
+                reporter.add_failure("test", "it has failed again")""")
+        self.await_report(self.directory, failures=1)
+        self.feed(b"a\n")
+        self.await_report(self.directory, failures=2)
+        self.assertIn(f'weft_stage_failures_total{{stage="{self.stage()}"}} 2\n',
+                      weft.connect(self.nodes[0].socket).call("metrics"))
 
 
 if __name__ == "__main__":

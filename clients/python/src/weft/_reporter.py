@@ -143,6 +143,7 @@ class Reporter:
         self._report_due = 0.0
         self._sent: object = None  # The values in the latest report.
         self._reported: dict[str, Any] = {}  # The subject of the latest report.
+        self._reported_failures = 0  # The count in the latest report that the node has answered.
         self._inherited: Optional[_Trouble] = None  # The error with which the predecessor exited.
 
     # --- for the sink's thread ---
@@ -263,17 +264,27 @@ class Reporter:
                 return
             subject = self._subject()
             if subject != self._reported:
-                self._reported = subject
-                self._inherit_error(link, subject)
+                self._change_subject(link, subject)
             backlog = self._backlog(is_last)
             now = time.monotonic()
             troubles = self._current_troubles(backlog)
             values = (backlog, self._records, [(t, now < t.ends) for t in troubles.values()])
             if is_last or values != self._sent or now >= self._report_due:
                 self._sent, self._report_due = values, now + REPEAT_S - TICK_S / 2
-                self._call(link, "status", {**subject, **self._fields(backlog, troubles, is_last)})
+                fields = self._fields(backlog, troubles, is_last)
+                self._call(link, "status", {**subject, **fields})
+                self._reported_failures = fields["failures"]
         except (WeftError, OSError):
             self._disconnect()
+
+    def _change_subject(self, link: Link, subject: dict[str, Any]) -> None:
+        """Withdraws the worker's previous report. The node then takes the next report for that of a
+        new worker, which replaces the reports that its predecessors have left under the new name.
+        A database has its complete name only once the worker has connected to it."""
+        previous, self._reported, self._report_due = self._reported, subject, 0.0
+        if "worker" in previous:
+            self._call(link, "status", dict(previous, key=self._stage, value="", is_final=True))
+        self._inherit_error(link, subject)
 
     def _find_reports(self, link: Link, subject: dict[str, Any]) -> list[dict[str, Any]]:
         """Returns the reports that the node holds for the subject's directory."""
@@ -304,7 +315,8 @@ class Reporter:
         """Of several current errors, the report contains the one that has ended the worker, or else
         the one whose series began last."""
         fields: dict[str, Any] = {"key": self._stage, "value": "", "records": self._records,
-                                  "failures": sum(each.failures for each in troubles.values())}
+                                  "failures": sum(each.failures for each in troubles.values()),
+                                  "reported_failures": self._reported_failures}
         if backlog is not None:
             fields.update(batches=backlog.batches, bytes=backlog.size,
                           oldest_ms=_milliseconds(time.monotonic() - backlog.oldest))
