@@ -440,6 +440,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         node_checkpoint_read_entry(n, m, event->entry);
         if (!m->is_self) {
             node_backlog_read_entry(n, event->entry);
+            node_gone_read_entry(n, m, event->entry);
         }
         affects_shuffle = is_shuffle_entry(event->entry->node.key);
         break;

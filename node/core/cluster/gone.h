@@ -1,14 +1,32 @@
-/* Remembers dead members after gossip has removed them.
+/* Decides which dead members the operator still needs to know about.
  *
  * Gossip keeps a dead member only for `gossip.dead_grace`, but the operator needs to know about
- * it for longer. The node reports it until it returns or leaves, but for at most a week, because
- * another node may have replaced it. */
+ * it for longer. The node reports it for at most a week, until it returns or is *dismissed*:
+ *
+ *   - A node with the same name and a new id appears after the member was last heard, as a pod
+ *     does that has lost its disk. Several nodes on one host may share a name, so each new node
+ *     replaces only one member, and a node that merely restarts replaces none.
+ *   - The operator forgets the member. The order reaches the other nodes as a KV entry.
+ *
+ * A dismissal lapses when the member is heard again. The latest NODE_GONE_MAX removed members, and
+ * as many dismissals, are kept. */
 #pragma once
 
 #include "node/core/state/state.h"
 
 /* Records that gossip has removed a member. */
 void node_note_removed(struct node *n, const struct gossip_member *m);
+
+/* Handles a changed KV entry of another node, which may be the name of a replacement or an order
+ * to forget a member. */
+void node_gone_read_entry(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *entry);
+
+/* Dismisses a member on all nodes. */
+void node_forget_member(struct node *n, uint64_t id);
+
+/* Returns true if a dead member that gossip still lists has been replaced or forgotten. */
+bool node_is_dismissed(const struct node *n, const struct gossip_member *m);
 
 /* Iterates over the members that died, were removed, and have not returned. Start with `*next`
  * at 0. Returns NULL at the end. */

@@ -219,12 +219,12 @@ static size_t put_member_states(struct writer *w, const struct node *n)
 
     put_family(w, "member_state", "gauge",
             "1 for each member that is dead or suspended. A dead member is listed until it "
-            "returns, for at most a week.");
+            "returns, is replaced or is forgotten, for at most a week.");
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
         size_t state = state_of(n, m);
 
-        if ((state == MEMBER_DEAD || state == MEMBER_SUSPENDED) &&
+        if (((state == MEMBER_DEAD && !node_is_dismissed(n, m)) || state == MEMBER_SUSPENDED) &&
                 !gossip_member_is_unconfirmed(m) &&
                 gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
             put_member(w, n, m);

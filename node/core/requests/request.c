@@ -7,6 +7,7 @@
 #include "base/macros.h"
 #include "clients/protocol/request.h"
 #include "clients/protocol/request_json.h"
+#include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
@@ -502,6 +503,9 @@ static bool continue_forgetting_voters(struct node *n, uint32_t client)
         return false;
     }
     if (is_done) {
+        for (size_t i = 0; i < forget->command.count; i++) {
+            node_forget_member(n, forget->command.ids[i]);
+        }
         node_end_waiting(n, client, 0, report_forgotten_nodes(n, forget));
     }
     return !is_done;

@@ -117,10 +117,19 @@ struct node_gone {
     char name[NODE_NAME_BYTES]; /* Empty if the name does not fit. */
 };
 
+/* A member that was replaced or forgotten, as it was last heard. */
+struct node_dismissal {
+    uint64_t id;
+    uint64_t generation;
+    uint64_t heartbeat;
+};
+
 /* The removed members, oldest first (cluster/gone.c). */
 struct node_gone_members {
     struct node_gone members[NODE_GONE_MAX];
     size_t count;
+    struct node_dismissal dismissals[NODE_GONE_MAX]; /* A ring buffer. */
+    size_t dismissals_count; /* Since the node started. */
 };
 
 /* The latest refusal from a peer that does not accept this node as a member of its cluster. */

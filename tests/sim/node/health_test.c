@@ -1,5 +1,6 @@
 /* Verdicts on nodes: which are part of their cluster, and the metrics that alerts rely
  * on. */
+#include "base/macros.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/node_internal.h"
 #include "node/core/report/metrics.h"
@@ -360,6 +361,74 @@ TEST(dead_member_is_listed_until_it_returns)
     world_run(w, DETECTION_MS + 2 * GRACE_MS);
     assert_null(node_member(world_node(w, 1), 3));
     assert_false(has(w, 1, "state=\"dead\"} 1\n"));
+    story_end(w);
+}
+
+/* Nodes 1 to 4 of 6 are running. All simulated nodes have the same name. */
+static struct world *begin_with_spare_nodes(void)
+{
+    struct world *w = story_open(6, forget_soon);
+
+    story_start(w, 1, 4);
+    world_run(w, 20 * INTERVAL_MS);
+    return w;
+}
+
+TEST(new_node_with_the_same_name_replaces_a_dead_member)
+{
+    /* The replacement starts before the death is detected, after that, or after the removal. */
+    const uint64_t delays_ms[] = {3 * INTERVAL_MS, DETECTION_MS, DETECTION_MS + 2 * GRACE_MS};
+
+    for (size_t i = 0; i < COUNT_OF(delays_ms); i++) {
+        struct world *w = begin_with_spare_nodes();
+
+        world_apply(w, 3, WORLD_LOSE);
+        world_run(w, delays_ms[i]);
+        story_start(w, 5, 5);
+        world_run(w, DETECTION_MS);
+        assert_false(has(w, 1, "weft_member_state{"));
+        assert_false(has(w, 5, "weft_member_state{"));
+        world_run(w, 2 * GRACE_MS);
+        assert_false(has(w, 1, "weft_member_state{"));
+        story_end(w);
+    }
+}
+
+TEST(new_node_replaces_one_member_and_a_restarted_node_replaces_none)
+{
+    struct world *w = begin_with_spare_nodes();
+
+    world_apply(w, 4, WORLD_KILL);
+    world_run(w, 10 * INTERVAL_MS);
+    world_apply(w, 3, WORLD_KILL);
+    world_run(w, DETECTION_MS);
+    story_start(w, 5, 5);
+    world_run(w, 10 * INTERVAL_MS);
+    assert_false(has(w, 1, "id=\"4\""));
+    assert_true(shows_dead(w));
+    world_apply(w, 2, WORLD_KILL);
+    world_restart(w, 2, false);
+    world_run(w, DETECTION_MS + 2 * GRACE_MS);
+    assert_true(shows_dead(w));
+    story_end(w);
+}
+
+TEST(forgotten_member_is_listed_again_only_if_it_dies_again)
+{
+    struct world *w = story_begin(3, NULL);
+
+    world_apply(w, 3, WORLD_KILL);
+    world_run(w, DETECTION_MS);
+    assert_true(shows_dead(w));
+    node_forget_member(world_node(w, 2), 3);
+    world_run(w, 10 * INTERVAL_MS);
+    assert_false(has(w, 1, "weft_member_state{"));
+    assert_false(has(w, 2, "weft_member_state{"));
+    world_restart(w, 3, false);
+    world_run(w, 10 * INTERVAL_MS);
+    world_apply(w, 3, WORLD_KILL);
+    world_run(w, DETECTION_MS);
+    assert_true(shows_dead(w));
     story_end(w);
 }
 
