@@ -346,6 +346,7 @@ class HttpMetrics(ClusterTest):
         self.addCleanup(self.prometheus.close)
         wait_until("two scrapes of each node", lambda: len(
             self.prometheus.query('count_over_time(up{job="weft"}[1m]) > 1') or []) == 4)
+        wait_until("the stages are sampled", lambda: self.prometheus.query("weft_stage_state"))
 
         panels = self.panels()
         self.assertGreater(len(panels), 10)
