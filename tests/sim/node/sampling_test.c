@@ -1,0 +1,173 @@
+/* The periodic samples of the stages, and the metric and timeline that are made from them. */
+#include "tests/sim/node/requests.h"
+
+#include "base/xmalloc.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/report/metrics.h"
+#include "node/core/report/timeline.h"
+#include "node/core/requests/sampling.h"
+
+#define STATE(state) "weft_stage_state{cluster=\"weft\",stage=\"s\",state=\"" state "\"} 1\n"
+
+static bool exports(struct world *w, uint64_t node, const char *text)
+{
+    char *metrics = node_metrics(world_node(w, node));
+    bool is_found = strstr(metrics, text) != NULL;
+
+    free(metrics);
+    return is_found;
+}
+
+TEST(cluster_without_stages_is_not_sampled)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    world_run(w, SAMPLE_EXPIRY_MS);
+    for (uint64_t node = 1; node <= 3; node++) {
+        assert_int_equal(world_node(w, node)->gatherings_count, 0);
+        assert_int_equal(node_value_of(world_node(w, node), node, NODE_SAMPLING_KEY).size, 0);
+    }
+    story_end(w);
+}
+
+TEST(one_node_samples_for_all_and_is_replaced_when_it_dies)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "s"});
+    world_run(w, SAMPLE_EXPIRY_MS);
+    for (uint64_t node = 1; node <= 3; node++) {
+        assert_true(exports(w, node, STATE("idle")));
+        assert_int_equal(world_node(w, node)->gatherings_count > 0, node == 1);
+    }
+    world_apply(w, 1, WORLD_LOSE);
+    world_run(w, 2 * SAMPLE_EXPIRY_MS);
+    assert_true(exports(w, 2, STATE("idle")));
+    assert_true(exports(w, 3, STATE("idle")));
+    story_end(w);
+}
+
+TEST(stage_that_only_one_node_knows_is_exported_by_all)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    world_source(w, &(struct world_source_options){.node = 3, .stage = "s", .sinks = 1});
+    world_run(w, SAMPLE_EXPIRY_MS);
+    assert_true(exports(w, 1, STATE("stalled")));
+    story_end(w);
+}
+
+static void cut_off(struct world *w, uint64_t node, bool is_cut)
+{
+    for (uint64_t other = 1; other <= 3; other++) {
+        if (other != node) {
+            world_set_cut(w, node, other, is_cut);
+            world_set_cut(w, other, node, is_cut);
+        }
+    }
+}
+
+TEST(each_side_of_a_partition_samples_until_it_heals)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    uint64_t gatherings;
+
+    world_sink(w, &(struct world_sink_options){.node = 1, .stage = "s"});
+    world_sink(w, &(struct world_sink_options){.node = 3, .stage = "s"});
+    world_run(w, SAMPLE_EXPIRY_MS);
+    cut_off(w, 1, true);
+    world_run(w, 2 * SAMPLE_EXPIRY_MS);
+    for (uint64_t node = 1; node <= 3; node++) {
+        assert_true(exports(w, node, "weft_stage_state{"));
+        assert_int_equal(world_node(w, node)->gatherings_count > 0, node != 3);
+    }
+    cut_off(w, 1, false);
+    world_run(w, 2 * SAMPLE_EXPIRY_MS);
+    gatherings = world_node(w, 2)->gatherings_count;
+    world_run(w, 2 * SAMPLE_EXPIRY_MS);
+    assert_int_equal(world_node(w, 2)->gatherings_count, gatherings);
+    assert_true(exports(w, 2, STATE("idle")));
+    story_end(w);
+}
+
+/* --- the timeline --- */
+
+TEST(timeline_lists_a_fault_its_end_and_the_rates)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    const char *json;
+
+    world_source(w,
+            &(struct world_source_options){.node = 3, .stage = "s", .sinks = 1, .pace_us = 100000});
+    world_run(w, SAMPLE_EXPIRY_MS);
+    world_sink(w, &(struct world_sink_options){.node = 1, .stage = "s"});
+    world_run(w, SAMPLE_EXPIRY_MS);
+    json = expect_answer(w, 2, "{\"cmd\":\"timeline\"}", 0, "\"rate_in\":10,\"rate_out\":10,");
+    assert_contains(json, "\"state\":\"stalled\",\"previous\":\"idle\",\"cause\":\"node 3");
+    assert_contains(json, "\"state\":\"ok\",\"previous\":\"stalled\",\"cause\":null");
+    story_end(w);
+}
+
+static struct sample *sample_of(size_t stages, enum pipeline_state state, uint64_t taken_ms)
+{
+    struct sample *sample = xcalloc(1, sizeof(*sample) + stages * sizeof(sample->stages[0]));
+
+    sample->taken_ms = taken_ms;
+    sample->stages_count = stages;
+    for (size_t i = 0; i < stages; i++) {
+        (void)snprintf(sample->stages[i].name, sizeof(sample->stages[i].name), "s%03zu", i);
+        sample->stages[i].state = state;
+    }
+    return sample;
+}
+
+static size_t count_in(const char *text, const char *part)
+{
+    size_t count = 0;
+
+    for (const char *at = strstr(text, part); at != NULL; at = strstr(at + 1, part)) {
+        count++;
+    }
+    return count;
+}
+
+/* Returns the answer after `samples` samples, in which all stages fail and recover in turn. */
+static char *answer_after(size_t stages, size_t samples)
+{
+    struct timeline *t = timeline_new();
+    struct sample *before = NULL;
+    char *json;
+
+    for (uint64_t i = 1; i <= samples; i++) {
+        struct sample *sample = sample_of(
+                stages, i % 2 == 1 ? PIPELINE_FAILING : PIPELINE_OK, i * SAMPLE_INTERVAL_MS);
+
+        timeline_add(t, before, sample);
+        sample_free(before);
+        before = sample;
+    }
+    json = timeline_answer(t, samples * SAMPLE_INTERVAL_MS);
+    sample_free(before);
+    timeline_free(t);
+    return json;
+}
+
+TEST(full_timeline_keeps_the_latest_points_and_events)
+{
+    char *json = answer_after(1, 2 * TIMELINE_POINTS_MAX);
+
+    assert_int_equal(count_in(json, "\"rate_in\""), TIMELINE_POINTS_MAX);
+    assert_int_equal(count_in(json, "\"previous\""), TIMELINE_EVENTS_MAX);
+    assert_contains(json, "\"events\":[{\"age_ms\":0,\"stage\":\"s000\",\"state\":\"ok\"");
+    assert_contains(json, "\"is_truncated\":false");
+    free(json);
+}
+
+TEST(timeline_with_too_many_stages_says_that_it_is_truncated)
+{
+    char *json = answer_after(TIMELINE_STAGES_MAX + 1, 2);
+
+    assert_int_equal(count_in(json, "\"samples\""), TIMELINE_STAGES_MAX);
+    assert_contains(json, "\"is_truncated\":true");
+    free(json);
+}
