@@ -1,6 +1,6 @@
 /* Any text as any control record: no read outside the text, only valid records are
  * accepted, and an accepted one is written and read back unchanged. The text is also read as
- * the summary that a peer sends for the request `pipeline`. */
+ * the summary that a peer sends for the request `pipeline`, and as a sample. */
 #include <string.h>
 
 #include <json-c/json.h>
@@ -9,6 +9,7 @@
 #include "base/text/read_json.h"
 #include "node/control/control_json.h"
 #include "node/control/epoch_message.h"
+#include "node/core/pipeline/sample_json.h"
 #include "node/core/pipeline/summary_json.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -128,12 +129,26 @@ static void try_summary(struct bytes json)
     pipeline_view_free(view);
 }
 
+static void try_sample(struct bytes json)
+{
+    struct sample *sample = pipeline_sample_read(json, UINT32_MAX);
+
+    for (size_t i = 0; sample != NULL && i < sample->stages_count; i++) {
+        const char *name = sample->stages[i].name;
+
+        assert(shuffle_wire_is_stage(bytes_text(name)));
+        assert(sample_find(sample, name) == &sample->stages[i]);
+    }
+    sample_free(sample);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size <= TEXT_BYTES / 8) {
         assert_object(bytes_of(data, size));
         try_text(bytes_of(data, size));
         try_summary(bytes_of(data, size));
+        try_sample(bytes_of(data, size));
     }
     return 0;
 }
