@@ -52,8 +52,8 @@ class Storage(Protocol):
         """Checks the storage, and lets the program read its batches."""
 
     def close(self, is_rejected: bool) -> None:
-        """Also follows a `lock` or an `open` that has failed. If the cluster has rejected the sink, an unused
-        storage must remain usable with other arguments."""
+        """Also follows a `lock` or an `open` that has failed. If the cluster has rejected the
+        sink, an unused storage must remain usable with other arguments."""
 
     @property
     def ready(self) -> int:

@@ -170,7 +170,8 @@ class Inbox:
                                                   self.history, self.worker, self._previous_insert))
         self.name = self.session.database.name  # Only a connection reveals the complete name.
         self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
-        self._backlog = Backlog(survey.batches, survey.size, self._oldest.update(survey), survey.failed)
+        self._backlog = Backlog(survey.batches, survey.size, self._oldest.update(survey),
+                                survey.failed)
         if survey.is_stopped:
             raise stopped_error(self._stage, self.session.database)
         self.sightings += survey.batches > 0
