@@ -116,6 +116,31 @@ class Exceptions(Workers):
         self.await_report(self.directory, error=None, batches=0)
 
 
+class Standbys(Workers):
+    def expect_kinds(self, *kinds):
+        def reports():
+            rows = [row for row in self.nodes[0].info().get("programs", ()) if "kind" in row]
+            return sorted((row["kind"], row["partition"], row["batches"], row["is_stale"])
+                          for row in rows)
+        wait_until(f"the reports have the kinds {kinds}",
+                   lambda: reports() == [(kind, 0, 0, False) for kind in kinds])
+
+    def check_takeover(self, directory):
+        active = self.worker(WORKING)
+        self.expect_kinds("batches")
+        self.worker(WORKING, directory)
+        self.expect_kinds("batches", "standby")
+        active.kill()
+        self.expect_kinds("batches")
+        self.await_report(directory, kind="batches", is_stale=False)
+
+    def test_worker_that_waits_for_the_directory_is_a_standby_until_it_takes_over(self):
+        self.check_takeover(self.directory)
+
+    def test_worker_that_waits_for_the_partition_is_a_standby_until_it_takes_over(self):
+        self.check_takeover(self.path("other"))
+
+
 class Reconnections(Workers):
     def test_failures_are_not_counted_again(self):
         self.worker("""

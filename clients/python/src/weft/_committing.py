@@ -321,6 +321,8 @@ class CommittingSink:
     def _on_state(self, stream: EncodedSinkStream) -> None:
         if stream.is_attached:
             self._reporter.activate()
+        elif stream.is_standby:
+            self._reporter.stand_by()
 
     def _store_input(self, stream: EncodedSinkStream) -> bool:
         """Returns True at the end of the input, and False after the sink has waited for room."""

@@ -14,6 +14,7 @@ from ._protocol import MARK, WINDOW_BYTES, SinkStream
 
 _LENGTH = struct.Struct("<I")
 _PLACE = struct.Struct("<IQ")  # DATA and MARK begin with a stream and a count of earlier records.
+_PARTITION_HELD = 39  # The reason code of a sink whose partition another worker holds.
 _COUNTED_BYTES = 2048  # The records of a frame of up to this size are counted at once.
 
 
@@ -62,6 +63,11 @@ class EncodedSinkStream(SinkStream):
         arguments are those of SinkStream."""
         super().__init__(*arguments, **options)
         self._on_state = on_state
+
+    @property
+    def is_standby(self) -> bool:
+        """True while the sink is waiting for a partition that another worker holds."""
+        return not self.is_attached and self._reason_code == _PARTITION_HELD
 
     def _handle_state(self, payload: bytes) -> None:
         super()._handle_state(payload)

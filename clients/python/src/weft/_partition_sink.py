@@ -145,6 +145,7 @@ class PartitionSink(CommittingSink):
         storage = self._storage
         self._shared.waits_for = (f"a standby for partition {self._partition} is waiting for the "
                                   f"worker that has locked {storage.name}")
+        self._reporter.stand_by()
         with contextlib.closing(self._show_status()) as status:
             while not storage.try_lock():
                 _partition.check(storage.directory, self._partition)

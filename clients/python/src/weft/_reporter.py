@@ -6,6 +6,7 @@ import contextlib
 import enum
 import math
 import os
+import secrets
 import threading
 import time
 from typing import Any, Callable, NamedTuple, Optional
@@ -32,6 +33,7 @@ Subject = Callable[[], dict[str, Any]]  # Returns the fields that identify a rep
 
 class _Role(enum.Enum):
     SILENT = enum.auto()  # The worker has not been accepted yet, or has given up its directory.
+    STANDBY = enum.auto()  # Another worker has the directory or the partition.
     ACTIVE = enum.auto()
 
 
@@ -120,6 +122,7 @@ class Reporter:
         self._stage = stage
         self._subject = subject
         self._backlog = backlog
+        self._standby_number = secrets.randbits(52)  # A JSON number cannot hold more.
         self._wakeup = Wakeup()
         self._troubles: dict[str, _Trouble] = {}  # Each origin is written by only one thread.
 
@@ -164,6 +167,10 @@ class Reporter:
         """Stops reporting, because the worker no longer owns the directory."""
         self._is_owner = False
         self._set_role(_Role.SILENT)
+
+    def stand_by(self) -> None:
+        """Reports the worker as a standby until it is accepted or fails."""
+        self._set_role(_Role.STANDBY)
 
     def add_records(self, records: int) -> None:
         """Counts committed records."""
@@ -210,7 +217,8 @@ class Reporter:
 
     def finish_batch(self) -> None:
         self._has_finished_batch = True
-        self.activate()
+        if self._role is _Role.SILENT:
+            self.activate()
 
     def stop(self, is_final: bool = False) -> None:
         """Sends a last report, and waits for it because the process may be about to exit. Call this
@@ -255,35 +263,55 @@ class Reporter:
         self._disconnect()
 
     def _report_if_due(self, is_last: bool) -> None:
-        if self._role is _Role.SILENT:
+        role, subject = self._role, self._subject()
+        if role is _Role.STANDBY:
+            subject.update(kind="standby", worker=self._standby_number)
+        # Closing the connection makes the report on a directory stale, but keeps its backlog.
+        if role is _Role.SILENT or (role is _Role.STANDBY and subject != self._reported):
             self._disconnect()
+        if role is _Role.SILENT:
             return
         try:
             link = self._connect()
             if link is None:
                 return
-            subject = self._subject()
             if subject != self._reported:
                 self._change_subject(link, subject)
-            backlog = self._backlog(is_last)
-            now = time.monotonic()
-            troubles = self._current_troubles(backlog)
-            values = (backlog, self._records, [(t, now < t.ends) for t in troubles.values()])
-            if is_last or values != self._sent or now >= self._report_due:
-                self._sent, self._report_due = values, now + REPEAT_S - TICK_S / 2
-                fields = self._fields(backlog, troubles, is_last)
-                self._call(link, "status", {**subject, **fields})
-                self._reported_failures = fields["failures"]
+            if role is _Role.ACTIVE:
+                self._report_progress(link, is_last)
+            elif self._is_due(None, is_last):
+                self._send(link, self._reported, batches=0, bytes=0, is_final=is_last)
         except (WeftError, OSError):
             self._disconnect()
 
+    def _report_progress(self, link: Link, is_last: bool) -> None:
+        backlog = self._backlog(is_last)
+        now = time.monotonic()
+        troubles = self._current_troubles(backlog)
+        values = (backlog, self._records, [(t, now < t.ends) for t in troubles.values()])
+        if self._is_due(values, is_last):
+            fields = self._fields(backlog, troubles, is_last)
+            self._send(link, self._reported, **fields)
+            self._reported_failures = fields["failures"]
+
+    def _is_due(self, values: object, is_last: bool) -> bool:
+        """Returns True if a report with these values must be sent now, and notes that it was."""
+        now = time.monotonic()
+        if not is_last and values == self._sent and now < self._report_due:
+            return False
+        self._sent, self._report_due = values, now + REPEAT_S - TICK_S / 2
+        return True
+
+    def _send(self, link: Link, subject: dict[str, Any], **fields: Any) -> None:
+        self._call(link, "status", dict(subject, key=self._stage, value="", **fields))
+
     def _change_subject(self, link: Link, subject: dict[str, Any]) -> None:
-        """Withdraws the worker's previous report. The node then takes the next report for that of a
-        new worker, which replaces the reports that its predecessors have left under the new name.
-        A database has its complete name only once the worker has connected to it."""
+        """Withdraws the previous report when a standby takes over, or when a connection has
+        revealed the complete name of a database. The node then takes the next report for that of a
+        new worker, and drops the reports that its predecessors have left."""
         previous, self._reported, self._report_due = self._reported, subject, 0.0
         if "worker" in previous:
-            self._call(link, "status", dict(previous, key=self._stage, value="", is_final=True))
+            self._send(link, previous, is_final=True)
         self._inherit_error(link, subject)
 
     def _find_reports(self, link: Link, subject: dict[str, Any]) -> list[dict[str, Any]]:
@@ -314,7 +342,7 @@ class Reporter:
                 is_last: bool) -> dict[str, Any]:
         """Of several current errors, the report contains the one that has ended the worker, or else
         the one whose series began last."""
-        fields: dict[str, Any] = {"key": self._stage, "value": "", "records": self._records,
+        fields: dict[str, Any] = {"records": self._records,
                                   "failures": sum(each.failures for each in troubles.values()),
                                   "reported_failures": self._reported_failures}
         if backlog is not None:
