@@ -168,6 +168,21 @@ static uint64_t oldest_age_ms(const struct batch_usage *backlog)
                                                                   : 0;
 }
 
+static void count_failed_records(struct status_reporter *r, bool is_last)
+{
+    uint64_t before = r->failed_records;
+    uint64_t began_ms = client_now_ms();
+
+    if (r->subject.count_failed == NULL || (!is_last && began_ms < r->count_due_ms)) {
+        return;
+    }
+    r->failed_records = r->subject.count_failed(r->subject.context);
+    r->count_due_ms = began_ms + MEASURE_PAUSE_FACTOR * (client_now_ms() - began_ms);
+    if (r->failed_records != before) {
+        r->report_due_ms = 0;
+    }
+}
+
 /* --- the report --- */
 
 /* A failure of the sink takes precedence, because a full disk may also fail the program. The report
@@ -208,6 +223,9 @@ static struct request_report build_report(
         report.progress.bytes = r->backlog.bytes;
         report.progress.oldest_ms = oldest_age_ms(&r->backlog);
     }
+    if (subject->count_failed != NULL) {
+        report.progress.failed_records = r->failed_records;
+    }
     if (facts->text.text[0] != '\0') {
         report.status_ms = client_now_ms() - facts->text_since_ms;
     }
@@ -231,7 +249,7 @@ static void queue_report(struct status_reporter *r, const struct status_facts *f
     json_write(&w, ",\"value\":");
     json_write_text(&w, bytes_text(facts->text.text));
     request_report_write(&w, report, REQUEST_REPORT_STATUS);
-    json_write(&w, facts->is_final ? ",\"is_final\":true}" : "}");
+    json_write(&w, facts->is_final && r->failed_records == 0 ? ",\"is_final\":true}" : "}");
     client_call_json(&r->node, writer_bytes(&w));
 }
 
@@ -328,6 +346,7 @@ static void report_if_due(struct status_reporter *r, bool is_last)
     }
     status_close(&r->old_node);
     measure_backlog(r, is_last);
+    count_failed_records(r, is_last);
     if (is_last || facts.version != r->sent_version || client_now_ms() >= r->report_due_ms) {
         r->sent_version = facts.version;
         r->report_due_ms = client_now_ms() + REPEAT_MS - TICK_MS / 2;

@@ -42,6 +42,9 @@ struct status_subject {
     const char *batches; /* The directory that holds the backlog, or NULL if there never is one. */
     const char *to; /* The second stage of a pipe, or NULL. */
     struct commit_partition partition;
+    /* Counts the records that a pipe has set aside, or is NULL. The reporter's thread calls it. */
+    uint64_t (*count_failed)(void *context);
+    void *context;
 };
 
 /* The sink and the program of a pipe fail and recover independently of each other. */
@@ -96,6 +99,8 @@ struct status_reporter {
     struct timespec modified; /* The directory's modification time at the latest measurement. */
     bool is_backlog_settled; /* Two measurements in a row have seen that time. */
     uint64_t measure_due_ms;
+    uint64_t failed_records; /* The latest result of `subject.count_failed`. */
+    uint64_t count_due_ms;
 };
 
 void status_reporter_init(struct status_reporter *r, const struct status_subject *subject);
@@ -110,7 +115,7 @@ void status_reporter_pause(struct status_reporter *r);
 
 /* Sends a last report and stops the thread, which waits at most half a second for the node. Call
  * this before unlocking the directory. `is_final` means that the job has ended and nothing is left.
- * Does nothing after the first call. */
+ * It is ignored while records are set aside. Does nothing after the first call. */
 void status_reporter_stop(struct status_reporter *r, bool is_final);
 
 /* Frees a reporter that is stopped or was never started. In a forked child, it only closes the

@@ -158,6 +158,22 @@ class Commands(Reports):
         self.path("works", "")
         self.await_backlog(directory, 0, f"{directory}/in", error=None, records=2)
 
+    def test_pipe_reports_the_records_that_are_set_aside(self):
+        directory = self.path("pipe1")
+        self.output()
+        pipe = self.pipe(1, "false", flags=["--max-failures", "1"])
+        self.feed(b'id,text\n1,"two\nlines"\n2,b\n', "--csv", "--key-field", "id")
+        self.assertEqual(pipe.wait(), NO)
+        self.await_report(directory, failed_records=2, is_gone=True)
+        self.pipe(1, "false", flags=["--follow"])
+        self.await_report(directory, failed_records=2, is_gone=False, error=None)
+        [path] = glob.glob(f"{directory}/failed/*")
+        with open(path, "wb") as file:
+            file.write(b"id,text\n2,b")
+        self.await_report(directory, failed_records=1)
+        os.unlink(path)
+        self.await_report(directory, failed_records=0)
+
 
 @unittest.skipUnless(has_commit(THIRD), "it needs the history of the repository")
 class ReleasedNode(Reports):

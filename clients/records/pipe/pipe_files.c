@@ -102,33 +102,51 @@ static int find(struct pipe_files *p, const char *place, struct search *s, struc
 
 /* --- input that was set aside --- */
 
-struct measurement {
-    struct pipe_files *files;
-    struct pipe_usage usage;
+struct failed_listing {
+    struct directory *directory;
+    const char *stage;
+    void (*visit)(void *context, const char *name, const struct file_status *file);
+    void *context;
 };
 
-static void measure_file(void *context, const char *name)
+static void visit_if_set_aside(void *context, const char *name)
 {
-    struct measurement *m = context;
-    struct directory *d = &m->files->directory;
+    const struct failed_listing *l = context;
+    struct directory *d = l->directory;
     char path[PIPE_NAME_BYTES];
     struct file_status file;
 
     (void)snprintf(path, sizeof(path), PIPE_FAILED "/%s", name);
-    if (is_set_aside(bytes_text(m->files->stage), name) && d->ops->stat(d, path, &file) == 0 &&
+    if (is_set_aside(bytes_text(l->stage), name) && d->ops->stat(d, path, &file) == 0 &&
             file.is_regular) {
-        m->usage.files++;
-        m->usage.bytes += file.size;
+        l->visit(l->context, path, &file);
     }
+}
+
+void pipe_files_visit_failed(struct directory *d, const char *stage,
+        void (*visit)(void *context, const char *name, const struct file_status *file),
+        void *context)
+{
+    struct failed_listing listing = {d, stage, visit, context};
+
+    (void)d->ops->list(d, PIPE_FAILED, visit_if_set_aside, &listing);
+}
+
+static void measure_file(void *context, const char *name, const struct file_status *file)
+{
+    struct pipe_usage *usage = context;
+
+    (void)name;
+    usage->files++;
+    usage->bytes += file->size;
 }
 
 struct pipe_usage pipe_files_measure_failed(struct pipe_files *p)
 {
-    struct directory *d = &p->directory;
-    struct measurement m = {.files = p};
+    struct pipe_usage usage = {0};
 
-    (void)d->ops->list(d, PIPE_FAILED, measure_file, &m);
-    return m.usage;
+    pipe_files_visit_failed(&p->directory, p->stage, measure_file, &usage);
+    return usage;
 }
 
 int pipe_files_prepare_failed(struct pipe_files *p, struct error *err)

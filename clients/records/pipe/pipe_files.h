@@ -65,6 +65,12 @@ struct pipe_usage {
 
 struct pipe_usage pipe_files_measure_failed(struct pipe_files *p);
 
+/* Calls `visit` for each file of DIR/failed that holds input of `stage`, with its name relative to
+ * DIR. It takes no struct pipe_files, so that another thread can call it with its own `d`. */
+void pipe_files_visit_failed(struct directory *d, const char *stage,
+        void (*visit)(void *context, const char *name, const struct file_status *file),
+        void *context);
+
 /* Creates DIR/failed if it is missing. */
 int pipe_files_prepare_failed(struct pipe_files *p, struct error *err);
 

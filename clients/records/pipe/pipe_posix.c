@@ -13,6 +13,7 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/protocol/client_posix.h"
+#include "clients/records/pipe/dead_letters_posix.h"
 #include "clients/records/pipe/outdated_posix.h"
 #include "clients/records/pipe/pipe_directory_posix.h"
 #include "clients/records/pipe/runner_posix.h"
@@ -34,6 +35,7 @@ struct pipe {
     const struct cli *cli;
     struct pipe_directory dir;
     struct outdated outdated; /* used only with a partition */
+    struct dead_letters dead_letters; /* Only the thread of a reporter uses this. */
     char socket[CONF_SOCKET_BYTES];
     uint64_t deadline_ms; /* the end of the waits that follow the lock */
     bool has_seen_node;
@@ -48,6 +50,37 @@ struct pipe {
     pthread_t thread;
     int exit; /* the exit code that the runner's thread reports */
 };
+
+/* --- reports to the node --- */
+
+static struct status_subject subject_of(struct pipe *p)
+{
+    return (struct status_subject){.socket = p->socket,
+            .stage = p->cli->arguments[0],
+            .kind = "pipe",
+            .directory = p->cli->flag[CLI_DIR].text,
+            .batches = p->dir.in,
+            .to = p->cli->arguments[1],
+            .partition = standby_partition(p->cli),
+            .count_failed = dead_letters_count,
+            .context = &p->dead_letters};
+}
+
+/* A pipe that only had output left to send has opened no batches, and so has no reporter yet. */
+static void report_end(struct pipe *p)
+{
+    struct status_subject subject = subject_of(p);
+    struct status_reporter reporter;
+
+    if (batches_are_over(p->dir.batches)) {
+        status_reporter_stop(batches_reporter(p->dir.batches), true);
+    } else if (p->dir.has_ended) {
+        status_reporter_init(&reporter, &subject);
+        status_reporter_start(&reporter);
+        status_reporter_stop(&reporter, true);
+        status_reporter_close(&reporter, false);
+    }
+}
 
 /* --- the program --- */
 
@@ -156,13 +189,7 @@ static void open_batches(struct pipe *p)
                        : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
                                                  : 1;
     uint32_t interval_ms = cli_commit_interval_ms(p->cli);
-    struct status_subject subject = {.socket = p->socket,
-            .stage = p->cli->arguments[0],
-            .kind = "pipe",
-            .directory = p->dir.path,
-            .batches = p->dir.in,
-            .to = p->cli->arguments[1],
-            .partition = standby_partition(p->cli)};
+    struct status_subject subject = subject_of(p);
 
     p->dir.batches =
             batches_open_for_pipe(&subject, sources, interval_ms != 0 ? interval_ms : INTERVAL_MS);
@@ -314,8 +341,8 @@ static int send_output(struct pipe *p)
         code = send_run(client_release(&client), &options);
         stop_thread(p);
     }
-    if (code == CLI_EXIT_DONE && batches_are_over(p->dir.batches)) {
-        status_reporter_stop(batches_reporter(p->dir.batches), true);
+    if (code == CLI_EXIT_DONE) {
+        report_end(p);
     }
     weft_batches_close(p->dir.batches);
     p->dir.batches = NULL;
@@ -375,6 +402,9 @@ static int run_pipe(struct pipe *p)
 {
     int code = pipe_directory_open(&p->dir, p->cli);
 
+    p->dead_letters = (struct dead_letters){.fd = p->dir.fd,
+            .stage = p->cli->arguments[0],
+            .terminator = p->cli->flag[CLI_NULL].given ? '\0' : '\n'};
     if (code == CLI_EXIT_DONE) {
         code = pipe_directory_resume_job(&p->dir, &p->exit);
     }
