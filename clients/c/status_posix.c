@@ -67,6 +67,22 @@ void status_add_records(struct status_reporter *r, uint64_t records)
     end_change(r, records > 0);
 }
 
+void status_inherit_batches(struct status_reporter *r, uint64_t highest_epoch)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    batch_ages_init(&begin_change(r)->ages, client_now_ms(),
+            (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000, highest_epoch);
+    end_change(r, false);
+}
+
+void status_add_batches(struct status_reporter *r, uint64_t epoch)
+{
+    batch_ages_note(&begin_change(r)->ages, client_now_ms(), epoch);
+    end_change(r, false);
+}
+
 void status_set_worker(struct status_reporter *r, uint64_t worker)
 {
     begin_change(r)->worker = worker;
@@ -139,7 +155,15 @@ static bool needs_measuring(struct status_reporter *r)
     return !is_same || !was_settled;
 }
 
-static void measure_backlog(struct status_reporter *r, bool is_last)
+/* `noted_epoch` is the latest batch that was noted before the measurement began. */
+static void forget_removed_batches(struct status_reporter *r, uint64_t noted_epoch)
+{
+    batch_ages_forget(&begin_change(r)->ages,
+            r->backlog.files > 0 ? r->backlog.oldest_epoch - 1 : noted_epoch);
+    end_change(r, false);
+}
+
+static void measure_backlog(struct status_reporter *r, uint64_t noted_epoch, bool is_last)
 {
     struct batch_usage before = r->backlog;
     uint64_t began_ms = client_now_ms();
@@ -151,21 +175,21 @@ static void measure_backlog(struct status_reporter *r, bool is_last)
     r->is_backlog_known =
             batch_files_measure(r->subject.batches, r->subject.stage, 0, &r->backlog, NULL) == 0;
     r->measure_due_ms = began_ms + MEASURE_PAUSE_FACTOR * (client_now_ms() - began_ms);
+    if (r->is_backlog_known) {
+        forget_removed_batches(r, noted_epoch);
+    }
     if (before.files != r->backlog.files || before.bytes != r->backlog.bytes ||
-            before.oldest_unix_ms != r->backlog.oldest_unix_ms) {
+            before.oldest_epoch != r->backlog.oldest_epoch) {
         r->report_due_ms = 0;
     }
 }
 
-static uint64_t oldest_age_ms(const struct batch_usage *backlog)
+static uint64_t oldest_age_ms(const struct batch_usage *backlog, const struct batch_ages *ages)
 {
-    struct timespec now;
-    uint64_t now_ms;
-
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    return backlog->files > 0 && now_ms > backlog->oldest_unix_ms ? now_ms - backlog->oldest_unix_ms
-                                                                  : 0;
+    if (backlog->files == 0) {
+        return 0;
+    }
+    return batch_ages_age_ms(ages, client_now_ms(), backlog->oldest_epoch, backlog->oldest_unix_ms);
 }
 
 static void count_failed_records(struct status_reporter *r, bool is_last)
@@ -221,7 +245,7 @@ static struct request_report build_report(
     if (subject->batches == NULL || r->is_backlog_known) {
         report.progress.batches = r->backlog.files;
         report.progress.bytes = r->backlog.bytes;
-        report.progress.oldest_ms = oldest_age_ms(&r->backlog);
+        report.progress.oldest_ms = oldest_age_ms(&r->backlog, &facts->ages);
     }
     if (subject->count_failed != NULL) {
         report.progress.failed_records = r->failed_records;
@@ -345,7 +369,7 @@ static void report_if_due(struct status_reporter *r, bool is_last)
         return;
     }
     status_close(&r->old_node);
-    measure_backlog(r, is_last);
+    measure_backlog(r, facts.ages.latest_epoch, is_last);
     count_failed_records(r, is_last);
     if (is_last || facts.version != r->sent_version || client_now_ms() >= r->report_due_ms) {
         r->sent_version = facts.version;

@@ -18,6 +18,7 @@
 #include <pthread.h>
 #include <time.h>
 
+#include "clients/c/batches/batch_ages.h"
 #include "clients/c/files/batch_files_posix.h"
 #include "clients/protocol/client_posix.h"
 
@@ -71,6 +72,7 @@ struct status_facts {
     struct error text;
     uint64_t text_since_ms;
     struct status_series series[STATUS_PARTS];
+    struct batch_ages ages;
     bool is_final;
 };
 
@@ -126,6 +128,12 @@ void status_reporter_close(struct status_reporter *r, bool is_child);
 
 /* Counts committed records. */
 void status_add_records(struct status_reporter *r, uint64_t records);
+
+/* Begins to measure ages (batch_ages.h) in a directory that has batches up to `highest_epoch`. */
+void status_inherit_batches(struct status_reporter *r, uint64_t highest_epoch);
+
+/* Notes that the batches up to `epoch` have their final names. */
+void status_add_batches(struct status_reporter *r, uint64_t epoch);
 
 /* Sets the number that distinguishes several sinks of a node which share one directory. */
 void status_set_worker(struct status_reporter *r, uint64_t worker);

@@ -94,6 +94,7 @@ static int remove_processed_batches(struct batch_sink *s)
     batch_files_close(&found);
     s->committer.lifecycle.settle.readable = s->after;
     if (rc == 0) {
+        status_inherit_batches(&s->reporter, files->published);
         batch_sink_update_ready(s);
     }
     return rc;

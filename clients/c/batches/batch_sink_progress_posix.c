@@ -63,6 +63,7 @@ void batch_sink_update_ready(struct batch_sink *s)
     for (size_t i = 0; i < 2; i++) {
         s->highest_epoch = published[i] > s->highest_epoch ? published[i] : s->highest_epoch;
     }
+    status_add_batches(&s->reporter, s->highest_epoch);
     ready = s->highest_epoch < before ? s->highest_epoch : before;
     if (ready > s->committer.lifecycle.settle.readable) {
         s->previous_ready = s->committer.lifecycle.settle.readable;

@@ -203,12 +203,13 @@ int batch_files_list(struct batch_files *f, struct error *err)
 }
 
 /* Renaming a file sets its change time, so that is the time of its commit. */
-static void add_usage(struct batch_usage *usage, const struct stat *file)
+static void add_usage(struct batch_usage *usage, uint64_t epoch, const struct stat *file)
 {
     uint64_t committed_ms =
             (uint64_t)file->st_ctim.tv_sec * 1000 + (uint64_t)file->st_ctim.tv_nsec / 1000000;
 
-    if (usage->files++ == 0 || committed_ms < usage->oldest_unix_ms) {
+    if (usage->files++ == 0) {
+        usage->oldest_epoch = epoch;
         usage->oldest_unix_ms = committed_ms;
     }
     usage->bytes += (uint64_t)file->st_size;
@@ -228,7 +229,7 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     for (size_t i = 0; i < f.names_count; i++) {
         name_batch(&f, &f.names[i], name);
         if (fstatat(f.fd, name, &file, 0) == 0) {
-            add_usage(usage, &file);
+            add_usage(usage, f.names[i].epoch, &file);
         }
         readable += f.names[i].epoch <= ready;
     }

@@ -63,7 +63,9 @@ int batch_files_list(struct batch_files *f, struct error *err);
 struct batch_usage {
     uint64_t files;
     uint64_t bytes;
-    /* The time at which the oldest file received its final name. Valid only if there are files. */
+    /* The lowest epoch, and the time at which its file received its final name. Both are 0 if there
+     * are no files. */
+    uint64_t oldest_epoch;
     uint64_t oldest_unix_ms;
     /* The name of the middle file among the readable files, or "" if there are none. Once this file
      * is gone, the program has removed half of the batches. */
