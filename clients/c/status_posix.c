@@ -117,6 +117,12 @@ void status_add_failure(struct status_reporter *r, enum status_part part, const 
     end_change(r, true);
 }
 
+void status_report_refusal(struct status_reporter *r, const char *message)
+{
+    status_add_failure(r, STATUS_SINK, message);
+    status_reporter_start(r);
+}
+
 void status_end_failures(struct status_reporter *r, enum status_part part, uint64_t delay_ms)
 {
     struct status_series *series = &begin_change(r)->series[part];

@@ -107,9 +107,9 @@ struct status_reporter {
 
 void status_reporter_init(struct status_reporter *r, const struct status_subject *subject);
 
-/* Begins to report. Call this once the program owns the directory, because a standby must not
- * replace the reports of the active worker. It also ends a pause. Does nothing if no thread can be
- * created. */
+/* Begins to report, or ends a pause. Call this once the node has accepted the sink. An earlier
+ * report would replace that of the active worker, or hide the refusal that the previous start has
+ * reported. Does nothing if no thread can be created. */
 void status_reporter_start(struct status_reporter *r);
 
 /* Stops reporting until the next start, because the program no longer owns the directory. */
@@ -143,6 +143,11 @@ void status_set_text(struct status_reporter *r, const char *text);
 
 /* Counts a failure, which begins or continues a series. NULL stands for a full disk. */
 void status_add_failure(struct status_reporter *r, enum status_part part, const char *message);
+
+/* Reports the error with which the sink stops, even if it has not reported anything yet. Call this
+ * only if the program holds the directory's lock or the cluster has rejected it, because the report
+ * replaces that of any other program with this directory. */
+void status_report_refusal(struct status_reporter *r, const char *message);
 
 /* Ends the series of failures after `delay_ms`, unless there is another failure by then. */
 void status_end_failures(struct status_reporter *r, enum status_part part, uint64_t delay_ms);

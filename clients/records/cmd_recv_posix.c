@@ -48,6 +48,8 @@ static int fail_with(struct driver *d, const struct error *err)
 {
     if (status_is_disk_full(err)) {
         committer_report_full_disk(&d->committer);
+    } else if (d->committer.lifecycle.step == LIFECYCLE_FAILED) {
+        status_report_refusal(&d->reporter, err->text);
     }
     return cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
 }

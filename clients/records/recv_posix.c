@@ -413,6 +413,14 @@ static void on_end_of_input(struct recv *r)
     r->state = FINISHING;
 }
 
+static void on_sink_failed(struct recv *r)
+{
+    if (r->files != NULL && sink_is_rejected(r->sink)) {
+        status_report_refusal(r->options->committer->reporter, weft_sink_error(r->sink));
+    }
+    fail_after_output(r, bytes_text(weft_sink_error(r->sink)));
+}
+
 /* Returns true if more records can be taken, which requires that the previous frame has been
  * copied. */
 static bool can_take_records(const struct recv *r)
@@ -454,7 +462,7 @@ static void take_records(struct recv *r)
     if (rc == WEFT_END) {
         on_end_of_input(r);
     } else if (rc == WEFT_ERROR && r->state != ENDED) {
-        fail_after_output(r, bytes_text(weft_sink_error(r->sink)));
+        on_sink_failed(r);
     }
 }
 

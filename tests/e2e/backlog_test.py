@@ -2,6 +2,7 @@
 
 import glob
 import os
+import shutil
 import subprocess
 import sys
 import unittest
@@ -11,7 +12,7 @@ from continued_runs_test import CLIENT
 from pipe_test import OneNode
 from support import ROOT
 from support.cluster import wait_until
-from support.programs import DONE, NO
+from support.programs import DONE, NO, Program
 from support.released import THIRD, has_commit, released_weft
 
 
@@ -173,6 +174,39 @@ class Commands(Reports):
         self.await_report(directory, failed_records=1)
         os.unlink(path)
         self.await_report(directory, failed_records=0)
+
+
+class Partitions(Reports):
+    def recv_in(self, directory, partition="0/1"):
+        return self.recv(self.nodes[0], "--commit-to", self.path(directory), "--follow",
+                         "--partition", partition)
+
+    def pipe_in(self, directory):
+        return Program(self, self.nodes[0], "pipe", self.stage(), self.stage() + ".out", "--dir",
+                       self.path(directory), "--follow", "--partition", "0/1", "--", "false")
+
+    def await_refusal(self, program, directory, text):
+        self.assertEqual(program.wait(), NO)
+        report = self.await_report(self.path(directory), error_kind="program", is_gone=True)
+        self.assertIn(text, report["error"])
+
+    def check_lost_directory(self, start):
+        worker = start("lost")
+        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        worker.end()
+        shutil.rmtree(self.path("lost"))
+        self.await_refusal(start("lost"), "lost", "is at epoch 0, but partition 0/1")
+
+    def test_recv_reports_its_lost_directory(self):
+        self.check_lost_directory(self.recv_in)
+
+    def test_pipe_reports_its_lost_directory(self):
+        self.check_lost_directory(self.pipe_in)
+
+    def test_recv_reports_a_wrong_number_of_partitions(self):
+        self.recv_in("right")
+        self.await_report(self.path("right"), kind="recv")
+        self.await_refusal(self.recv_in("wrong", "1/2"), "wrong", "has 1 partition")
 
 
 @unittest.skipUnless(has_commit(THIRD), "it needs the history of the repository")

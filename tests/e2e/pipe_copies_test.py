@@ -54,6 +54,9 @@ class Copies(OneNode):
         self.assertIn("is an outdated copy", pipe.said())
         self.assertIn(f"weft forget partition {self.stage()} 0", pipe.said())
         self.assertEqual(self.lines(), list(lines))
+        wait_until("the node shows the refusal", lambda: any(
+            "is an outdated copy" in (row.get("error") or "")
+            for row in self.nodes[-1].info().get("programs", ())))
 
 
 class OneRelease(Copies):

@@ -107,14 +107,12 @@ int batch_sink_prepare(struct batch_sink *s)
     if (rc == 0) {
         rc = lock_directory(s);
     }
+    s->holds_lock = rc == 0;
     if (rc == 0 && s->dir.partition.count != 0) {
         rc = wait_for_program(s);
     }
     if (rc == 0) {
         rc = remove_processed_batches(s);
-    }
-    if (rc == 0 && s->dir.partition.count == 0) {
-        status_reporter_start(&s->reporter);
     }
     return rc;
 }
@@ -128,6 +126,7 @@ void batch_sink_give_up_directory(struct batch_sink *s)
     s->progress.ready = 0;
     (void)pthread_mutex_unlock(&s->mutex);
     committer_give_up_directory(&s->committer);
+    s->holds_lock = false;
     s->was_granted = false;
     s->highest_epoch = 0;
     s->committer.earlier_files.files.published = 0;
@@ -240,6 +239,8 @@ void batch_sink_report_failure(struct batch_sink *s)
 
     if (status_is_disk_full(&s->error)) {
         committer_report_full_disk(&s->committer);
+    } else if (s->holds_lock) {
+        status_report_refusal(&s->reporter, s->error.text);
     }
     if (s->dir.is_claimed && (l->has_held_partition || l->has_lost_history) && !hand_out_rest(s)) {
         (void)error_set(&reason, 0,

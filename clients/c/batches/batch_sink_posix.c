@@ -195,6 +195,9 @@ static int on_batch_event(void *context, const struct weft_event *event)
     struct batch_sink *s = context;
 
     lifecycle_accepted(&s->committer.lifecycle);
+    if (s->dir.partition.count == 0) {
+        status_reporter_start(&s->reporter);
+    }
     switch (event->type) {
     case WEFT_WAITING:
         batch_sink_set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);

@@ -91,6 +91,7 @@ struct batch_sink {
     bool was_detached; /* The sink has detached for lack of room at least once. */
     /* The length of the latest pause for a full disk. A new batch resets it to 0. */
     uint64_t full_disk_pause_ms;
+    bool holds_lock; /* The thread has locked the directory. */
     bool holds_partition; /* The attached sink has passed the partition check. */
     bool was_granted; /* The partition was granted since the directory was locked. */
     uint64_t attached_ms; /* When the sink attached, on the clock of the lease. */

@@ -66,20 +66,23 @@ static struct status_subject subject_of(struct pipe *p)
             .context = &p->dead_letters};
 }
 
-/* A pipe that only had output left to send has opened no batches, and so has no reporter yet. */
-static void report_end(struct pipe *p)
+/* Sends the last report, with a `refusal` unless that is NULL. The reporter belongs to the batches,
+ * so a pipe that has not opened them uses one of its own. */
+static void report_exit(struct pipe *p, const char *refusal)
 {
     struct status_subject subject = subject_of(p);
-    struct status_reporter reporter;
+    struct status_reporter *reporter = batches_reporter(p->dir.batches);
+    struct status_reporter own;
 
-    if (batches_are_over(p->dir.batches)) {
-        status_reporter_stop(batches_reporter(p->dir.batches), true);
-    } else if (p->dir.has_ended) {
-        status_reporter_init(&reporter, &subject);
-        status_reporter_start(&reporter);
-        status_reporter_stop(&reporter, true);
-        status_reporter_close(&reporter, false);
+    status_reporter_init(&own, &subject);
+    reporter = reporter != NULL ? reporter : &own;
+    if (refusal != NULL) {
+        status_report_refusal(reporter, refusal);
+    } else {
+        status_reporter_start(reporter);
     }
+    status_reporter_stop(reporter, refusal == NULL);
+    status_reporter_close(&own, false);
 }
 
 /* --- the program --- */
@@ -220,6 +223,9 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
 {
     int rc = outdated_check(&p->outdated, client, client_now_ms() + ANSWER_MS, reason);
 
+    if (rc == ERR_DENIED) {
+        report_exit(p, reason->text);
+    }
     if (rc != 0) {
         *code = rc == ERR_DENIED ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : NODE_ABSENT;
         return rc != CLIENT_TIMED_OUT;
@@ -296,9 +302,14 @@ static int on_named(void *context, uint64_t committed, struct error *err)
     struct pipe *p = context;
     int rc = fence_check(&p->dir.fence, err);
 
-    return rc == 0 && has_partition(p)
-                   ? outdated_check_finally(&p->outdated, p->socket, committed, err)
-                   : rc;
+    if (rc != 0 || !has_partition(p)) {
+        return rc;
+    }
+    rc = outdated_check_finally(&p->outdated, p->socket, committed, err);
+    if (rc == ERR_DENIED) {
+        report_exit(p, err->text);
+    }
+    return rc;
 }
 
 static void on_send(void *context, struct weft_source *source, const char *path)
@@ -341,8 +352,8 @@ static int send_output(struct pipe *p)
         code = send_run(client_release(&client), &options);
         stop_thread(p);
     }
-    if (code == CLI_EXIT_DONE) {
-        report_end(p);
+    if (code == CLI_EXIT_DONE && (p->dir.has_ended || batches_are_over(p->dir.batches))) {
+        report_exit(p, NULL);
     }
     weft_batches_close(p->dir.batches);
     p->dir.batches = NULL;
