@@ -301,6 +301,11 @@ void weft_sink_close(struct weft_sink *s)
     }
 }
 
+bool sink_is_standby(const struct weft_sink *s)
+{
+    return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_PARTITION_HELD;
+}
+
 bool sink_is_rejected(const struct weft_sink *s)
 {
     return shuffle_reason_is_permanent(s->stream.reason_code);

@@ -43,5 +43,8 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
 /* Changes the commit interval of a SINK_SHARED. The node learns of it with the next flush. */
 void sink_set_interval(struct weft_sink *s, uint32_t interval_ms);
 
+/* True if the latest event WEFT_WAITING means that another worker holds the sink's partition. */
+bool sink_is_standby(const struct weft_sink *s);
+
 /* True if the node has refused the sink permanently, so that attaching again would not help. */
 bool sink_is_rejected(const struct weft_sink *s);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -21,6 +22,7 @@ enum {
     STOP_MS = 500, /* How long a reporter that is stopping waits for the node. */
     SLICE_MS = 50, /* While it waits for an answer, the thread checks this often for a stop. */
     MEASURE_PAUSE_FACTOR = 50, /* The pause after a measurement, as a multiple of its duration. */
+    STANDBY_NUMBER_MIN = 1 << 30,
     /* Room for a path, two messages and the other fields, even if every byte is escaped. */
     REPORT_BYTES = 6 * (PATH_MAX + 2 * sizeof(struct error) + 512),
 };
@@ -235,8 +237,8 @@ static void add_error(struct request_report *report, const struct status_facts *
     }
 }
 
-static struct request_report build_report(
-        const struct status_reporter *r, const struct status_facts *facts)
+/* Returns the fields that the reports of all roles contain. */
+static struct request_report begin_report(const struct status_reporter *r)
 {
     const struct status_subject *subject = &r->subject;
     struct request_report report = request_report_empty();
@@ -248,6 +250,27 @@ static struct request_report build_report(
         report.progress.partition = subject->partition.index;
         report.progress.partitions = subject->partition.count;
     }
+    return report;
+}
+
+static struct request_report build_standby_report(const struct status_reporter *r)
+{
+    struct request_report report = begin_report(r);
+
+    report.kind = bytes_text("standby");
+    report.worker = r->standby_number;
+    report.progress.batches = 0;
+    report.progress.bytes = 0;
+    report.progress.oldest_ms = 0;
+    return report;
+}
+
+static struct request_report build_report(
+        const struct status_reporter *r, const struct status_facts *facts)
+{
+    const struct status_subject *subject = &r->subject;
+    struct request_report report = begin_report(r);
+
     if (subject->batches == NULL || r->is_backlog_known) {
         report.progress.batches = r->backlog.files;
         report.progress.bytes = r->backlog.bytes;
@@ -263,23 +286,21 @@ static struct request_report build_report(
     report.progress.failures = facts->failures;
     report.worker = facts->worker > 1 ? facts->worker : REQUEST_UNKNOWN;
     report.reported_failures = r->reported_failures > 0 ? r->reported_failures : REQUEST_UNKNOWN;
+    report.is_final = facts->is_final && r->failed_records == 0;
     return report;
 }
 
-static void queue_report(struct status_reporter *r, const struct status_facts *facts)
+static void queue_report(struct status_reporter *r, struct request_report report, const char *text)
 {
     char json[REPORT_BYTES];
     struct writer w = writer_of(json, sizeof(json));
-    struct request_report report = build_report(r, facts);
-    struct error disk_full;
 
-    add_error(&report, facts, r->directory, &disk_full);
     json_write(&w, "{\"cmd\":\"status\",\"key\":");
     json_write_text(&w, bytes_text(r->subject.stage));
     json_write(&w, ",\"value\":");
-    json_write_text(&w, bytes_text(facts->text.text));
+    json_write_text(&w, bytes_text(text));
     request_report_write(&w, report, REQUEST_REPORT_STATUS);
-    json_write(&w, facts->is_final && r->failed_records == 0 ? ",\"is_final\":true}" : "}");
+    json_write(&w, report.is_final ? ",\"is_final\":true}" : "}");
     client_call_json(&r->node, writer_bytes(&w));
 }
 
@@ -362,11 +383,25 @@ static struct status_facts read_facts(struct status_reporter *r)
     return facts;
 }
 
+/* Returns true if the node has answered. */
+static bool send_report(struct status_reporter *r, struct request_report report, const char *text)
+{
+    struct client_answer answer;
+
+    r->report_due_ms = client_now_ms() + REPEAT_MS - TICK_MS / 2;
+    queue_report(r, report, text);
+    if (!await_answer(r, &answer)) {
+        status_close(&r->node);
+    }
+    return r->node.fd >= 0;
+}
+
 static void report_if_due(struct status_reporter *r, bool is_last)
 {
     bool is_connected = connect_for_reports(r);
     struct status_facts facts = read_facts(r);
-    struct client_answer answer;
+    struct request_report report;
+    struct error disk_full;
 
     if (!is_connected) {
         if (client_now_ms() < r->connect_due_ms) {
@@ -379,14 +414,33 @@ static void report_if_due(struct status_reporter *r, bool is_last)
     count_failed_records(r, is_last);
     if (is_last || facts.version != r->sent_version || client_now_ms() >= r->report_due_ms) {
         r->sent_version = facts.version;
-        r->report_due_ms = client_now_ms() + REPEAT_MS - TICK_MS / 2;
-        queue_report(r, &facts);
-        if (await_answer(r, &answer)) {
+        report = build_report(r, &facts);
+        add_error(&report, &facts, r->directory, &disk_full);
+        if (send_report(r, report, facts.text.text)) {
             r->reported_failures = facts.failures;
-        } else {
-            status_close(&r->node);
         }
     }
+}
+
+static void report_standby_if_due(struct status_reporter *r)
+{
+    if (connect_for_reports(r) && client_now_ms() >= r->report_due_ms) {
+        (void)send_report(r, build_standby_report(r), "");
+    }
+}
+
+/* Withdraws the report of a standby. The report of an active sink becomes stale instead, because
+ * its backlog may still be in the directory. */
+static void leave_role(struct status_reporter *r)
+{
+    struct request_report withdrawal = build_standby_report(r);
+
+    withdrawal.is_final = true;
+    if (r->connected_role == STATUS_STANDBY && r->node.fd >= 0) {
+        (void)send_report(r, withdrawal, "");
+    }
+    status_close(&r->node);
+    status_close(&r->old_node);
 }
 
 /* --- the thread --- */
@@ -423,19 +477,30 @@ static bool await_tick(struct status_reporter *r)
     return is_running;
 }
 
-static void report_unless_paused(struct status_reporter *r, bool is_last)
+static void report_in_role(struct status_reporter *r, bool is_last)
 {
-    bool is_paused;
+    enum status_role role = read_facts(r).role;
 
-    (void)pthread_mutex_lock(&r->mutex);
-    is_paused = r->is_paused;
-    (void)pthread_mutex_unlock(&r->mutex);
-    if (is_paused) {
-        status_close(&r->node);
-        status_close(&r->old_node);
-    } else {
-        report_if_due(r, is_last);
+    if (role != r->connected_role) {
+        leave_role(r);
+        r->connected_role = role;
     }
+    if (role == STATUS_ACTIVE) {
+        report_if_due(r, is_last);
+    } else if (role == STATUS_STANDBY && !is_last) {
+        report_standby_if_due(r);
+    }
+}
+
+/* Returns a number above those of active workers, which are small. */
+static uint64_t choose_standby_number(void)
+{
+    uint32_t random;
+
+    if (getrandom(&random, sizeof(random), 0) != sizeof(random)) {
+        random = (uint32_t)getpid();
+    }
+    return random % STANDBY_NUMBER_MIN + STANDBY_NUMBER_MIN;
 }
 
 static void *run_reporter(void *context)
@@ -443,12 +508,12 @@ static void *run_reporter(void *context)
     struct status_reporter *r = context;
 
     find_absolute_path(r);
+    r->standby_number = choose_standby_number();
     do {
-        report_unless_paused(r, false);
+        report_in_role(r, false);
     } while (await_tick(r));
-    report_unless_paused(r, true);
-    status_close(&r->node);
-    status_close(&r->old_node);
+    report_in_role(r, true);
+    leave_role(r);
     return NULL;
 }
 
@@ -466,12 +531,27 @@ void status_reporter_init(struct status_reporter *r, const struct status_subject
     (void)pthread_condattr_destroy(&monotonic);
 }
 
+/* The caller holds the mutex. */
+static void assume_role(struct status_reporter *r, enum status_role role)
+{
+    r->facts.role = role;
+    if (!r->is_started && !r->is_stopped) {
+        r->is_started = thread_start(&r->thread, run_reporter, r);
+    }
+}
+
 void status_reporter_start(struct status_reporter *r)
 {
     (void)pthread_mutex_lock(&r->mutex);
-    r->is_paused = false;
-    if (!r->is_started && !r->is_stopped) {
-        r->is_started = thread_start(&r->thread, run_reporter, r);
+    assume_role(r, STATUS_ACTIVE);
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_reporter_stand_by(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    if (r->facts.series[STATUS_SINK].ends_ms != UINT64_MAX) {
+        assume_role(r, STATUS_STANDBY);
     }
     (void)pthread_mutex_unlock(&r->mutex);
 }
@@ -479,7 +559,7 @@ void status_reporter_start(struct status_reporter *r)
 void status_reporter_pause(struct status_reporter *r)
 {
     (void)pthread_mutex_lock(&r->mutex);
-    r->is_paused = true;
+    r->facts.role = STATUS_SILENT;
     (void)pthread_mutex_unlock(&r->mutex);
 }
 

@@ -63,9 +63,17 @@ struct status_series {
     uint64_t ends_ms; /* The series lasts until this time, which is 0 if there is none. */
 };
 
+/* What the reporter tells the node. Any role may follow any other. */
+enum status_role {
+    STATUS_SILENT,
+    STATUS_STANDBY, /* The program waits to take over from another worker. */
+    STATUS_ACTIVE,
+};
+
 /* The values that the program's threads pass to the reporter's thread. */
 struct status_facts {
     uint64_t version; /* Incremented by every change. */
+    enum status_role role;
     uint64_t records;
     uint64_t failures;
     uint64_t worker;
@@ -80,16 +88,17 @@ struct status_reporter {
     struct status_subject subject;
     pthread_t thread;
     pthread_cond_t stopping;
-    pthread_mutex_t mutex; /* Protects the next four fields. It is never held during I/O. */
+    pthread_mutex_t mutex; /* Protects the next three fields. It is never held during I/O. */
     struct status_facts facts;
     bool is_started;
-    bool is_paused;
     bool is_stopped;
 
     /* The remaining fields belong to the thread. */
     char directory[PATH_MAX]; /* The absolute path of `subject.directory`. */
     struct client node; /* The connection for reports. */
     struct client old_node; /* The connection for the text, if the node accepts no reports. */
+    enum status_role connected_role; /* The role for which these connections are used. */
+    uint64_t standby_number; /* The random `worker` in the reports of a standby. */
     uint64_t connect_due_ms;
     uint64_t report_due_ms;
     uint64_t stop_deadline_ms; /* The end of the wait for the last answers, or 0 while running. */
@@ -111,6 +120,11 @@ void status_reporter_init(struct status_reporter *r, const struct status_subject
  * report would replace that of the active worker, or hide the refusal that the previous start has
  * reported. Does nothing if no thread can be created. */
 void status_reporter_start(struct status_reporter *r);
+
+/* Reports the program as a standby until the next start, pause or stop, which withdraws that report.
+ * The report has a worker number of its own, so it does not replace that of the active worker. Does
+ * nothing while the sink is failing. */
+void status_reporter_stand_by(struct status_reporter *r);
 
 /* Stops reporting until the next start, because the program no longer owns the directory. */
 void status_reporter_pause(struct status_reporter *r);

@@ -162,6 +162,7 @@ static int claim_directory(struct driver *d)
 
     standby_init(&standby, d->cli, dir->path, d->options.deadline_ms);
     while ((rc = sink_dir_claim(dir, &err)) == SINK_HELD) {
+        status_reporter_stand_by(&d->reporter);
         if (!standby_pause(&standby)) {
             return CLI_EXIT_TIMED_OUT;
         }

@@ -285,6 +285,9 @@ static void on_attached(struct recv *r)
 
 static void on_waiting(struct recv *r, const char *text)
 {
+    if (r->files != NULL && sink_is_standby(r->sink)) {
+        status_reporter_stand_by(r->options->committer->reporter);
+    }
     if (r->state == RUNNING && *text != '\0') {
         progress_stall(&r->progress, text);
         return;

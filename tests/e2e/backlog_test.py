@@ -21,7 +21,7 @@ class Reports(OneNode):
 
     def report(self, directory):
         rows = [row for row in self.nodes[0].info().get("programs", ())
-                if row.get("directory") == os.path.realpath(directory)]
+                if row.get("directory") == os.path.realpath(directory) and row["kind"] != "standby"]
         return rows[0] if rows else {}
 
     def await_report(self, directory, **fields):
@@ -122,7 +122,7 @@ class Exceptions(Reports):
 
 
 class Commands(Reports):
-    def test_recv_counts_records_and_a_standby_is_silent(self):
+    def test_recv_counts_records_and_a_standby_does_not_replace_them(self):
         args = ("--commit-to", self.dirs[0], "--follow", "--partition", "0/1")
         active = self.recv(self.nodes[0], *args)
         self.await_report(self.dirs[0], records=0)
@@ -207,6 +207,28 @@ class Partitions(Reports):
         self.recv_in("right")
         self.await_report(self.path("right"), kind="recv")
         self.await_refusal(self.recv_in("wrong", "1/2"), "wrong", "has 1 partition")
+
+    def await_workers(self, *kinds):
+        wait_until(f"the workers are {kinds}", lambda: sorted(
+            (row["kind"], row["partition"], row["batches"], row["is_gone"])
+            for row in self.nodes[0].info().get("programs", ()) if row.get("directory")
+        ) == [(kind, 0, 0, False) for kind in kinds])
+
+    def check_standbys(self, start, kind):
+        """One standby waits for the lock, and the other one for the partition."""
+        active = start("shared")
+        self.await_workers(kind)
+        start("shared")
+        start("own")
+        self.await_workers(kind, "standby", "standby")
+        active.end()
+        self.await_workers(kind, "standby")
+
+    def test_standby_of_recv_is_reported_until_it_takes_over(self):
+        self.check_standbys(self.recv_in, "recv")
+
+    def test_standby_of_a_pipe_is_reported_until_it_takes_over(self):
+        self.check_standbys(self.pipe_in, "pipe")
 
 
 @unittest.skipUnless(has_commit(THIRD), "it needs the history of the repository")

@@ -24,6 +24,7 @@ static int lock_directory(struct batch_sink *s)
     while ((rc = sink_dir_claim(&s->dir, &s->error)) == SINK_HELD) {
         if (is_standby) {
             batch_sink_set_reason(s, why.text);
+            status_reporter_stand_by(&s->reporter);
         } else if (client_remaining_ms(deadline_ms) == 0) {
             return error_set(&s->error, ERR_DENIED,
                     "another program is reading the batches in %.300s; each program needs its own "

@@ -200,6 +200,9 @@ static int on_batch_event(void *context, const struct weft_event *event)
     }
     switch (event->type) {
     case WEFT_WAITING:
+        if (sink_is_standby(s->sink)) {
+            status_reporter_stand_by(&s->reporter);
+        }
         batch_sink_set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
         return 0;
     case WEFT_ATTACHED:

@@ -15,6 +15,7 @@
 #include "clients/c/files/batch_files_posix.h"
 #include "clients/c/files/directory_lock_posix.h"
 #include "clients/c/run_file_posix.h"
+#include "clients/c/status_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/records/standby_posix.h"
 
@@ -168,7 +169,7 @@ static bool is_directory_at_its_path(const struct pipe_directory *d)
 }
 
 /* The pipe of a partition waits here, as a standby, while another pipe uses the directory. */
-static int lock_directory(struct pipe_directory *d)
+static int lock_directory(struct pipe_directory *d, struct status_reporter *reporter)
 {
     struct standby standby;
 
@@ -181,6 +182,7 @@ static int lock_directory(struct pipe_directory *d)
             return cmd_fail(CLI_EXIT_FAILURE,
                     "another pipe is using %s; each pipe needs its own --dir", d->path);
         }
+        status_reporter_stand_by(reporter);
         if (!standby_pause(&standby)) {
             return CLI_EXIT_TIMED_OUT;
         }
@@ -220,7 +222,8 @@ static int take_over(struct pipe_directory *d, struct error *err)
     return rc == 0 ? pipe_files_check_stage(&d->files, err) : rc;
 }
 
-int pipe_directory_open(struct pipe_directory *d, const struct cli *cli)
+int pipe_directory_open(
+        struct pipe_directory *d, const struct cli *cli, struct status_reporter *reporter)
 {
     struct error err;
     int code;
@@ -244,7 +247,7 @@ int pipe_directory_open(struct pipe_directory *d, const struct cli *cli)
     }
     code = check_partition(d);
     if (code == CLI_EXIT_DONE) {
-        code = lock_directory(d);
+        code = lock_directory(d, reporter);
     }
     return code == CLI_EXIT_DONE ? pipe_directory_exit_code(take_over(d, &err), &err) : code;
 }

@@ -13,6 +13,7 @@ enum {
 };
 
 struct cli;
+struct status_reporter;
 
 struct pipe_directory {
     const struct cli *cli;
@@ -30,8 +31,9 @@ struct pipe_directory {
 };
 
 /* Creates, checks and locks the directory that --dir names. The pipe of a partition waits for the
- * lock. Call pipe_directory_close also after a failure. */
-int pipe_directory_open(struct pipe_directory *d, const struct cli *cli);
+ * lock, and tells `reporter` that it is a standby. Call pipe_directory_close also after a failure. */
+int pipe_directory_open(
+        struct pipe_directory *d, const struct cli *cli, struct status_reporter *reporter);
 void pipe_directory_close(struct pipe_directory *d);
 
 /* Resumes the unfinished job of an earlier pipe, if there is one. With --follow, there is no job

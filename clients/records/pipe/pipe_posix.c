@@ -408,14 +408,27 @@ static int recover(struct pipe *p)
     return pipe_directory_exit_code(rc, &err);
 }
 
-/* Runs the pipe from locking its directory to unlocking it. Returns an exit code or NODE_ABSENT. */
-static int run_pipe(struct pipe *p)
+static int open_directory(struct pipe *p)
 {
-    int code = pipe_directory_open(&p->dir, p->cli);
+    struct status_subject subject = subject_of(p);
+    struct status_reporter standby;
+    int code;
 
+    status_reporter_init(&standby, &subject);
+    code = pipe_directory_open(&p->dir, p->cli, &standby);
+    status_reporter_stop(&standby, false);
+    status_reporter_close(&standby, false);
     p->dead_letters = (struct dead_letters){.fd = p->dir.fd,
             .stage = p->cli->arguments[0],
             .terminator = p->cli->flag[CLI_NULL].given ? '\0' : '\n'};
+    return code;
+}
+
+/* Runs the pipe from locking its directory to unlocking it. Returns an exit code or NODE_ABSENT. */
+static int run_pipe(struct pipe *p)
+{
+    int code = open_directory(p);
+
     if (code == CLI_EXIT_DONE) {
         code = pipe_directory_resume_job(&p->dir, &p->exit);
     }
