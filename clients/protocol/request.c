@@ -42,11 +42,23 @@ static const char *const names[] = {
         [REQUEST_OWNER] = "owner",
         [REQUEST_PIPELINE] = "pipeline",
         [REQUEST_TIMELINE] = "timeline",
+        [REQUEST_SOURCE_STATUS] = "source_status",
 };
 
 const char *request_name(enum request_command command)
 {
     return (size_t)command < COUNT_OF(names) ? names[command] : NULL;
+}
+
+const char *request_source_state_name(enum request_source_state state)
+{
+    static const char *const states[] = {
+            [REQUEST_SOURCE_RUNNING] = "running",
+            [REQUEST_SOURCE_STOPPED] = "stopped",
+            [REQUEST_SOURCE_FAILED] = "failed",
+    };
+
+    return (size_t)state < COUNT_OF(states) ? states[state] : NULL;
 }
 
 /* Returns the part of the input that an error message quotes. */
@@ -130,7 +142,7 @@ static void add_flag(struct writer *w, const char *name, bool flag)
 char *request_format(const struct request *r)
 {
     size_t capacity = ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size + r->stage.size +
-                                           r->name.size) +
+                                           r->name.size + r->source.error.size) +
                       FIELDS_BYTES;
     char *json = malloc(capacity);
     struct writer w = writer_of(json, capacity);
@@ -146,8 +158,15 @@ char *request_format(const struct request *r)
     if (r->stage.size > 0) {
         add_text(&w, ",\"stage\":", r->stage);
     }
-    if (r->command == REQUEST_FORGET_SOURCE) {
+    if (r->command == REQUEST_FORGET_SOURCE || r->command == REQUEST_SOURCE_STATUS) {
         add_text(&w, ",\"name\":", r->name);
+    }
+    if (r->command == REQUEST_SOURCE_STATUS) {
+        add_text(&w, ",\"state\":", bytes_text(request_source_state_name(r->source.state)));
+        add_digits(&w, ",\"run\":", r->source.run);
+        /* An error may quote a path or a record that is not UTF-8. */
+        json_write(&w, ",\"error\":");
+        json_write_text(&w, r->source.error);
     }
     if (r->command == REQUEST_FORGET_PARTITION) {
         json_write(&w, ",\"partition\":");

@@ -40,6 +40,19 @@ enum request_command {
     REQUEST_OWNER, /* finds the partition and the node that hold a key of `stage` */
     REQUEST_PIPELINE, /* describes all stages of the cluster, or only `stage` */
     REQUEST_TIMELINE, /* returns the recent rates, backlogs and faults of the stages */
+    REQUEST_SOURCE_STATUS, /* the source `name` of `stage` is running, has stopped or has failed */
+};
+
+enum request_source_state {
+    REQUEST_SOURCE_RUNNING,
+    REQUEST_SOURCE_STOPPED,
+    REQUEST_SOURCE_FAILED,
+};
+
+struct request_source {
+    enum request_source_state state;
+    uint64_t run; /* Distinguishes the sources that use one name after another. */
+    struct bytes error;
 };
 
 enum {
@@ -68,6 +81,7 @@ struct request {
     bool force;
     /* For REQUEST_STATUS. It is parsed, but request_format does not write it. */
     struct request_report report;
+    struct request_source source; /* For REQUEST_SOURCE_STATUS. */
 
     void *document; /* The parsed json-c object, from which the strings above are borrowed. */
     uint8_t secret[REQUEST_SECRET_BYTES]; /* holds the bytes of `key` if it is a cluster key */
@@ -75,6 +89,9 @@ struct request {
 
 /* Returns the command's name in JSON, or NULL for a value after the last command. */
 const char *request_name(enum request_command command);
+
+/* Returns the state's name in JSON, or NULL for a value after the last state. */
+const char *request_source_state_name(enum request_source_state state);
 
 /* Appends a node id to `nodes`. Returns ERR_INVALID if the text is not an id, if the id is already
  * listed, or if the list is full. */

@@ -165,6 +165,24 @@ int request_read_report(
     return check_partition(&report->progress, err);
 }
 
+static int read_source(struct request *r, struct json_object *object, struct error *err)
+{
+    const char *known;
+
+    if (!shuffle_wire_is_stage(r->stage) || (r->name.size > 0 && !shuffle_wire_is_stage(r->name))) {
+        return error_set(err, ERR_INVALID,
+                "the name of a stage or source must be 1 to 64 letters, digits, dots, dashes or "
+                "underscores");
+    }
+    r->source.error = json_text(object, "error");
+    for (; (known = request_source_state_name(r->source.state)) != NULL; r->source.state++) {
+        if (bytes_equal_text(json_text(object, "state"), known)) {
+            return read_digits(object, "run", &r->source.run, err);
+        }
+    }
+    return error_set(err, ERR_INVALID, "\"state\" must be running, stopped or failed");
+}
+
 static int read_fields(struct request *r, struct json_object *object, struct error *err)
 {
     struct bytes node = json_text(object, "node");
@@ -197,6 +215,8 @@ static int read_fields(struct request *r, struct json_object *object, struct err
         return read_partition(r, object, err);
     case REQUEST_OWNER:
         return read_hash(r, object, err);
+    case REQUEST_SOURCE_STATUS:
+        return read_source(r, object, err);
     case REQUEST_STATUS:
         return json_field(object, "directory") == NULL
                        ? 0

@@ -19,6 +19,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sink_reports.h"
 #include "node/core/cluster/session.h"
+#include "node/core/cluster/source_reports.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/cluster/stall_log.h"
 #include "node/core/node_internal.h"
@@ -185,6 +186,7 @@ void node_close(struct node *n)
     node_gathering_close(n);
     node_sampling_close(n);
     node_programs_close(n);
+    node_sources_close(n);
     node_events_close(n);
     node_commit_close(n);
     stage_reasons_clear(&n->waits.logged);
@@ -443,6 +445,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_commit_tick(n);
     node_check_waits(n);
     node_check_backlog(n);
+    node_store_sources(n, node_check_sources(n));
     node_check_keys(n);
     node_check_values(n);
     local_tick(&n->local, now_ms);

@@ -10,6 +10,7 @@
 #include "node/control/compat.h"
 #include "node/core/cluster/joining.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/source_reports.h"
 #include "node/core/cluster/stream_use.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/requests/source_names.h"
@@ -277,6 +278,7 @@ bool node_perform_commit_action(
                 &n->streams, n->now_ms, action->members, action->members_count);
         break;
     case COMMIT_NAMED:
+        node_note_source_granted(n, action->name);
         shuffle_streams_on_name_granted(
                 &n->streams, n->now_ms, action->name, action->previous_name);
         break;

@@ -8,6 +8,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "node/core/cluster/source_reports.h"
 #include "node/core/state/output.h"
 #include "shuffle/stream/report.h"
 
@@ -102,8 +103,9 @@ struct request_report node_report_now(const struct node *n, const struct node_re
 struct node_stage_backlog node_sum_reports(
         const struct node *n, const struct node_reported_stage *stage)
 {
-    struct node_stage_backlog sum = {
-            .failures = stage->failures, .database = request_report_empty().progress};
+    struct node_stage_backlog sum = {.failures = stage->failures,
+            .failing = node_has_failing_source(n, stage->name) ? 1 : 0,
+            .database = request_report_empty().progress};
     const struct node_report *report;
     uint64_t newest_ms = 0;
     size_t next = 0;
@@ -255,8 +257,9 @@ static bool has_report(const struct node_programs *table, const char *stage)
     return false;
 }
 
-/* Finds or adds the counter of a stage that has a report. If the table of counters is full, one of
- * its stages must have no report, because both tables have the same limit. */
+/* Finds or adds the counter of a stage. If the table of counters is full, a stage without a report
+ * gives up its place. Both tables have the same limit, so the result can be NULL only for a stage
+ * that has no report itself. */
 static struct node_reported_stage *stage_of(struct node_programs *table, const char *name)
 {
     size_t at = 0;
@@ -271,13 +274,23 @@ static struct node_reported_stage *stage_of(struct node_programs *table, const c
         table->stages = xreallocarray(table->stages, table->stages_count, sizeof(table->stages[0]));
     } else {
         while (has_report(table, table->stages[at].name)) {
-            at++;
-            assert(at < table->stages_count);
+            if (++at == table->stages_count) {
+                return NULL;
+            }
         }
     }
     table->stages[at].failures = 0;
     copy_text(table->stages[at].name, sizeof(table->stages[at].name), bytes_text(name));
     return &table->stages[at];
+}
+
+void node_count_failures(struct node *n, const char *stage, uint64_t failures)
+{
+    struct node_reported_stage *counter = stage_of(&n->programs, stage);
+
+    if (counter != NULL) {
+        counter->failures += failures;
+    }
 }
 
 /* A report on a new connection comes either from a new process, whose count has started from zero,
@@ -301,7 +314,7 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
         return error_set(err, ERR_FULL, "this node already holds the reports of %d directories",
                 NODE_REPORTS_MAX);
     }
-    stage_of(&n->programs, report->stage)->failures += new_failures(report, client, latest);
+    node_count_failures(n, report->stage, new_failures(report, client, latest));
     copy_text(report->directory, sizeof(report->directory), latest->directory);
     copy_text(report->kind, sizeof(report->kind), latest->kind);
     copy_text(report->to, sizeof(report->to), latest->to);

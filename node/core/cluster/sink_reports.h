@@ -30,6 +30,9 @@ enum {
  * no room. */
 int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err);
 
+/* Adds to the stage's count of failures, which its sources and sinks share. */
+void node_count_failures(struct node *n, const char *stage, uint64_t failures);
+
 /* Marks the reports of a client that has disconnected as stale. */
 void node_release_reports(struct node *n, uint32_t client);
 

@@ -7,6 +7,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/pipeline/diagnose.h"
+#include "node/core/pipeline/sources_json.h"
 
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {
@@ -50,7 +51,7 @@ static void add_sink(
     json_add_flag(row, "is_missing", sink->is_missing);
 }
 
-/* Each of the next three functions adds at most `limit` rows, and returns how many it left out. */
+/* Each of the next two functions adds at most `limit` rows, and returns how many it left out. */
 
 static size_t add_nodes(struct json_object *rows, const struct node *n,
         const struct pipeline_stage *stage, size_t limit)
@@ -85,27 +86,6 @@ static size_t add_sinks(struct json_object *rows, const struct node *n,
     return stage->sinks_count - MIN(stage->sinks_count, limit);
 }
 
-static size_t add_sources(struct json_object *rows, const struct shuffle_names *names,
-        const struct pipeline_stage *stage, size_t limit)
-{
-    struct bytes stage_name = bytes_text(stage->name);
-    size_t count = 0;
-
-    for (size_t i = 0; i < names->count; i++) {
-        const struct shuffle_name *name = &names->items[i];
-
-        if (bytes_equal(name->stage, stage_name) && count++ < limit) {
-            struct json_object *row = json_append_object(rows);
-
-            json_add_bytes(row, "name", name->name);
-            json_add_digits_or_null(row, "node", name->node);
-            json_add_number(row, "records", name->records);
-            json_add_flag(row, "ended", name->ended != 0);
-        }
-    }
-    return count - MIN(count, limit);
-}
-
 static void add_backlog(struct json_object *object, const struct pipeline_stage *stage)
 {
     struct json_object *backlog;
@@ -123,6 +103,7 @@ static void add_backlog(struct json_object *object, const struct pipeline_stage 
 
 static struct bytes newest_error(const struct pipeline_stage *stage)
 {
+    const struct pipeline_source *source = pipeline_sources_find_fault(stage);
     const struct pipeline_sink *newest = NULL;
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
@@ -132,7 +113,7 @@ static struct bytes newest_error(const struct pipeline_stage *stage)
             newest = sink;
         }
     }
-    return newest == NULL ? bytes_text("") : newest->error;
+    return newest != NULL ? newest->error : bytes_text(source == NULL ? "" : source->error);
 }
 
 static void add_stage(struct json_object *object, const struct node *n,
@@ -162,8 +143,8 @@ static void add_stage(struct json_object *object, const struct node *n,
             object, "failed_records", stage->has_failed_records, stage->failed_records);
     left_out += add_nodes(json_add_array(object, "nodes"), n, stage, limit);
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
-    left_out += add_sources(
-            json_add_array(object, "source_rows"), &n->commit.named_sources, stage, limit);
+    left_out +=
+            pipeline_sources_write(json_add_array(object, "source_rows"), n, view, stage, limit);
     json_add_number(object, "rows_left_out", left_out);
 }
 

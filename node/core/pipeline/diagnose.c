@@ -10,6 +10,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/slow_disks.h"
 #include "node/core/pipeline/complete.h"
+#include "node/core/pipeline/sources_json.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {
@@ -24,6 +25,7 @@ enum fault {
     FAULT_NONE,
     FAULT_UNKNOWN_BACKLOG,
     FAULT_BEHIND,
+    FAULT_SOURCE,
     FAULT_ERROR,
     FAULT_WAIT,
     FAULT_LAST_SINK,
@@ -36,7 +38,7 @@ enum fault {
 
 struct finding {
     enum fault fault;
-    const struct pipeline_sink *sink; /* NULL for FAULT_NONE and FAULT_WAIT. */
+    const struct pipeline_sink *sink; /* NULL for FAULT_NONE, FAULT_SOURCE and FAULT_WAIT. */
 };
 
 /* --- finding the fault --- */
@@ -112,6 +114,9 @@ static struct finding find_fault(const struct pipeline_stage *stage)
                         sink->backlog.oldest_ms > found.sink->backlog.oldest_ms)) {
             found = (struct finding){fault, sink};
         }
+    }
+    if (found.fault < FAULT_SOURCE && pipeline_sources_find_fault(stage) != NULL) {
+        found = (struct finding){FAULT_SOURCE, NULL};
     }
     return found;
 }
@@ -318,8 +323,37 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
         describe_behind(d, n, view, sink);
         break;
     case FAULT_WAIT:
+    case FAULT_SOURCE:
     case FAULT_NONE:
         break;
+    }
+}
+
+static void describe_source(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_stage *stage)
+{
+    const struct pipeline_source *source = pipeline_sources_find_fault(stage);
+    enum pipeline_presence presence = pipeline_presence_of(n, view, source->node);
+    char peer[NODE_PEER_BYTES];
+    char duration[FORMAT_TEXT_BYTES];
+
+    d->node = source->node;
+    say(d, "%s%s on %s", source->name[0] == '\0' ? "a source" : "the source ", source->name,
+            node_peer_text(n, source->node, peer));
+    if (is_gone(presence)) {
+        say(d, ", which %s,", presence_text(presence));
+    }
+    if (source->state == NODE_SOURCE_RUNNING) {
+        say(d, " has been failing for %s", format_ms(source->error_ms, duration));
+    } else if (source->error[0] != '\0') {
+        say(d, " has stopped after an error");
+    } else {
+        say(d, " has crashed before the end of its input");
+    }
+    say_text(d, ": ", bytes_text(source->error));
+    if (source->state == NODE_SOURCE_CRASHED) {
+        say(d, "; start it again, or if it is no longer needed, run: weft forget source %s %s",
+                stage->name, source->name);
     }
 }
 
@@ -383,7 +417,7 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
 {
     struct finding found = find_fault(stage);
-    bool is_failing = found.fault == FAULT_ERROR || stage->failed_records > 0;
+    bool is_failing = found.fault >= FAULT_SOURCE || stage->failed_records > 0;
 
     result->node = 0;
     result->cause[0] = '\0';
@@ -394,10 +428,12 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
                                                   : PIPELINE_IDLE;
     if (found.sink != NULL) {
         describe_sink(result, n, view, stage, found);
+    } else if (found.fault == FAULT_SOURCE) {
+        describe_source(result, n, view, stage);
     } else if (found.fault == FAULT_WAIT) {
         describe_wait(result, n, view, &stage->wait);
     }
-    if (found.sink == NULL && stage->is_exactly_once &&
+    if (found.sink == NULL && found.fault != FAULT_SOURCE && stage->is_exactly_once &&
             stage->total.sources + stage->total.sinks > 0) {
         describe_slow_disks(result, n, stage);
     }

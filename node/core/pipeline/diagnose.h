@@ -11,7 +11,8 @@
  *   stalled   the stage is waiting, and a partition is missing
  *   stalled   the last sink of the stage was on a node that has died
  *   stalled   the stage has been waiting for some seconds, for any other reason
- *   failing   a program reports an error, or records have been set aside
+ *   failing   a program reports an error, a named source has crashed, or records have been set
+ *             aside
  *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS
  *
  * A stage waits only while a program needs it, so a finished job is idle and not stalled. If

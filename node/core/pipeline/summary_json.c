@@ -10,7 +10,9 @@
 #include "node/core/cluster/backlog.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sink_reports.h"
+#include "node/core/pipeline/sources_json.h"
 #include "node/core/report/report_internal.h"
+#include "shuffle/flow/source_state.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {
@@ -20,13 +22,24 @@ enum {
 
 /* --- writing --- */
 
+/* The node keeps a source whose program has exited until its last records are committed. */
+static uint64_t count_attached_sources(const struct shuffle_stage_info *stage)
+{
+    uint64_t count = 0;
+
+    for (const struct shuffle_source *s = stage->stage->sources; s != NULL; s = s->next_of_stage) {
+        count += s->program.client != 0 ? 1 : 0;
+    }
+    return count;
+}
+
 static void add_stage(
         struct json_object *row, const struct node *n, const struct shuffle_stage_info *stage)
 {
     const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage->name);
 
     json_add_bytes(row, "name", stage->name);
-    json_add_number(row, "sources", stage->sources);
+    json_add_number(row, "sources", count_attached_sources(stage));
     json_add_number(row, "sinks", stage->sinks);
     json_add_number(row, "records_in", stage->records_in);
     json_add_number(row, "records_out", stage->records_out);
@@ -52,7 +65,8 @@ static void add_stage(
 static bool shows_fault(struct json_object *row)
 {
     return json_number(row, "batches") > 0 || json_text(row, "error").size > 0 ||
-           json_number(row, "failed_records") > 0 || json_text(row, "obstacle").size > 0;
+           json_number(row, "failed_records") > 0 || json_text(row, "obstacle").size > 0 ||
+           bytes_equal_text(json_text(row, "state"), node_source_state_name(NODE_SOURCE_CRASHED));
 }
 
 /* Appends to `to` those rows of `from` that show a fault, or those that show none, as far as they
@@ -85,9 +99,11 @@ char *pipeline_summary_write(const struct node *n, size_t bytes_max)
 {
     struct json_object *all = json_object_new_object();
     struct json_object *all_stages = json_add_array(all, "stages");
+    struct json_object *all_sources = json_add_array(all, "source_rows");
     struct json_object *summary = json_object_new_object();
     struct json_object *stages = json_add_array(summary, "stages");
     struct json_object *programs = json_add_array(summary, "programs");
+    struct json_object *sources = json_add_array(summary, "source_rows");
     struct shuffle_stage_info stage = {.stage = NULL};
     size_t room = bytes_max - ENVELOPE_BYTES;
     bool has_all;
@@ -97,10 +113,13 @@ char *pipeline_summary_write(const struct node *n, size_t bytes_max)
         add_stage(json_append_object(all_stages), n, &stage);
     }
     report_add_programs(all, n);
+    node_add_source_rows(all_sources, n);
     has_all = copy_rows(stages, all_stages, true, &room);
     has_all &= copy_rows(programs, json_field(all, "programs"), true, &room);
+    has_all &= copy_rows(sources, all_sources, true, &room);
     has_all &= copy_rows(stages, all_stages, false, &room);
     has_all &= copy_rows(programs, json_field(all, "programs"), false, &room);
+    has_all &= copy_rows(sources, all_sources, false, &room);
     json_close(all);
     json_add_digits(summary, "generation", n->options.generation);
     json_add_flag(summary, "is_truncated", !has_all);
@@ -254,6 +273,7 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
     for (size_t i = 0; i < json_count(stages); i++) {
         read_stage(view, identity, json_item(stages, i), &allowance);
     }
+    pipeline_sources_read(view, is_valid ? json_field(summary, "source_rows") : NULL);
     view->is_truncated |= is_valid && json_flag(summary, "is_truncated");
     json_close(summary);
     return is_valid;
@@ -282,4 +302,11 @@ void pipeline_summary_read_gossip(struct pipeline_view *view, const struct node 
         }
     }
     json_close(programs);
+    /* The sources of a node that is dead or has left are in the summaries of the other nodes. */
+    if (presence == PIPELINE_SILENT) {
+        struct json_object *sources = node_read_source_rows(node_member(n, node));
+
+        pipeline_sources_read(view, sources);
+        json_close(sources);
+    }
 }

@@ -34,6 +34,7 @@ static void free_stage(struct pipeline_stage *stage)
         free_text(stage->sinks[i].error);
     }
     free(stage->sinks);
+    free(stage->sources);
     free(stage->nodes);
     free(stage);
 }

@@ -13,6 +13,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "node/core/cluster/source_reports.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -21,6 +22,7 @@ enum {
      * sinks with a backlog or an error. */
     PIPELINE_NODE_ROWS_MAX = 65536,
     PIPELINE_SINK_ROWS_MAX = 32768,
+    PIPELINE_SOURCE_ROWS_MAX = 8192,
     PIPELINE_TEXT_BYTES = 320, /* Longer directories, errors and obstacles are cut. */
     PIPELINE_CAUSE_BYTES = 1024,
     PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
@@ -68,6 +70,15 @@ struct pipeline_sink {
     bool is_stale; /* The program has exited or no longer reports. */
 };
 
+/* A source that a node has reported (sources_json.h). */
+struct pipeline_source {
+    char name[SHUFFLE_STAGE_MAX + 1]; /* Empty if the source has no name. */
+    uint64_t node;
+    enum node_source_state state;
+    char error[PIPELINE_TEXT_BYTES];
+    uint64_t error_ms;
+};
+
 /* The programs and counters of one stage on one node. */
 struct pipeline_node {
     uint64_t id;
@@ -105,6 +116,8 @@ struct pipeline_stage {
     size_t nodes_count;
     struct pipeline_sink *sinks;
     size_t sinks_count;
+    struct pipeline_source *sources;
+    size_t sources_count;
     uint64_t rows_left_out;
 };
 
@@ -120,6 +133,7 @@ struct pipeline_view {
     size_t stages_count;
     size_t node_rows;
     size_t sink_rows;
+    size_t source_rows;
     bool is_truncated; /* Stages or reports were left out, by this node or by another. */
     struct pipeline_member *members; /* Sorted by id. */
     size_t members_count;

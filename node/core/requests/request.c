@@ -12,6 +12,7 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sink_reports.h"
+#include "node/core/cluster/source_reports.h"
 #include "node/core/report/metrics.h"
 #include "node/core/report/report_json.h"
 #include "node/core/report/timeline.h"
@@ -622,6 +623,11 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         break;
     case REQUEST_STATUS:
         request_status(n, client, call, r);
+        break;
+    case REQUEST_SOURCE_STATUS:
+        node_store_source_status(n, r);
+        node_store_sources(n, node_publish_sources(n));
+        node_answer_report(n, client, call, 0, report_state(n->state));
         break;
     case REQUEST_FORGET_SOURCE:
         request_forget_source(n, client, call, r);

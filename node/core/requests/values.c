@@ -6,6 +6,7 @@
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
 #include "base/xmalloc.h"
+#include "node/core/cluster/source_reports.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
 
@@ -46,8 +47,13 @@ static bool restore(struct node *n, struct bytes stored, uint8_t *buffer)
         bool is_text = json_walk_text(name, &key);
         struct writer value = writer_of(buffer + key.size, stored.size - key.size);
 
-        if (!is_text || !json_walk_text(text, &value) ||
-                gossip_kv_set(&n->gossip, writer_bytes(&key), writer_bytes(&value), NULL) != 0) {
+        if (!is_text || !json_walk_text(text, &value)) {
+            return false;
+        }
+        if (bytes_equal_text(writer_bytes(&key), NODE_SOURCES_KEY)) {
+            node_restore_sources(n, writer_bytes(&value));
+            (void)node_publish_sources(n);
+        } else if (gossip_kv_set(&n->gossip, writer_bytes(&key), writer_bytes(&value), NULL) != 0) {
             return false;
         }
         add_name(n, writer_bytes(&key));
@@ -168,6 +174,13 @@ uint64_t node_value_changed(struct node *n, struct bytes key, bool is_persistent
         start_write(n);
     }
     return n->values.changes;
+}
+
+void node_store_sources(struct node *n, bool has_changed)
+{
+    if (has_changed && n->options.checkpoint.has_disk) {
+        (void)node_value_changed(n, bytes_text(NODE_SOURCES_KEY), true);
+    }
 }
 
 void node_values_written(struct node *n, const char *why)

@@ -30,6 +30,9 @@ int node_check_persistent_value(
  * persistent. */
 uint64_t node_value_changed(struct node *n, struct bytes key, bool is_persistent);
 
+/* Stores the node's own entry NODE_SOURCES_KEY with the persistent entries, if it has changed. */
+void node_store_sources(struct node *n, bool has_changed);
+
 /* Handles the end of a write: answers the clients that waited for it, and starts the next write if
  * there were more changes. `why` is NULL on success. */
 void node_values_written(struct node *n, const char *why);

@@ -247,6 +247,30 @@ struct node_programs {
     size_t stages_count;
 };
 
+/* The holder of a source name, or a source that has failed without holding a name. */
+struct node_source {
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    char name[SHUFFLE_STAGE_MAX + 1]; /* Empty if the source has no name. */
+    /* The holder, as in the table of names. `generation` is 0 if the source holds no name. */
+    uint64_t node;
+    uint64_t generation;
+    uint64_t number;
+    uint64_t records; /* The records that were committed under the name when it was granted. */
+    bool is_watched; /* The source has reported that it is running, and not that it has stopped. */
+    uint64_t run; /* The `run` of that report. */
+    uint64_t changed_ms; /* When the source was granted its name, or failed. */
+    char error[NODE_REPORT_TEXT_BYTES];
+    uint64_t failing_since_ms; /* The first failure of a series. Valid only if there is an error. */
+    uint64_t error_logged_ms;
+};
+
+/* The table of sources (cluster/source_reports.c and cluster/source_reports_json.c). */
+struct node_sources {
+    struct node_source *items;
+    size_t count;
+    uint64_t check_ms;
+};
+
 /* A KV entry that lists some of this node's reports. */
 struct node_report_entry {
     uint64_t published_ms;

@@ -148,6 +148,7 @@ struct node {
     struct node_key_changes key_changes;
     struct node_key_history key_history;
     struct node_programs programs;
+    struct node_sources sources;
     struct node_commit_watch commit_watch;
     struct node_unknown_senders unknown_senders;
     struct node_waits waits;

@@ -1,0 +1,96 @@
+/* The table of sources: which named sources have crashed, and the errors of all sources.
+ *
+ * A node cannot tell from a closed connection whether a source was stopped or has crashed. A source
+ * therefore reports with the request `source_status` (docs/requests.md) that it is running, and
+ * later that it has stopped or failed. A source that disappears between the two has crashed. A
+ * client of an earlier release reports nothing, so it never appears to have crashed.
+ *
+ *   granted ──"running"──► watched ──"stopped", or the end of the input──► no fault
+ *                             └──"failed", or its program or node exits──► crashed
+ *
+ * An entry identifies one holder of a name, as the table of names does. It is dropped as soon as
+ * that table shows another holder, or no longer has the name, so all nodes agree on when a crashed
+ * source has returned or is forgotten.
+ *
+ * A node publishes its watched sources in NODE_SOURCES_KEY, and stores that entry on disk. When it
+ * dies or leaves, the other nodes adopt those sources as crashed. A crash therefore outlasts both a
+ * restart and the loss of the node, provided that its source fits into the entry.
+ *
+ * The error of a source that holds no name cannot be cleared by its return, so it expires after
+ * NODE_REPORT_EXPIRY_MS. The table holds NODE_SOURCES_MAX entries, and ignores further ones. */
+#pragma once
+
+#include "node/core/state/state.h"
+
+#define NODE_SOURCES_KEY "load:sources"
+
+enum {
+    NODE_SOURCES_MAX = 2 * CONTROL_NAMES_MAX,
+    NODE_SOURCES_ENTRY_BYTES = 4096,
+    /* A source that returns keeps its error until it commits a record or has run for this long, so
+     * that a source which fails at every start does not look healthy in between. */
+    NODE_SOURCE_RECOVERY_MS = 5000,
+};
+
+/* The states of a source, in ascending order of precedence when nodes disagree. */
+enum node_source_state {
+    NODE_SOURCE_STOPPED,
+    NODE_SOURCE_ENDED,
+    NODE_SOURCE_FAILED, /* A source that held no name has exited with an error. */
+    NODE_SOURCE_CRASHED,
+    NODE_SOURCE_RUNNING,
+    NODE_SOURCE_STANDBY,
+};
+
+const char *node_source_state_name(enum node_source_state state);
+
+/* --- source_reports.c --- */
+
+/* Handles the request `source_status`. The names in the request must be valid. */
+void node_store_source_status(struct node *n, const struct request *r);
+
+/* Notes that the name has a new holder, on any node. */
+void node_note_source_granted(struct node *n, const struct shuffle_name *name);
+
+/* Adds a source of another node or of an earlier session as crashed, unless it is not current or
+ * the table already has an entry for its name. */
+void node_adopt_source(
+        struct node *n, const struct shuffle_name *holder, struct bytes error, uint64_t age_ms);
+
+/* Drops the entries that were adopted from this session of another node. */
+void node_drop_adopted_sources(struct node *n, uint64_t node, uint64_t session);
+
+/* Drops the entries and the errors that no longer apply. */
+void node_expire_sources(struct node *n);
+
+/* Returns false if the source has ended, has a successor or is forgotten, or if the error of a
+ * source without a name has expired. */
+bool node_source_is_current(const struct node *n, const struct node_source *source);
+enum node_source_state node_source_state(const struct node *n, const struct node_source *source);
+
+/* Returns true if a source of the stage has an error on this node. */
+bool node_has_failing_source(const struct node *n, const char *stage);
+
+void node_sources_close(struct node *n);
+
+/* --- source_reports_json.c --- */
+
+struct json_object;
+
+/* Appends a row for each current entry, and for each standby on this node. The format is in
+ * docs/wire.md, "Queries". */
+void node_add_source_rows(struct json_object *rows, const struct node *n);
+
+/* Returns the rows that a member has published, or NULL. The caller releases them with
+ * json_close. */
+struct json_object *node_read_source_rows(const struct gossip_member *m);
+
+/* Adopts the sources in the value of NODE_SOURCES_KEY that an earlier run has stored. */
+void node_restore_sources(struct node *n, struct bytes stored);
+
+/* Updates NODE_SOURCES_KEY. Returns true if it has changed, and must be stored. */
+bool node_publish_sources(struct node *n);
+
+/* Call this on every tick. Once a second, it expires entries, adopts the sources of absent
+ * members, and returns the result of node_publish_sources. */
+bool node_check_sources(struct node *n);
