@@ -283,10 +283,24 @@ static void put_sinks(FILE *out, struct json_object *stage, const struct columns
     put_sink_errors(out, sinks);
 }
 
+/* A node of an earlier release reports no state. */
+static void put_source_state(struct columns *c, struct json_object *source)
+{
+    struct bytes state = json_text(source, "state");
+
+    if (bytes_equal_text(state, "crashed")) {
+        columns_coloured(c, state, COLUMNS_BAD);
+    } else if (json_text(source, "error").size > 0) {
+        columns_coloured(c, bytes_text("failing"), COLUMNS_BAD);
+    } else {
+        put_text(c, state);
+    }
+}
+
 static void put_sources(FILE *out, struct json_object *sources, const struct columns_style *style)
 {
-    static const struct column columns[] = {
-            {"SOURCE", false, 0}, {"NODE", true, 0}, {"COMMITTED", true, 0}, {"ENDED", false, 0}};
+    static const struct column columns[] = {{"SOURCE", false, 0}, {"NODE", true, 0},
+            {"COMMITTED", true, 0}, {"ENDED", false, 0}, {"STATE", false, 0}};
     struct columns c;
 
     columns_init(&c, columns, COUNT_OF(columns), style);
@@ -297,6 +311,7 @@ static void put_sources(FILE *out, struct json_object *sources, const struct col
         put_text(&c, json_text(source, "node"));
         put_number(&c, source, "records", format_count, "?");
         put_cell(&c, json_flag(source, "ended") ? "yes" : "no");
+        put_source_state(&c, source);
     }
     (void)fputc('\n', out);
     columns_print(&c, out);

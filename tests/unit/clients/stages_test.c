@@ -93,7 +93,8 @@ TEST(one_stage_is_shown_with_its_sinks_and_named_sources)
                     "\"is_stale\":true,\"directory\":\"/a/very/long/path/that/ends/with/"
                     "w1\",\"error\":\"\\u001b\",\"error_ms\":5},"
                     "{\"live\":true,\"partition\":2,\"is_missing\":true,\"is_stale\":true}],"
-                    "\"source_rows\":[{\"name\":\"import\",\"node\":\"1\",\"records\":5000}]"),
+                    "\"source_rows\":[{\"name\":\"import\",\"node\":\"1\",\"records\":5000},"
+                    "{\"name\":\"shop\",\"node\":\"2\",\"records\":7,\"state\":\"crashed\"}]"),
             "NODE  PARTITION  SINK  STATE      RATE  BACKLOG  OLDEST  DIRECTORY\n"
             "   1  0/3        recv  running    12/s        0       -  /d\n"
             "   3  1/3        pipe  node down     -  2 (9 B)  6m 00s  "
@@ -102,8 +103,9 @@ TEST(one_stage_is_shown_with_its_sinks_and_named_sources)
             "\n"
             "/a/very/long/path/that/ends/with/w1 on node 3, for 5 ms: \\x1b\n"
             "\n"
-            "SOURCE  NODE  COMMITTED  ENDED\n"
-            "import     1      5,000  no\n"
+            "SOURCE  NODE  COMMITTED  ENDED  STATE\n"
+            "import     1      5,000  no     -\n"
+            "shop       2          7  no     crashed\n"
             "\n"
             "rows left out: 2\n");
 }
