@@ -22,6 +22,7 @@
 #include "clients/c/linger_posix.h"
 #include "clients/c/packer.h"
 #include "clients/c/sharing_posix.h"
+#include "clients/c/source_status_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/reason.h"
 
@@ -50,6 +51,7 @@ struct weft_source {
     struct stream stream;
     struct linger linger;
     struct sharing sharing;
+    struct source_status status;
     enum weft_format format;
     struct packer packer;
     _Atomic uint64_t acked; /* This is also read without the lock. */
@@ -254,6 +256,7 @@ static void on_grant(struct weft_source *s, struct bytes payload)
         s->mode = grant.limit;
         s->has_ended |= grant.has_ended != 0;
         s->has_grant = true;
+        source_status_running(&s->status);
     }
 }
 
@@ -745,6 +748,7 @@ static void queue_failure(struct weft_source *s, const char *reason)
     if (stream_result(&s->stream) != WEFT_OK) {
         return;
     }
+    source_status_end(&s->status, reason);
     close_frame(s);
     (void)error_set(&s->stream.waiting, 0, "%s", reason);
     shuffle_wire_encode(&w, SHUFFLE_TAG_FAIL,
@@ -1009,6 +1013,10 @@ static struct weft_source *open_source(const char *path, int fd, const char *sta
         s->format = format;
         s->has_name = name != NULL && name[0] != '\0';
         s->awaits_answer = name != NULL;
+        source_status_init(&s->status, stage, name);
+        if (fd < 0) {
+            source_status_enable(&s->status, path);
+        }
         stream_open(&s->stream, path, fd, stage,
                 &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SOURCE,
                         .format = (uint8_t)format,
@@ -1055,6 +1063,22 @@ struct weft_source *weft_source_attach_named(
     return open_source(NULL, fd, stage, sinks, format, name);
 }
 
+struct source_status *source_status_of(struct weft_source *s)
+{
+    return s == NULL ? NULL : &s->status;
+}
+
+/* A program that closes a working source has stopped it on purpose. A source that the node has
+ * refused never took part in its stage, so its error is not a fault of the stage. */
+static void report_end(struct weft_source *s)
+{
+    if (s->stream.state != STREAM_FAILED) {
+        source_status_end(&s->status, NULL);
+    } else if (s->has_grant || s->packer.records > 0) {
+        source_status_end(&s->status, s->stream.error.text);
+    }
+}
+
 void weft_source_close(struct weft_source *s)
 {
     if (s != NULL) {
@@ -1062,6 +1086,7 @@ void weft_source_close(struct weft_source *s)
 
         if (!is_inherited) {
             linger_close(&s->linger);
+            report_end(s);
         }
         sharing_close(&s->sharing, is_inherited);
         stream_close(&s->stream);

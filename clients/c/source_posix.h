@@ -2,7 +2,12 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "clients/c/source_status_posix.h"
 #include "clients/c/weft.h"
+
+/* Returns the source's reporter, or NULL if `s` is NULL. A source that was attached to a descriptor
+ * does not know the node's socket, so it reports only after source_status_enable. */
+struct source_status *source_status_of(struct weft_source *s);
 
 /* Like weft_source_set_position, but the position also takes effect before the first record is
  * sent, so the caller must have passed all committed records. The position has 1 to

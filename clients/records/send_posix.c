@@ -58,12 +58,21 @@ struct send {
     int exit;
 };
 
+/* Tells the node why the source is ending. A signal, a timeout before the start and a follower's
+ * new connection are not failures. */
+static void report_end(struct send *s)
+{
+    source_status_end(
+            source_status_of(s->source), s->exit == CLI_EXIT_FAILURE ? s->failure.text : NULL);
+}
+
 /* Fails the source with `failure`. The node may still answer with the number of
  * acknowledged records. */
 static void give_up(struct send *s, int exit)
 {
-    weft_source_fail(s->source, s->failure.text);
     s->exit = exit;
+    report_end(s);
+    weft_source_fail(s->source, s->failure.text);
     s->state = GIVING_UP;
     s->deadline_ms = client_now_ms() + SEND_GIVE_UP_MS;
 }
@@ -756,6 +765,7 @@ int send_run(int fd, const struct send_options *options)
     s.source = weft_source_attach_named(
             fd, options->files.stage, options->sinks, s.files.format, options->files.name);
     s.files.source = s.source;
+    source_status_enable(source_status_of(s.source), options->socket);
     weft_source_set_timeout(s.source, 0);
     weft_source_on_event(s.source, on_source_event, &s);
     while (s.state != ENDED) {
@@ -779,6 +789,7 @@ int send_run(int fd, const struct send_options *options)
             wait_and_act(&s);
         }
     }
+    report_end(&s);
     if (s.follower != NULL) {
         send_follow_close(s.follower);
     }

@@ -292,7 +292,7 @@ class Source(_Stream):
             self._do(self._steps.begin, deadline_of(timeout))
             self._has_flusher = self._start_flusher()
         except BaseException:
-            self._steps.close()
+            self._steps.abort()
             raise
 
     def _start_flusher(self) -> bool:
@@ -485,8 +485,11 @@ class Source(_Stream):
         try:
             if error is None:
                 self.close()
+        except BaseException as raised:
+            error = raised
+            raise
         finally:
-            self._steps.abort()
+            self._steps.abort(error)
             self._must_flush.put(None)
 
     def __del__(self) -> None:

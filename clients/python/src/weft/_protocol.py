@@ -335,8 +335,8 @@ class SourceStream(Stream):
         self._position_records = 0  # The number of committed records before `position`.
         # The newest position that has not been sent, preceded by the number of records before it.
         self._unsent_position: Optional[tuple[int, bytes]] = None
-        self._has_name = name is not None
-        self._has_grant = False
+        self.name = name or ""
+        self.has_grant = False
         self._node_stores_positions = False
         self._acknowledged = 0
         self._mode = AT_MOST_ONCE  # A node always sends GRANT for an exactly-once stage.
@@ -348,7 +348,7 @@ class SourceStream(Stream):
 
     @property
     def is_exactly_once(self) -> bool:
-        return self._has_name or self._mode == EXACTLY_ONCE
+        return bool(self.name) or self._mode == EXACTLY_ONCE
 
     def check_exactly_once(self) -> None:
         """Raises an error, without failing the source, if it cannot learn of commits."""
@@ -453,7 +453,7 @@ class SourceStream(Stream):
 
     def set_position(self, position: bytes) -> bool:
         """Keeps the position until the next frame is closed. Returns False if it is ignored."""
-        if not self._has_name:
+        if not self.name:
             raise WeftError("only a named source can set a position: open the source with `name=`")
         if not isinstance(position, (bytes, bytearray, memoryview)):
             raise TypeError(f"a position must be bytes, not {type(position).__name__}")
@@ -465,7 +465,7 @@ class SourceStream(Stream):
             raise WeftError("a position cannot be set after the end of the input")
         # A position that the program passes while it skips committed records would be stored as
         # if all of those records came before it. The next run would then send some of them again.
-        may_be_skipping = self.count == 0 and (not self._has_grant or self.skip > 0)
+        may_be_skipping = self.count == 0 and (not self.has_grant or self.skip > 0)
         if may_be_skipping or not self._node_stores_positions:
             return False
         self._unsent_position = self.count, position
@@ -513,7 +513,7 @@ class SourceStream(Stream):
 
     def _handle_grant(self, payload: bytes) -> None:
         """The node sends GRANT before the source is attached. Its last fields may be missing."""
-        self._has_grant = True
+        self.has_grant = True
         _, self.committed, self._mode, has_ended, longest = _GRANT.unpack(
             payload[:_GRANT.size].ljust(_GRANT.size, b"\0"))
         self.has_ended = self.has_ended or bool(has_ended)

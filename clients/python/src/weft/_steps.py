@@ -29,6 +29,7 @@ from ._protocol import (
     WeftError,
     request,
 )
+from ._source_status import SourceStatus
 
 _Result = TypeVar("_Result")
 Steps = Generator[Optional[Link], None, _Result]
@@ -224,6 +225,7 @@ class SourceSteps(Attached):
         super().__init__(path, stream)
         self.stream = stream
         self._must_be_closed = True
+        self._status = SourceStatus(path, stream.stage, stream.name)
         # A wake-up function for each thread that is waiting for a commit.
         self.commit_waiters: set[Callable[[], None]] = set()
         _sources.add(self)
@@ -231,11 +233,20 @@ class SourceSteps(Attached):
     def leave_to_parent(self) -> None:
         self.stream.is_collecting = False
         self._must_be_closed = False
+        self._status.is_over = True
 
-    def abort(self) -> None:
-        """Closes the connection on purpose, which fails the source unless it has ended."""
+    def abort(self, error: Optional[BaseException] = None) -> None:
+        """Closes the connection on purpose, which fails the source unless it has ended. `error` is
+        the exception that has left the source's block, if any."""
         self._must_be_closed = False
-        self.close()
+        stream = self.stream
+        # A source that the node has refused took no part in its stage, so it reports no error.
+        if error is None and stream.reason and (stream.has_grant or stream.count > 0):
+            error = StreamError(stream.reason, 0)
+        try:
+            self._status.report_end(error)
+        finally:
+            self.close()
 
     def warn_if_unclosed(self) -> None:
         """Warns, at most once, if the program has sent records and has not closed the source."""
@@ -254,6 +265,8 @@ class SourceSteps(Attached):
         try:
             is_open = link.receive_into(stream.input)
             has_handled = stream.handle_input()
+            if stream.has_grant:
+                self._status.report_running()
             if is_open is False and not (stream.is_over or stream.must_reconnect or link.is_closed):
                 raise stream.fail("the node closed the connection")
         finally:
@@ -374,7 +387,7 @@ class SourceSteps(Attached):
             self.stream.end()
             yield from self._until(lambda: self.stream.is_over)
         self.stream.is_ending = self.stream.is_over = True
-        self.close()
+        self.abort()
 
     def read(self) -> Steps[None]:
         """Handles the node's frames until the source has ended."""

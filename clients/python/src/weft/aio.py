@@ -426,7 +426,7 @@ class Source:
         try:
             await self._attach()
         except BaseException:
-            self._steps.close()
+            self._steps.abort()
             raise
         return self
 
@@ -436,8 +436,11 @@ class Source:
         try:
             if error is None:
                 await self.close()
+        except BaseException as raised:
+            error = raised
+            raise
         finally:
-            self._steps.abort()
+            self._steps.abort(error)
 
     def __del__(self) -> None:
         if hasattr(self, "_steps"):  # __init__ may have been interrupted.
