@@ -18,7 +18,7 @@
 #include <pthread.h>
 #include <time.h>
 
-#include "clients/c/batches/batch_ages.h"
+#include "clients/c/files/batch_ages.h"
 #include "clients/c/files/batch_files_posix.h"
 #include "clients/protocol/client_posix.h"
 

@@ -1,5 +1,5 @@
 /* The ages of waiting batches. */
-#include "clients/c/batches/batch_ages.h"
+#include "clients/c/files/batch_ages.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "clients/c/batches/batch_ages.h"
+#include "clients/c/files/batch_ages.h"
 
 #include <string.h>
 
