@@ -143,8 +143,12 @@ void node_gone_read_entry(
             bytes_to_u64(bytes_skip(key, strlen(FORGET_PREFIX)), &id)) {
         dismiss(n, id);
     } else if (bytes_equal_text(key, "node:name") && gossip_member_node_id(m, &id) &&
-               has_new_id(n, m, id) && (id = find_replaced(n, m)) != 0) {
-        dismiss(n, id);
+               has_new_id(n, m, id)) {
+        uint64_t replaced = find_replaced(n, m);
+
+        if (replaced != 0) {
+            dismiss(n, replaced);
+        }
     }
 }
 
