@@ -4,7 +4,7 @@
 #include "node/core/cluster/gone.h"
 #include "node/core/node_internal.h"
 #include "node/core/report/metrics.h"
-#include "tests/sim/stories.h"
+#include "tests/sim/node/requests.h"
 
 enum {
     LONG_MS = 40 * INTERVAL_MS,
@@ -415,12 +415,12 @@ TEST(new_node_replaces_one_member_and_a_restarted_node_replaces_none)
 
 TEST(forgotten_member_is_listed_again_only_if_it_dies_again)
 {
-    struct world *w = story_begin(3, NULL);
+    struct world *w = begin_with_disks(3, NULL);
 
     world_apply(w, 3, WORLD_KILL);
     world_run(w, DETECTION_MS);
     assert_true(shows_dead(w));
-    node_forget_member(world_node(w, 2), 3);
+    (void)call(w, 2, "{\"cmd\":\"forget_node\",\"nodes\":[\"3\"]}");
     world_run(w, 10 * INTERVAL_MS);
     assert_false(has(w, 1, "weft_member_state{"));
     assert_false(has(w, 2, "weft_member_state{"));

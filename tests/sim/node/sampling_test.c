@@ -57,6 +57,19 @@ TEST(stage_that_only_one_node_knows_is_exported_by_all)
     story_end(w);
 }
 
+TEST(records_that_a_pipe_has_set_aside_are_exported)
+{
+    struct world *w = begin_with_disks(2, NULL);
+
+    (void)call(w, 1,
+            "{\"cmd\":\"status\",\"key\":\"s\",\"kind\":\"pipe\",\"directory\":\"/p\","
+            "\"batches\":0,\"failed_records\":3}");
+    world_run(w, SAMPLE_EXPIRY_MS);
+    assert_true(exports(w, 1, "weft_stage_failed_records{stage=\"s\"} 3\n"));
+    assert_true(exports(w, 2, STATE("failing")));
+    story_end(w);
+}
+
 static void cut_off(struct world *w, uint64_t node, bool is_cut)
 {
     for (uint64_t other = 1; other <= 3; other++) {
