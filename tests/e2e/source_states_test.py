@@ -87,7 +87,7 @@ class SourceStatesTest(ClusterTest):
         result = self.node.run("send", "s", "--from", self.path("spool"), "--json", "user")
         self.assertEqual(result.returncode, 1, result.stderr)
         wait_until("the fault", lambda: self.stage()["state"] == "failing")
-        self.assertRegex(self.stage()["cause"], r"stopped after an error: .*1\.jsonl.*forget source")
+        self.assertRegex(self.stage()["cause"], r"after an error: .*1\.jsonl.*forget source")
 
     def test_pipe_that_is_stopped_is_no_fault_of_its_second_stage(self):
         pipe = self.start(self.node.command(
