@@ -134,7 +134,8 @@ class Connection:
 
 
 class ScriptedNode(threading.Thread):
-    """Serves one connection at a time, and puts a Connection into `finished` after each."""
+    """Serves one connection at a time, and puts a Connection into `finished` after each. It
+    ignores the connections on which a source reports its status, which a signal may leave empty."""
 
     FRAMES = [[b"0", b"1", b"2"], [b"3"], [b"4", b"5"]]  # What a sink receives.
     RECORDS = sum(FRAMES, [])
@@ -160,6 +161,10 @@ class ScriptedNode(threading.Thread):
 
     def serve(self, client):
         seen, frames = Connection(), wire.Frames()
+        start = client.recv(64, socket.MSG_PEEK)
+        if not start or b"source_status" in start:
+            client.close()
+            return
         try:
             with client, contextlib.suppress(ConnectionError):
                 while data := client.recv(1 << 20):

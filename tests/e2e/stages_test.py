@@ -170,7 +170,7 @@ class Healthy(StagesTest):
                          ("at-most-once", None))
         self.assertEqual([(row["kind"], row["to"]) for row in stages["busy"]["sink_rows"]],
                          [("pipe", "copy")])
-        self.assertRegex(self.text(two, "job"), r"(?m)^import +\S+ +200 +yes$")
+        self.assertRegex(self.text(two, "job"), r"(?m)^import +\S+ +200 +yes +ended$")
 
     def test_unknown_stages_unanswered_nodes_and_control_characters(self):
         one, two = self.start_nodes(2, **{"admin.bind": "127.0.0.1:0", "gossip.interval": "1s"})
