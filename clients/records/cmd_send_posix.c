@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "clients/c/source_status_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/protocol/client_posix.h"
@@ -91,20 +92,22 @@ static int check_readable(const char *path)
 }
 
 static int refuse_magic(const struct send_input_options *options, size_t index,
-        enum compression compression, const struct magic *magic)
+        enum compression compression, const struct magic *magic, struct error *err)
 {
+    const char *name = send_input_shown_name(send_input_path_at(options, index));
     char *text = suggestion(options, index, compression, magic, SUGGESTION_MAX);
 
-    cmd_notice("%s %s", send_input_shown_name(send_input_path_at(options, index)), text);
+    cmd_notice("%s %s", name, text);
+    (void)error_set(err, ERR_INVALID, "%s %s", name, text);
     free(text);
     return ERR_INVALID;
 }
 
 /* Reads the first rows as they will be read when they are sent. Prints a message if it fails. */
-static int check_rows(const struct send_input_options *options, size_t index, struct rows *rows)
+static int check_rows(const struct send_input_options *options, size_t index, struct rows *rows,
+        struct error *err)
 {
     const char *path = send_input_path_at(options, index);
-    struct error err;
     size_t room;
     uint8_t *text;
     struct input_file_preview preview;
@@ -122,16 +125,16 @@ static int check_rows(const struct send_input_options *options, size_t index, st
     if (preview.size > 0 && send_input_are_checked(options) &&
             send_input_find_magic(bytes_of(text, preview.size), preview.is_complete, options,
                     &magic) == MAGIC_FOUND) {
-        return refuse_magic(options, index, preview.compression, magic);
+        return refuse_magic(options, index, preview.compression, magic, err);
     }
-    while ((rc = rows_next(rows, &row, &err)) > ROWS_MORE) {
+    while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {
     }
-    return rc == 0 ? 0 : cmd_fail(rc, "%s", err.text);
+    return rc == 0 ? 0 : cmd_fail(rc, "%s", err->text);
 }
 
 /* Checks that the files can be read, that they are text, and that their first rows have keys.
- * Returns 0, or prints a message and returns the exit code. */
-static int check_input(const struct send_input_options *options)
+ * Returns 0, or prints a message, stores it in `err`, and returns the exit code. */
+static int check_input(const struct send_input_options *options, struct error *err)
 {
     struct rows rows;
     int rc = 0;
@@ -144,9 +147,13 @@ static int check_input(const struct send_input_options *options)
         const char *path = send_input_path_at(options, i);
         int reason = check_readable(path);
 
-        rc = reason == 0 ? check_rows(options, i, &rows)
-                         : cmd_fail(ERR_IO, "cannot read %s: %s", send_input_shown_name(path),
-                                   strerror(reason));
+        if (reason == 0) {
+            rc = check_rows(options, i, &rows, err);
+        } else {
+            rc = error_set(err, ERR_IO, "cannot read %s: %s", send_input_shown_name(path),
+                    strerror(reason));
+            (void)cmd_fail(rc, "%s", err->text);
+        }
     }
     rows_close(&rows);
     return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_FAILURE;
@@ -195,6 +202,20 @@ static void fail_at_sinks(
     weft_source_on_event(source, fail_when_started, source);
     wait_for_failure(source);
     weft_source_close(source);
+}
+
+/* Shows in `weft stages` why a source has failed before it was attached. */
+static void report_failure(
+        const struct cli *cli, const struct send_input_options *files, const struct error *err)
+{
+    char socket[CONF_SOCKET_BYTES];
+    struct source_status status;
+
+    if (settings_socket(cli, socket) == CLI_EXIT_DONE) {
+        source_status_init(&status, files->stage, files->name);
+        source_status_enable(&status, socket);
+        source_status_end(&status, err->text);
+    }
 }
 
 /* --- running --- */
@@ -262,6 +283,7 @@ static int follow_file(const struct cli *cli, struct send_options options)
 int cmd_send(const struct cli *cli)
 {
     struct send_options options = send_options_of(cli);
+    struct error err;
     int code;
 
     options.files.paths = cli->arguments + 1;
@@ -276,8 +298,9 @@ int cmd_send(const struct cli *cli)
     if (cli->flag[CLI_FOLLOW].given) {
         return follow_file(cli, options);
     }
-    code = check_input(&options.files);
+    code = check_input(&options.files, &err);
     if (code != CLI_EXIT_DONE) {
+        report_failure(cli, &options.files, &err);
         fail_at_sinks(cli, options.files.stage, options.sinks, send_input_format(&options.files));
         return code;
     }

@@ -57,6 +57,12 @@ class SourceStatesTest(ClusterTest):
         return {row["name"]: tuple(row[field] for field in fields)
                 for row in self.stage()["source_rows"]}
 
+    def test_input_that_is_refused_before_the_source_attaches_is_reported(self):
+        path = self.path("input.jsonl", '{"user": 1\n')
+        self.assertEqual(self.node.run("send", "s", "--json", "user", path).returncode, 1)
+        wait_until("the error is shown",
+                   lambda: "invalid JSON" in (self.stage().get("cause") or ""))
+
     def test_each_client_reports_how_its_source_has_ended(self):
         error = "ZeroDivisionError: division by zero"
         endings = {signal.SIGTERM: ("stopped", None), signal.SIGKILL: ("crashed", None),
