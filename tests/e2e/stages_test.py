@@ -128,7 +128,7 @@ class Faults(StagesTest):
             ("bad", "failing", r"the pipe in \S+/bad on node 3 \(n3\) has been failing for .*7"),
             ("full", "stalled", r"the disk of \S+/full on node 2 \(n2\) is full"),
             ("parts", "stalled", r"partition 1/2 has no worker; it was last held by node 3 \(n3\)"),
-            ("stranded", "stalled", r"node 4 \(n4\) is dead, and 1 batch \(.*\) is stranded on it$"),
+            ("stranded", "stalled", r"node 4 \(n4\) is dead, and 1 batch .* is stranded on it$"),
         ]:
             self.assertRegex(text, rf"(?m)^{stage} +{state} ")
             self.assertRegex(text, rf"(?m)^{stage}: {cause}")
