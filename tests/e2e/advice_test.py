@@ -132,6 +132,7 @@ ELSEWHERE = (
     "correct the records, send them to %s again",  # pipe_failures_test.py
     "repeat the flags of the first send",  # pipe_replay_test.py
     "use the current directory, or accept duplicates",  # pipe_copies_test.py
+    "start it again, or if it is no longer needed",  # states_test.py and source_states_test.py
     "open the source with a name",  # library_positions_test.py
     "use another --name, or run: weft forget source",  # name_table_test.py
     "cannot remove names; upgrade it first",  # name_table_test.py

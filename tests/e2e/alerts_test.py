@@ -34,9 +34,10 @@ CLIENTS = 4  # of a node whose loop is busy
 class Recording:
     """All that Prometheus would get of a cluster's nodes."""
 
-    def __init__(self, cluster, minute=1.0, ignored=("weft_stage_state",)):
-        """The nodes sample the states of stages only every five seconds, which would be many
-        minutes here. A test that does not wait for these samples must ignore them."""
+    def __init__(self, cluster, minute=1.0, ignored=("weft_stage_state", "weft_stage_failing")):
+        """The nodes sample the states of stages only every five seconds, and keep the error of a
+        source for a minute. Both would be many minutes here, so these metrics are ignored unless a
+        test asks for them."""
         self.cluster = cluster
         self.minute = minute  # its length in seconds
         with open(RULES, encoding="utf-8") as f:
@@ -320,7 +321,7 @@ class AlertsOfPrograms(Alerts):
 
     def test_failing_program_is_reported_until_it_recovers(self):
         nodes = self.start(2)
-        recording = self.record(nodes, minute=0.5)
+        recording = self.record(nodes, minute=0.5, ignored=["weft_stage_state"])
         report = self.reporter(nodes[0])
         report(error='exit "1"\n', error_kind="program", failures=1)
         recording.expect(1)

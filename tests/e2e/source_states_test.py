@@ -94,6 +94,9 @@ class SourceStatesTest(ClusterTest):
         self.assertEqual(result.returncode, 1, result.stderr)
         wait_until("the fault", lambda: self.stage()["state"] == "failing")
         self.assertRegex(self.stage()["cause"], r"after an error: .*1\.jsonl.*forget source")
+        advice = self.stage()["cause"].rpartition("run: weft ")[2].partition(";")[0].split()
+        wait_until("the source is forgotten", lambda: self.node.run(*advice).returncode == 0)
+        wait_until("the fault has ended", lambda: self.stage()["state"] != "failing")
 
     def test_pipe_that_is_stopped_is_no_fault_of_its_second_stage(self):
         pipe = self.start(self.node.command(
