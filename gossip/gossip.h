@@ -6,9 +6,9 @@
  * The receiver replies with a SynAck, which contains its own digest and the entries that the
  * initiator lacks. The initiator's Ack contains the entries that the receiver lacks. This is
  * scuttlebutt reconciliation (van Renesse et al., 2008) over UDP, compatible with chitchat 0.10 to
- * 0.13 (docs/wire.md, "Gossip: what the messages mean"). Between Weft nodes, the same exchange is
- * divided into small datagrams (gossip/send.h). Digests also carry heartbeats, from which an
- * accrual failure detector decides which members are live (gossip/members/phi.h).
+ * 0.13 (docs/internals/wire.md, "Gossip: what the messages mean"). Between Weft nodes, the same
+ * exchange is divided into small datagrams (gossip/send.h). Digests also carry heartbeats, from
+ * which an accrual failure detector decides which members are live (gossip/members/phi.h).
  *
  * Life cycle:
  *

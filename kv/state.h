@@ -131,7 +131,8 @@ bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry
 /* True unless the entry is a tombstone. */
 bool kv_entry_is_visible(const struct kv_entry *entry);
 
-/* How a copy treats a node delta (docs/wire.md, "Applying"). The first matching rule applies:
+/* How a copy treats a node delta (docs/internals/wire.md, "Applying"). The first matching rule
+ * applies:
  *
  * 1. If the delta starts above the copy's max_version, reject it, because the entries in between
  *    are missing.

@@ -83,15 +83,16 @@ add_test(NAME owners COMMAND Python3::Interpreter -B
 add_test(NAME owners_test COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/layers/owners_test.py)
 
-# The manual's links must resolve, and the names in docs/architecture.md must exist.
+# The manual's links must resolve, and the names in docs/internals/architecture.md must exist.
 add_test(NAME docs COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
 
 # The commands on the introductory pages must print what those pages show.
 if(TARGET weft)
-    foreach(page README.md docs/tutorial.md docs/recipes.md docs/procedures.md
-            docs/postgres-service.md docs/http-endpoint.md)
-        get_filename_component(name ${page} NAME_WE)
+    foreach(page README.md docs/learn/tutorial.md docs/recipes/README.md docs/operate/procedures.md
+            docs/recipes/postgres-service.md docs/recipes/http-endpoint.md)
+        string(REPLACE docs/recipes/README.md recipes.md file ${page})
+        get_filename_component(name ${file} NAME_WE)
         string(TOLOWER docs_${name} name)
         add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
             ${WEFT_TESTED} ${PROJECT_SOURCE_DIR}/${page})

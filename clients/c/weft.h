@@ -85,7 +85,8 @@ struct weft_source *weft_source_open(const char *path, const char *stage, uint32
 
 /* Opens a source that can resume after a crash: the cluster counts the committed records of each
  * `name`. A name has the same syntax as a stage name, and the stage needs committing sinks
- * (docs/delivery.md). Only one source holds a name at a time, and other sources wait for it. */
+ * (docs/reference/delivery.md). Only one source holds a name at a time, and other sources wait for
+ * it. */
 struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
@@ -217,8 +218,8 @@ struct weft_sink *weft_sink_open_committing(const char *path, const char *stage,
 
 /* Opens a committing sink for a program that was restarted before its sources had ended. `since` is
  * the latest epoch that was decided before the program's first start, as reported by `decided` in
- * the answer to the request "outcome" (docs/requests.md). Named sources that have ended since that
- * epoch count towards `sources`. */
+ * the answer to the request "outcome" (docs/reference/requests.md). Named sources that have ended
+ * since that epoch count towards `sources`. */
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);
 
@@ -410,8 +411,8 @@ void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
  * if no node is running. */
 int weft_node_wait(struct weft_node *node);
 
-/* Sends any request of docs/requests.md, such as {"cmd":"info"}. This function and the next two
- * return the JSON of the answer, valid until the next call, or NULL after an error or the
+/* Sends any request of docs/reference/requests.md, such as {"cmd":"info"}. This function and the
+ * next two return the JSON of the answer, valid until the next call, or NULL after an error or the
  * timeout. */
 const char *weft_node_call(struct weft_node *node, const char *request);
 
@@ -464,7 +465,7 @@ struct weft_poll weft_node_poll(const struct weft_node *node);
 
 /* --- further functions, which `weft send` and `weft recv` need --- */
 
-/* How records are encoded (docs/local.md). weft_source_open uses WEFT_KEYED, and
+/* How records are encoded (docs/internals/local.md). weft_source_open uses WEFT_KEYED, and
  * weft_sink_open WEFT_WHOLE. */
 enum weft_format {
     WEFT_WHOLE = 1, /* the record is its key */
@@ -492,7 +493,7 @@ struct weft_sink *weft_sink_attach_since(
 /* Attaches a committing sink with the format WEFT_WHOLE that shares the node's keys with other such
  * sinks. `number` is the sink's number before it was left out, or 0. `ended` is the number of its
  * sources that had ended when it detached, as reported by the request `status`. Nodes of earlier
- * releases close the connection; see the request `outcome` in docs/requests.md. */
+ * releases close the connection; see the request `outcome` in docs/reference/requests.md. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
         uint32_t number, uint64_t since, uint32_t ended);
 

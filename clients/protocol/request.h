@@ -1,5 +1,5 @@
-/* Requests of local programs: the JSON in a CALL frame (docs/requests.md). A field that is
- * absent is empty, 0 or false. */
+/* Requests of local programs: the JSON in a CALL frame (docs/reference/requests.md). A field that
+ * is absent is empty, 0 or false. */
 #pragma once
 
 #include "base/bytes.h"

@@ -1,8 +1,8 @@
 /* The report of an exactly-once sink: its directory, its backlog and its latest error.
  *
- * A report occurs as JSON in the request `status` (docs/requests.md), in the rows of `info`, and in
- * the KV entries with which nodes gossip about backlogs. One table of fields describes all three
- * forms. To add a field, give it a member here and a row in that table. */
+ * A report occurs as JSON in the request `status` (docs/reference/requests.md), in the rows of
+ * `info`, and in the KV entries with which nodes gossip about backlogs. One table of fields
+ * describes all three forms. To add a field, give it a member here and a row in that table. */
 #pragma once
 
 #include "base/writer.h"

@@ -7,7 +7,7 @@
  *   [1][n u16 LE][n bytes: zstd]  or  [2][n u16 LE][n bytes: raw]  ...  [0]
  *
  * The items of a delta are operations, and the items of a V1 digest are digest entries. See
- * docs/wire.md, "Gossip: blocks".
+ * docs/internals/wire.md, "Gossip: blocks".
  *
  * When reading, a block may decompress to at most 65,535 bytes, and a stream to at most
  * `plain_max_bytes`. The writer never exceeds its budget, because it accepts an item only if the

@@ -2,7 +2,7 @@
  *
  * A datagram is decoded completely before any of it is applied, so a message that is malformed
  * anywhere has no effect. Only its first error is counted. The decoder accepts the same messages as
- * chitchat, with three exceptions (docs/wire.md, "Gossip: what is malformed"):
+ * chitchat, with three exceptions (docs/internals/wire.md, "Gossip: what is malformed"):
  *
  * - A SetMaxVersion below the version of an entry in the same node delta is malformed. chitchat
  *   accepts it and then stops gossiping.

@@ -12,7 +12,7 @@
  *   datagram = gossip_encode_finish(&e);
  *
  * Each call writes its item completely, or returns false if the message would
- * exceed its limit, which is at most GOSSIP_DATAGRAM_BYTES (docs/wire.md,
+ * exceed its limit, which is at most GOSSIP_DATAGRAM_BYTES (docs/internals/wire.md,
  * "Gossip: budgets").
  *
  * A Node operation that starts at version 0 and has a last_gc may reset the receiver's copy. It is

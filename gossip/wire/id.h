@@ -5,7 +5,8 @@
  * differ in any of these are two members.
  *
  * The wire format is the name (u16 LE length, UTF-8), the generation (u64 LE) and the address
- * (family 4 or 6, octets in network order, port u16 LE). See docs/wire.md, "Gossip: members".
+ * (family 4 or 6, octets in network order, port u16 LE). See docs/internals/wire.md, "Gossip:
+ * members".
  *
  * Weft names its nodes `node-<id>`, where the id is a decimal number from 1 to 2^64-1 without a
  * sign or leading zeros. A member with any other name takes part in gossip, but in nothing else. */

@@ -8,8 +8,8 @@
  * A digest lists each member with its heartbeat and the highest version of its state that the
  * sender has. A delta contains the KV entries that the peer lacks, in version order. This is
  * scuttlebutt reconciliation (van Renesse et al., 2008) in the UDP format of chitchat 0.10 to 0.13.
- * The two protocol versions differ only in how they encode the digest. See docs/wire.md, "Gossip:
- * messages".
+ * The two protocol versions differ only in how they encode the digest. See docs/internals/wire.md,
+ * "Gossip: messages".
  *
  * gossip/wire/decode.h and gossip/wire/encode.h convert between these values
  * and bytes.
@@ -18,7 +18,7 @@
  * The trailer shows that the sender supports *spans* (gossip/send.h), and says which range of the
  * sorted members the digest covers. The range starts after the digest's first entry and includes
  * its last entry. The first entry only marks the boundary, unless the span starts at the first
- * member. See docs/wire.md, "Gossip: spans". */
+ * member. See docs/internals/wire.md, "Gossip: spans". */
 #pragma once
 
 #include "gossip/wire/id.h"
@@ -50,7 +50,7 @@ enum gossip_type {
     GOSSIP_BAD_CLUSTER = 3,
 };
 
-/* The operations of a delta (docs/wire.md, "Gossip: operations"):
+/* The operations of a delta (docs/internals/wire.md, "Gossip: operations"):
  *
  *   Node           [0][id][last_gc u64][from_excluded u64]
  *   KeyValue       [1][key][value][version u64][status u8]

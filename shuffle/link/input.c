@@ -3,7 +3,7 @@
  *
  * Which frames are allowed depends on which side connected, on the dialect, and on the
  * state of the link; their format is checked by shuffle/wire/wire.h. This covers F1 to
- * F9 of docs/wire.md, "Frames", except the length limits that the inbox checks. */
+ * F9 of docs/internals/wire.md, "Frames", except the length limits that the inbox checks. */
 #include "shuffle/link/internal.h"
 
 #include <assert.h>

@@ -22,7 +22,7 @@
  * An accepted link expects Hello, which identifies the peer. The next frame decides
  * the dialect: GREET is answered with WELCOME; any other frame is from a LaminarDB
  * peer, to which nothing is ever written on this link. Each wait has a deadline
- * (docs/wire.md, "Greeting between Weft nodes").
+ * (docs/internals/wire.md, "Greeting between Weft nodes").
  *
  * Call `shuffle_pool_next` until it returns false to collect what was received. It replaces both
  * `receive` and `drain_available` of LaminarDB 0.21. Unlike that implementation, this pool forgets
@@ -221,11 +221,12 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         const struct shuffle_wire_barrier *barrier);
 
-/* Sends a control message (docs/wire.md, "Checkpoints") to a Weft peer. If no link is up, the pool
- * queues the message and connects. If that attempt fails, the message is lost and UNREACHABLE is
- * reported. CONTROL, MARK and Barrier frames to one peer keep their order. Keys are sent only on
- * encrypted links. Returns ERR_NOT_FOUND if there is no such Weft peer, ERR_DENIED if keys would be
- * sent unencrypted, ERR_IO while the peer is unreachable, or ERR_FULL if its queue is full. */
+/* Sends a control message (docs/internals/wire.md, "Checkpoints") to a Weft peer. If no link is up,
+ * the pool queues the message and connects. If that attempt fails, the message is lost and
+ * UNREACHABLE is reported. CONTROL, MARK and Barrier frames to one peer keep their order. Keys are
+ * sent only on encrypted links. Returns ERR_NOT_FOUND if there is no such Weft peer, ERR_DENIED if
+ * keys would be sent unencrypted, ERR_IO while the peer is unreachable, or ERR_FULL if its queue is
+ * full. */
 int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         enum shuffle_control_kind kind, struct bytes text, struct error *err);
 

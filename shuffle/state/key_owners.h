@@ -8,8 +8,8 @@
  * A stage with N fixed partitions has N vnodes instead, and the leader supplies their owners.
  *
  * The placement id is a hash over everything that decides ownership, and over the generations and
- * numbers of the sinks. Two nodes with the same id send every key to the same sink (docs/wire.md,
- * "Placement").
+ * numbers of the sinks. Two nodes with the same id send every key to the same sink
+ * (docs/internals/wire.md, "Placement").
  *
  * A placement is immutable. Its table of owners is computed once, which takes 2 bytes for each
  * vnode and one hash for each pair of vnode and sink. Routing a record then costs one hash and one

@@ -19,9 +19,9 @@
  *      have ended, the sink is sent the same mark. It answers DONE, which is passed to each source.
  *
  * After a failure, a source learns exactly how many of its records were acknowledged, and a sink
- * learns which source was lost after how many records (docs/wire.md, "Streams"). If a broken
- * connection is replaced within three times `connect_timeout`, its streams resume without loss
- * or duplicates. A stream to the local node works in the same way, but has no connection.
+ * learns which source was lost after how many records (docs/internals/wire.md, "Streams"). If a
+ * broken connection is replaced within three times `connect_timeout`, its streams resume without
+ * loss or duplicates. A stream to the local node works in the same way, but has no connection.
  *
  * The code has four layers, each of which calls only those below it:
  *

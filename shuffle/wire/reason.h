@@ -2,7 +2,8 @@
  *
  * A reason has a code, the node that it concerns, and a sentence. Programs decide by the code and
  * the node, and only show the sentence to people. The codes are part of the local protocol
- * (docs/local.md, "Reason codes"), so their numbers never change. A later release may add codes.
+ * (docs/internals/local.md, "Reason codes"), so their numbers never change. A later release may add
+ * codes.
  *
  * Releases up to 0.4 send only the sentence; see shuffle/wire/released_texts.h. */
 #pragma once

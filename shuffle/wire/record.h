@@ -6,11 +6,11 @@
  *   3  length u32, peer u64, vnode u32, bytes          from LaminarDB, no key
  *   4  hash u64, length u32, bytes                     XXH3-64 of the key
  *
- * `length` counts only `bytes`, and all integers are little-endian (docs/wire.md, "Streams"). A
- * record of format 1, 2 or 4 holds at most 16 MiB. A record is called *large* if it exceeds 256
- * KiB with its header. A large record gets its own frame and block, and the receiver reserves
- * memory for it before it is sent. A record of format 3 is limited by `max_frame`, like the
- * VNODE_DATA frame that carries it.
+ * `length` counts only `bytes`, and all integers are little-endian (docs/internals/wire.md,
+ * "Streams"). A record of format 1, 2 or 4 holds at most 16 MiB. A record is called *large* if it
+ * exceeds 256 KiB with its header. A large record gets its own frame and block, and the receiver
+ * reserves memory for it before it is sent. A record of format 3 is limited by `max_frame`, like
+ * the VNODE_DATA frame that carries it.
  *
  * In format 1 the key excludes a trailing carriage return and a leading byte-order mark. Format 4
  * is for keys whose normalised text is not part of the record. Local sources use it: their node

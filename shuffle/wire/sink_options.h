@@ -1,5 +1,6 @@
 /* The options of a sink, which ATTACH carries as decimal numbers in its field `name`
- * (docs/local.md). The syntax depends on the sink's role, and each part in brackets is optional:
+ * (docs/internals/local.md). The syntax depends on the sink's role, and each part in brackets is
+ * optional:
  *
  *   SHUFFLE_ROLE_SINK              [WORKERS]
  *   SHUFFLE_ROLE_COMMITTING_SINK   [SINCE]

@@ -53,7 +53,7 @@ def wrong_links(path: pathlib.Path) -> collections.abc.Iterator[str]:
 
 class Pages(unittest.TestCase):
     def test_links_lead_somewhere(self) -> None:
-        pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("clients/*/*.md")]
+        pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("clients/*/*.md")]
         self.assertGreater(len(pages), 9)
         self.assertEqual([wrong for path in pages for wrong in wrong_links(path)], [])
 
@@ -62,12 +62,12 @@ class Pages(unittest.TestCase):
         code = example.partition("\n\n")[2]  # without the docstring
         self.assertIn(textwrap.indent(code, "    "),
                       (ROOT / "clients/python/README.md").read_text(encoding="utf-8"))
-        self.assertIn(code, (ROOT / "docs/recipes.md").read_text(encoding="utf-8"))
+        self.assertIn(code, (ROOT / "docs/recipes/README.md").read_text(encoding="utf-8"))
 
     def test_the_recipe_shows_the_sessions_example_that_is_tested(self) -> None:
         example = (ROOT / "docs/examples/sessions.py").read_text(encoding="utf-8")
         self.assertIn(example.partition("\n\n")[2],
-                      (ROOT / "docs/recipes.md").read_text(encoding="utf-8"))
+                      (ROOT / "docs/recipes/README.md").read_text(encoding="utf-8"))
 
     def test_every_sqlite_example_makes_its_transactions_durable(self) -> None:
         paths = [ROOT / "README.md", *ROOT.glob("docs/**/*.*"), *ROOT.glob("clients/*/*.md")]
@@ -78,7 +78,7 @@ class Pages(unittest.TestCase):
         self.assertEqual([text.count('"PRAGMA synchronous = EXTRA') for text in texts], opened)
 
     def test_the_architecture_page_names_what_exists(self) -> None:
-        page = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
+        page = (ROOT / "docs/internals/architecture.md").read_text(encoding="utf-8")
         self.assertEqual(wrong_names(page, declared_names(ROOT), ROOT), [])
 
     def test_a_wrong_name_is_found(self) -> None:

@@ -867,7 +867,7 @@ class OtherUsers(Advice):
 
     def test_the_token_of_the_manual(self):
         """On a machine with the package's user."""
-        with open(os.path.join(ROOT, "docs", "http.md"), encoding="utf-8") as f:
+        with open(os.path.join(ROOT, "docs/reference/http.md"), encoding="utf-8") as f:
             command = re.search(r"^    (openssl .*) /etc/weft/admin.token$", f.read(), re.M)[1]
         token = self.path("admin.token")
         weft_group = f"mount -t tmpfs etc /etc && echo weft:x:{OWNER}: > /etc/group && "

@@ -134,7 +134,7 @@ class AlertRules(unittest.TestCase):
         with open(RULES, encoding="utf-8") as f:
             alerts = re.findall(r"- alert: (\w+)", f.read())
         self.assertGreater(len(alerts), 5)
-        for path in (os.path.join(ROOT, "docs", "monitoring.md"), __file__):
+        for path in (os.path.join(ROOT, "docs/operate/monitoring.md"), __file__):
             with open(path, encoding="utf-8") as f:
                 text = f.read()
             self.assertEqual([alert for alert in alerts if alert not in text], [], path)

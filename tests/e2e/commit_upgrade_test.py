@@ -120,8 +120,8 @@ class Releases(ClusterTest, Stories, Voters):
             node.kill()
 
     def restart_and_stop(self, nodes):
-        """Prepares crashed nodes for a rollback, as docs/upgrading.md describes. Each node runs
-        alone, so the voters stay the same."""
+        """Prepares crashed nodes for a rollback, as docs/operate/upgrading.md describes. Each
+        node runs alone, so the voters stay the same."""
         for node in nodes:
             self.assertEqual(self.start_node(node.number).stop(), DONE)
 
@@ -237,10 +237,10 @@ class StoredStateWithExpect(StoredState):
 
 
 class Rollback(Releases):
-    """The procedure "Roll back an upgrade" of docs/upgrading.md."""
+    """The procedure "Roll back an upgrade" of docs/operate/upgrading.md."""
 
     def move_unfinished_files(self):
-        with open(os.path.join(ROOT, "docs", "upgrading.md"), encoding="utf-8") as page:
+        with open(os.path.join(ROOT, "docs/operate/upgrading.md"), encoding="utf-8") as page:
             (command,) = (line for line in page if line.lstrip().startswith("find DIR "))
         subprocess.run(command.replace("DIR", self.files), shell=True, check=True)
 

@@ -1,4 +1,4 @@
-"""The programs of docs/http-endpoint.md, under concurrent requests and failures."""
+"""The programs of docs/recipes/http-endpoint.md, under concurrent requests and failures."""
 
 import http.client
 import itertools
@@ -14,7 +14,7 @@ from support import ROOT
 from support.postgres_workers import PostgresTest, Worker
 
 CLIENTS = 12
-with open(os.path.join(ROOT, "docs", "http-endpoint.md"), encoding="utf-8") as file:
+with open(os.path.join(ROOT, "docs/recipes/http-endpoint.md"), encoding="utf-8") as file:
     PAGE = file.read()
 
 

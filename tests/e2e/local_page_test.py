@@ -1,4 +1,4 @@
-"""Replays the example exchange of docs/local.md against a real node, byte for byte."""
+"""Replays the example exchange of docs/internals/local.md against a real node, byte for byte."""
 
 import pathlib
 import re
@@ -6,7 +6,7 @@ import socket
 
 from support.cluster import ClusterTest
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "local.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/internals/local.md"
 STATE, REASON, REFUSED = 0x43, 0x48, 2
 
 # A connection's name, a direction, and bytes that may continue on indented lines.

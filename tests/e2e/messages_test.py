@@ -1,4 +1,4 @@
-"""Messages state the current cause, and docs/troubleshooting.md quotes messages that exist."""
+"""Messages state the current cause, and the troubleshooting page quotes messages that exist."""
 
 import glob
 import os
@@ -120,7 +120,7 @@ class Troubleshooting(unittest.TestCase):
 
     def test_quoted_messages_exist_in_the_sources(self):
         """Messages are in bold. Words in capitals and ellipses stand for values."""
-        with open(os.path.join(ROOT, "docs", "troubleshooting.md"), encoding="utf-8") as f:
+        with open(os.path.join(ROOT, "docs/operate/troubleshooting.md"), encoding="utf-8") as f:
             messages = re.findall(r"\*\*`([^`]+)`\*\*", f.read())
         self.assertGreater(len(messages), 30)
         text = "\n".join(self.sources())

@@ -43,7 +43,7 @@ def section(page, title):
 
 
 BATCHES = ("clients/python/README.md", "Reading a batch")
-FILES = ("docs/files.md", "Reading committed files")
+FILES = ("docs/reference/files.md", "Reading committed files")
 
 
 def calls(place, column):

@@ -1,7 +1,7 @@
 """Clients that stop at any byte, or go on by a byte a second, at each port and socket.
 
 There are always more of them than places. Others are served meanwhile, each slow client is
-ended in the time that docs/limits.md states, and programs may be idle for any time.
+ended in the time that docs/reference/limits.md states, and programs may be idle for any time.
 """
 
 import contextlib

@@ -1,6 +1,6 @@
 """Streams of real nodes whose connections break, or whose nodes end.
 
-The tests follow the table in docs/wire.md, "End of a stream": exit codes, messages, and
+The tests follow the table in docs/internals/wire.md, "End of a stream": exit codes, messages, and
 exact counts on both ends.
 """
 

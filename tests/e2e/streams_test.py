@@ -1,6 +1,6 @@
 """Streams of real nodes: each record reaches its owner once, and each loss is counted.
 
-The tests follow the table in docs/wire.md, "End of a stream": exit codes, messages, and
+The tests follow the table in docs/internals/wire.md, "End of a stream": exit codes, messages, and
 exact counts on both ends.
 """
 

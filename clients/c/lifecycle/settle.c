@@ -151,8 +151,8 @@ static int check_unread(const struct settle *s, uint64_t epoch, struct error *er
 }
 
 /* An epoch becomes readable only after all earlier files are settled. An unfinished file with a
- * readable epoch therefore belongs to a mark without a cut (docs/local.md), which a restarted node
- * numbers from 1, and it was never committed. */
+ * readable epoch therefore belongs to a mark without a cut (docs/internals/local.md), which a
+ * restarted node numbers from 1, and it was never committed. */
 static int on_forgotten(struct settle *s, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];

@@ -1,10 +1,10 @@
 /* The table of reports: the backlog and the errors of the sinks on this node.
  *
- * A sink reports with the request `status` (docs/requests.md), and the node keeps the latest report
- * for each stage and directory. A report is stale once its program has disconnected, or has been
- * silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog, an error or
- * records that were set aside. Then it stays until it is replaced or forgotten, or its partition
- * moves to another node.
+ * A sink reports with the request `status` (docs/reference/requests.md), and the node keeps the
+ * latest report for each stage and directory. A report is stale once its program has disconnected,
+ * or has been silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog,
+ * an error or records that were set aside. Then it stays until it is replaced or forgotten, or its
+ * partition moves to another node.
  *
  * The backlog of a worker with a database belongs to its stage, and any other worker can process
  * it. The newest such report of a stage therefore replaces the others' backlogs, and a stale report

@@ -1,9 +1,9 @@
 /* The table of sources: which named sources have crashed, and the errors of all sources.
  *
  * A node cannot tell from a closed connection whether a source was stopped or has crashed. A source
- * therefore reports with the request `source_status` (docs/requests.md) that it is running, and
- * later that it has stopped or failed. A source that disappears between the two has crashed. A
- * client of an earlier release reports nothing, so it never appears to have crashed.
+ * therefore reports with the request `source_status` (docs/reference/requests.md) that it is
+ * running, and later that it has stopped or failed. A source that disappears between the two has
+ * crashed. A client of an earlier release reports nothing, so it never appears to have crashed.
  *
  *   granted ──"running"──► watched ──"stopped", or the end of the input──► no fault
  *                             └──"failed", or its program or node exits──► crashed
@@ -78,7 +78,7 @@ void node_sources_close(struct node *n);
 struct json_object;
 
 /* Appends a row for each current entry, and for each standby on this node. The format is in
- * docs/wire.md, "Queries". */
+ * docs/internals/wire.md, "Queries". */
 void node_add_source_rows(struct json_object *rows, const struct node *n);
 
 /* Returns the rows that a member has published, or NULL. The caller releases them with

@@ -1,4 +1,5 @@
-/* The answer to the request `pipeline`, whose fields are documented in docs/requests.md. */
+/* The answer to the request `pipeline`, whose fields are documented in
+ * docs/reference/requests.md. */
 #pragma once
 
 #include "node/core/pipeline/view.h"

@@ -1,5 +1,5 @@
 /* The text form of a sample (state/sample.h), in which the sampler sends it to the other nodes. The
- * format is in docs/wire.md, "Samples". */
+ * format is in docs/internals/wire.md, "Samples". */
 #pragma once
 
 #include "node/core/pipeline/view.h"

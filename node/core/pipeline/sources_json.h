@@ -13,7 +13,7 @@ void pipeline_sources_read(struct pipeline_view *view, struct json_object *rows)
 /* Returns the source that is at fault, or NULL. A crash has precedence over other errors. */
 const struct pipeline_source *pipeline_sources_find_fault(const struct pipeline_stage *stage);
 
-/* Appends at most `limit` of the stage's `source_rows` (docs/requests.md), and returns how many it
- * left out. */
+/* Appends at most `limit` of the stage's `source_rows` (docs/reference/requests.md), and returns
+ * how many it left out. */
 size_t pipeline_sources_write(struct json_object *rows, const struct node *n,
         const struct pipeline_view *view, const struct pipeline_stage *stage, size_t limit);

@@ -20,7 +20,7 @@ enum {
     SCENARIO_MOMENTS_MAX = 2000, /* Further moments are only counted. */
 };
 
-/* The measures, which docs/simulation.md defines. Times are in milliseconds. */
+/* The measures, which docs/internals/simulation.md defines. Times are in milliseconds. */
 enum scenario_measure {
     SCENARIO_DEATH_DETECTION, /* One sample for each death. */
     SCENARIO_RECONVERGENCE, /* One sample for each healed partition. */

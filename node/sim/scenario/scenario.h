@@ -1,4 +1,5 @@
-/* Scenario files: the input of `weft sim`, whose format is described in docs/simulation.md.
+/* Scenario files: the input of `weft sim`, whose format is described in
+ * docs/internals/simulation.md.
  *
  *     scenario_read(&s, &conf, "racks.ini", NULL, &report);
  *     scenario_apply_flags(&s, sets, sets_count);

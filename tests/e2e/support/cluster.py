@@ -25,7 +25,7 @@ import unittest
 
 WEFT = os.environ.get("WEFT", "build/release/weft")
 INTERVAL_MS = 100
-CALL = 0x40  # the tag of its frame: docs/local.md
+CALL = 0x40  # the tag of its frame: docs/internals/local.md
 # These are for the tests: a node warns about unknown WEFT_ variables, or refuses to start.
 SEED = os.environ.pop("WEFT_SEED", None)
 REPEAT = int(os.environ.pop("WEFT_REPEAT", "1"))  # as in tests/repeat.h

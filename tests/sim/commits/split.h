@@ -1,5 +1,5 @@
 /* Partial and one-way splits of the network, and the condition under which stages must commit in
- * spite of them (docs/commits.md). */
+ * spite of them (docs/internals/commits.md). */
 #pragma once
 
 #include "tests/sim/commits/recv.h"

@@ -1,4 +1,4 @@
-/* Cuts through the streams of several nodes: each rule of docs/wire.md,
+/* Cuts through the streams of several nodes: each rule of docs/internals/wire.md,
  * "Barriers in streams". */
 #include "shuffle/flow/window.h"
 #include "tests/sim/streams/cluster.h"

@@ -1,4 +1,4 @@
-/* docs/wire.md, "Addresses as text". */
+/* docs/internals/wire.md, "Addresses as text". */
 #include "base/addr.h"
 
 #include "base/macros.h"

@@ -1,4 +1,4 @@
-/* docs/wire.md, "Frames". */
+/* docs/internals/wire.md, "Frames". */
 #include "base/frames/frame.h"
 #include "tests/cmocka.h"
 

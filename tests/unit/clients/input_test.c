@@ -414,7 +414,7 @@ TEST(fields_are_found_by_their_number)
     }
 }
 
-/* docs/wire.md has this frame, with stream 1. */
+/* docs/internals/wire.md has this frame, with stream 1. */
 TEST(a_packed_frame_has_the_documented_bytes)
 {
     static const uint8_t expected[] = {0, 0, 0, 0x1c, 0x32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3,

@@ -1,4 +1,4 @@
-/* The stage `laminar`: frames from and to peers without streams (docs/wire.md,
+/* The stage `laminar`: frames from and to peers without streams (docs/internals/wire.md,
  * "The local socket"). */
 #include "shuffle/stream/streams.h"
 

@@ -1,4 +1,4 @@
-/* Placement: docs/wire.md, "Placement". */
+/* Placement: docs/internals/wire.md, "Placement". */
 #include "shuffle/state/key_owners.h"
 
 #include "base/hash.h"

@@ -1,4 +1,5 @@
-/* Links between Weft nodes: docs/wire.md, "Greeting between Weft nodes", and keepalive. */
+/* Links between Weft nodes: docs/internals/wire.md, "Greeting between Weft nodes", and
+ * keepalive. */
 #include "tests/unit/shuffle/pool_fixture.h"
 
 #include "base/macros.h"

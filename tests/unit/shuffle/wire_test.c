@@ -1,5 +1,5 @@
-/* Golden bytes of all frames in docs/wire.md, "Frames" and "Streams", and in
- * docs/local.md, in both directions, with all truncations. */
+/* Golden bytes of all frames in docs/internals/wire.md, "Frames" and "Streams", and in
+ * docs/internals/local.md, in both directions, with all truncations. */
 #include "shuffle/wire/reason.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"

@@ -1,4 +1,4 @@
-"""The protocol of the local socket (docs/local.md). This module performs no I/O."""
+"""The protocol of the local socket (docs/internals/local.md). This module performs no I/O."""
 
 from __future__ import annotations
 

@@ -132,7 +132,7 @@ class Node:
         self.kv = Keys(self)
 
     async def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Sends any request of docs/requests.md, and returns the decoded answer."""
+        """Sends any request of docs/reference/requests.md, and returns the decoded answer."""
         return await _run(_steps.call(self.path, command, fields),
                           deadline_of(self.timeout if timeout is None else timeout),
                           lambda: f"the node did not answer {command} in time")

@@ -9,7 +9,7 @@
     weft.postgres.process("lines", "postgresql://db/shop", store)
 
 Such a worker keeps nothing on its own disk, so any worker can take over from any other. This module
-needs psycopg 3.2 or later, and PostgreSQL 14 or later. docs/postgres.md has the rules."""
+needs psycopg 3.2 or later, and PostgreSQL 14 or later. docs/reference/postgres.md has the rules."""
 
 from __future__ import annotations
 

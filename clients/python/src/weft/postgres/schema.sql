@@ -1,5 +1,5 @@
 -- The tables and functions of Weft's PostgreSQL workers. They are created in the first schema of
--- the search path. docs/postgres.md explains how they are used.
+-- the search path. docs/reference/postgres.md explains how they are used.
 --
 -- No row is updated in normal operation, and every search starts from a known key. A long
 -- transaction elsewhere in the database, which keeps deleted rows from being removed, therefore
