@@ -62,12 +62,12 @@ class Pages(unittest.TestCase):
         code = example.partition("\n\n")[2]  # without the docstring
         self.assertIn(textwrap.indent(code, "    "),
                       (ROOT / "clients/python/README.md").read_text(encoding="utf-8"))
-        self.assertIn(code, (ROOT / "docs/recipes/README.md").read_text(encoding="utf-8"))
+        self.assertIn(code, (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
 
     def test_the_recipe_shows_the_sessions_example_that_is_tested(self) -> None:
         example = (ROOT / "docs/examples/sessions.py").read_text(encoding="utf-8")
         self.assertIn(example.partition("\n\n")[2],
-                      (ROOT / "docs/recipes/README.md").read_text(encoding="utf-8"))
+                      (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
 
     def test_every_sqlite_example_makes_its_transactions_durable(self) -> None:
         paths = [ROOT / "README.md", *ROOT.glob("docs/**/*.*"), *ROOT.glob("clients/*/*.md")]
