@@ -72,9 +72,11 @@ class Node:
                    lambda: f"the node did not answer {command} in time")
 
     def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        """Returns the node's identity and state. [JSON requests](requests.md) lists the fields."""
         return dict(self.call("info", timeout))
 
     def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        """Returns the node's health. [JSON requests](requests.md) lists the fields."""
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
@@ -198,6 +200,7 @@ class Keys:
                         **{"keep": True} if keep else {})
 
     def delete(self, key: str, timeout: Optional[float] = None) -> None:
+        """Deletes an entry of this node."""
         self._node.call("kv_del", timeout, key=check_text(key))
 
     def list(self, prefix: str = "", node: Optional[int] = None,
@@ -232,6 +235,7 @@ class Changes:
         run(self._steps.fill(), deadline_of(timeout), lambda: "no KV entry changed")
 
     def close(self) -> None:
+        """Closes the connection to the node. The end of a `with` block does the same."""
         self._steps.close()
 
     def __enter__(self) -> Changes:

@@ -7,7 +7,11 @@
         print(record)
 
 A call that is cancelled or times out loses nothing, and the next call resumes the operation.
-"""
+
+Sources and sinks attach to their stage when you enter `async with`, or on their first call. A call
+that times out raises `asyncio.TimeoutError`, which is the same as `TimeoutError` since Python 3.11.
+To stop on a signal, use `loop.add_signal_handler()` to start a task that closes the sources, sinks
+and batches."""
 
 from __future__ import annotations
 
@@ -58,7 +62,7 @@ _Result = TypeVar("_Result")
 
 
 async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
-    """The asyncio version of `weft.connect`."""
+    """The asyncio version of [`weft.connect`](#weftconnect)."""
     node = Node(path or socket_path(), timeout)
     await _run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
                lambda: f"the node at {node.path} is not responding")
@@ -124,7 +128,7 @@ async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> 
 # --- requests ---
 
 class Node:
-    """The asyncio version of `weft.Node`."""
+    """The asyncio version of [`weft.Node`](#weftnode)."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -132,32 +136,39 @@ class Node:
         self.kv = Keys(self)
 
     async def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Sends any request of docs/reference/requests.md, and returns the decoded answer."""
+        """The asyncio version of [`weft.Node.call`](#weftnodecall)."""
         return await _run(_steps.call(self.path, command, fields),
                           deadline_of(self.timeout if timeout is None else timeout),
                           lambda: f"the node did not answer {command} in time")
 
     async def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        """The asyncio version of [`weft.Node.info`](#weftnodeinfo)."""
         return dict(await self.call("info", timeout))
 
     async def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        """The asyncio version of [`weft.Node.health`](#weftnodehealth)."""
         return dict(await self.call("health", timeout))
 
     async def members(self, wait: int = 0,
                       timeout: Optional[float] = None) -> list[dict[str, Any]]:
+        """The asyncio version of [`weft.Node.members`](#weftnodemembers)."""
         return list(await self.call("members", timeout, wait=wait))
 
     async def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        """The asyncio version of [`weft.Node.checkpoint`](#weftnodecheckpoint)."""
         return dict(await self.call("barrier", timeout))
 
     async def owner(self, stage: str, key: Union[bytes, str],
                     timeout: Optional[float] = None) -> dict[str, Any]:
+        """The asyncio version of [`weft.Node.owner`](#weftnodeowner)."""
         return dict(await self.call("owner", timeout, **owner_fields(stage, key)))
 
     def events(self, timeout: Optional[float] = None) -> Changes:
+        """The asyncio version of [`weft.Node.events`](#weftnodeevents)."""
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
+        """The asyncio version of [`weft.Node.watch`](#weftnodewatch)."""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     @either_order(TIMEOUT_LAST, TIMEOUT_FIRST)
@@ -165,6 +176,7 @@ class Node:
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
                timeout: Optional[float] = None, name: Optional[str] = None) -> Source:
+        """The asyncio version of [`weft.Node.source`](#weftnodesource)."""
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
                       timeout)
 
@@ -172,6 +184,7 @@ class Node:
              on_mark: Optional[Callable[[Mark], None]] = None,
              on_outcome: Optional[Callable[[Outcome], None]] = None,
              timeout: Optional[float] = None, workers: int = 1) -> Sink:
+        """The asyncio version of [`weft.Node.sink`](#weftnodesink)."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
 
@@ -180,7 +193,8 @@ class Node:
                 sources: int = 1, timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
                 partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
-        """The asyncio version of `weft.Node.batches`. `after` may also be a coroutine function."""
+        """The asyncio version of [`weft.Node.batches`](#weftnodebatches). `after` may also be a
+        coroutine function."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
@@ -189,39 +203,44 @@ class Node:
                         on_outcome: Callable[[Outcome], None], sources: int = 1,
                         on_header: Optional[Callable[[str], None]] = None,
                         timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
+        """The asyncio version of [`weft.Node.committing_sink`](#weftnodecommitting_sink)."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
 
 
 class Keys:
-    """The asyncio version of `weft.Keys`."""
+    """The asyncio version of [`weft.Keys`](#weftkeys)."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
 
     async def get(self, key: str, node: Optional[int] = None,
                   timeout: Optional[float] = None) -> Optional[str]:
+        """The asyncio version of [`weft.Keys.get`](#weftkeysget)."""
         rows = await self._node.call("kv_ls", timeout, prefix=check_text(key),
                                      node=None if node is None else str(node))
         return next((row["value"] for row in rows if row["key"] == key), None)
 
     async def set(self, key: str, value: str, timeout: Optional[float] = None,
                   keep: bool = False) -> None:
+        """The asyncio version of [`weft.Keys.set`](#weftkeysset)."""
         await self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
                               **{"keep": True} if keep else {})
 
     async def delete(self, key: str, timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Keys.delete`](#weftkeysdelete)."""
         await self._node.call("kv_del", timeout, key=check_text(key))
 
     async def list(self, prefix: str = "", node: Optional[int] = None,
                    timeout: Optional[float] = None) -> list[dict[str, Any]]:
+        """The asyncio version of [`weft.Keys.list`](#weftkeyslist)."""
         return list(await self._node.call(
             "kv_ls", timeout, prefix=check_text(prefix), all=node is None,
             node=None if node is None else str(node)))
 
 
 class Changes:
-    """The asyncio version of `weft.Changes`."""
+    """The asyncio version of [`weft.Changes`](#weftchanges)."""
 
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -242,6 +261,7 @@ class Changes:
                        lambda: "no KV entry changed")
 
     async def aclose(self) -> None:
+        """The asyncio version of [`weft.Changes.close`](#weftchangesclose)."""
         self._steps.close()
 
     async def __aenter__(self) -> Changes:
@@ -265,7 +285,7 @@ async def _read(steps: _steps.SourceSteps) -> None:
 
 
 class Source:
-    """The asyncio version of `weft.Source`. Tasks may share a source."""
+    """The asyncio version of [`weft.Source`](#weftsource). Tasks may share a source."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -283,28 +303,33 @@ class Source:
 
     @property
     def committed(self) -> int:
-        """The asyncio version of `weft.Source.committed`. Use it inside `async with`."""
+        """The asyncio version of [`weft.Source.committed`](#weftsourcecommitted). Use it inside
+        `async with`."""
         self._check_attached("committed")
         return self._stream.committed
 
     @property
     def position(self) -> Optional[bytes]:
-        """The asyncio version of `weft.Source.position`. Use it inside `async with`."""
+        """The asyncio version of [`weft.Source.position`](#weftsourceposition). Use it inside
+        `async with`."""
         self._check_attached("position")
         return self._stream.position
 
     @property
     def skip(self) -> int:
-        """The asyncio version of `weft.Source.skip`. Use it inside `async with`."""
+        """The asyncio version of [`weft.Source.skip`](#weftsourceskip). Use it inside
+        `async with`."""
         self._check_attached("skip")
         return self._stream.skip
 
     @property
     def sent(self) -> int:
+        """The asyncio version of [`weft.Source.sent`](#weftsourcesent)."""
         return self._stream.count
 
     @property
     def acknowledged(self) -> int:
+        """The asyncio version of [`weft.Source.acknowledged`](#weftsourceacknowledged)."""
         return self._stream.acknowledged()
 
     def _timeout_message(self) -> str:
@@ -324,11 +349,14 @@ class Source:
             self._reading = asyncio.create_task(_read(self._steps))
 
     async def send(self, record: Record, timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Source.send`](#weftsourcesend)."""
         await self._prepare(self._deadline(timeout))
         self._add(record)
 
     async def send_many(self, records: Union[Iterable[Record], AsyncIterable[Record]],
                         timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Source.send_many`](#weftsourcesend_many). It also accepts
+        an asynchronous iterable."""
         if isinstance(records, (list, tuple)):
             await self._send_list(records, self._deadline(timeout))
         else:
@@ -369,7 +397,8 @@ class Source:
             raise
 
     def set_position(self, position: bytes) -> None:
-        """The asyncio version of `weft.Source.set_position`. It is not a coroutine."""
+        """The asyncio version of [`weft.Source.set_position`](#weftsourceset_position). It is not a
+        coroutine."""
         self._steps.check()
         if self._stream.set_position(position) and not self._is_flushing:
             self._flush_soon()
@@ -403,18 +432,21 @@ class Source:
         self._steps.flush_now()
 
     async def flush(self, timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Source.flush`](#weftsourceflush)."""
         deadline = self._deadline(timeout)
         await self._attach(deadline)
         await self._do(self._steps.flush(), deadline)
 
     async def wait_for_commit(self, timeout: Optional[float] = None) -> None:
-        """The asyncio version of `weft.Source.wait_for_commit`. It needs no thread."""
+        """The asyncio version of [`weft.Source.wait_for_commit`](#weftsourcewait_for_commit). It
+        needs no thread."""
         deadline, count = self._deadline(timeout), self._stream.count
         await self._attach(deadline)
         await _run(self._steps.await_commit(count), deadline,
                    lambda: self._steps.commit_timeout_message(count))
 
     async def close(self, timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Source.close`](#weftsourceclose)."""
         if self._reading is None and self._steps.is_open:
             self._steps.close()  # An earlier attempt to attach was abandoned.
         else:
@@ -449,7 +481,7 @@ class Source:
 
 
 class Sink:
-    """The asyncio version of `weft.Sink`. Tasks may share a sink."""
+    """The asyncio version of [`weft.Sink`](#weftsink). Tasks may share a sink."""
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -457,6 +489,7 @@ class Sink:
 
     @property
     def lost(self) -> list[str]:
+        """The asyncio version of [`weft.Sink.lost`](#weftsinklost)."""
         return self._steps.stream.lost
 
     async def _do(self, steps: Steps[_Result]) -> _Result:
@@ -468,6 +501,7 @@ class Sink:
         return await self._do(self._steps.fill())
 
     def batches(self) -> AsyncIterator[list[bytes]]:
+        """The asyncio version of [`weft.Sink.batches`](#weftsinkbatches)."""
         return _RecordLists(self)
 
     def __aiter__(self) -> Sink:
@@ -485,6 +519,7 @@ class Sink:
                 raise StopAsyncIteration
 
     async def close(self) -> None:
+        """The asyncio version of [`weft.Sink.close`](#weftsinkclose)."""
         self._steps.close()
 
     async def __aenter__(self) -> Sink:
@@ -516,7 +551,7 @@ class _RecordLists(AsyncIterator[list[bytes]]):
 # --- batches ---
 
 class Batches:
-    """The asyncio version of `weft.Batches`. Only one task may iterate."""
+    """The asyncio version of [`weft.Batches`](#weftbatches). Only one task may iterate."""
 
     def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -539,6 +574,7 @@ class Batches:
 
     @property
     def lost(self) -> list[str]:
+        """The asyncio version of [`weft.Batches.lost`](#weftbatcheslost)."""
         return self._reader.shared.lost
 
     def __aiter__(self) -> Batches:
@@ -580,6 +616,7 @@ class Batches:
                 timer.cancel()
 
     async def close(self) -> None:
+        """The asyncio version of [`weft.Batches.close`](#weftbatchesclose)."""
         if sys.exc_info()[1] is None:
             self._reader.note_exit(None)
         self._finalizer.detach()

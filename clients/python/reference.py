@@ -1,0 +1,95 @@
+"""Prints docs/reference/python.md. Run `./dev reference` to update that page.
+
+griffe reads the library's signatures and docstrings without importing it, and this script arranges
+them on one page. The docstrings are Markdown, and their links are relative to that page. A public
+name that has no docstring is an error."""
+
+from __future__ import annotations
+
+import pathlib
+import sys
+from typing import Iterator
+
+import griffe
+
+WIDTH = 100
+# The most used names of a module come first. Any others follow in the order of the source.
+ORDER = ["connect", "Node", "Source", "Batches", "Batch", "Sink", "Keys", "Changes", "partition_of",
+         "WeftError", "NoNodeError", "StreamError", "LeftOutError"]
+INTRODUCTION = """\
+<!-- Do not edit this page. `./dev reference` generates it from the library's docstrings. -->
+
+# Python reference
+
+This page describes every class, function and option of the Python library. If you are new to the
+library, read [the guide](../../clients/python/README.md) first."""
+
+
+def public_members(parent: griffe.Object) -> list[griffe.Object]:
+    """Returns the members that get a heading. Attributes other than properties get none, because
+    the docstring of their class describes them."""
+    members = [member.final_target if member.is_alias else member
+               for name, member in parent.members.items()
+               if member.is_public and not name.startswith("_")]
+    if parent.is_module:
+        return sorted(members, key=lambda member: (ORDER + [member.name]).index(member.name))
+    return sorted((member for member in members
+                   if not member.is_attribute or "property" in member.labels),
+                  key=lambda member: member.lineno)
+
+
+def parameters(function: griffe.Object) -> Iterator[str]:
+    has_star = False
+    for parameter in function.parameters:
+        if parameter.kind is griffe.ParameterKind.keyword_only and not has_star:
+            has_star = True
+            yield "*"
+        if parameter.kind is griffe.ParameterKind.var_keyword:
+            yield f"**{parameter.name}: {parameter.annotation}"
+        elif parameter.name != "self":
+            default = parameter.default
+            if isinstance(default, griffe.ExprName):  # Show the value of a private constant.
+                default = function.modules_collection[default.canonical_path].value
+            yield f"{parameter.name}: {parameter.annotation}" + (f" = {default}" if default else "")
+
+
+def signature(member: griffe.Object) -> str:
+    if member.is_attribute:
+        return f"{member.name}: {member.annotation}"
+    start = f"{'async ' if 'async' in member.labels else ''}def {member.name}("
+    listed, end = list(parameters(member)), f") -> {member.returns}"
+    line = start + ", ".join(listed) + end
+    return line if len(line) <= WIDTH else "\n".join([start, *(f"    {p}," for p in listed), end])
+
+
+def link(path: str) -> str:
+    return f"[`{path}`](#{path.replace('.', '').lower()})"
+
+
+def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
+    """Yields the paragraphs about a member, and about its own members."""
+    if member.docstring is None:
+        sys.exit(f"{path} is public, but has no docstring")
+    yield f"{'#' * level} `{path}`"
+    if member.is_function or member.is_attribute:
+        yield f"```python\n{signature(member)}\n```"
+    yield member.docstring.value
+    if member.is_module or member.is_class:
+        for child in public_members(member):
+            yield from describe(child, f"{path}.{child.name}", level + 1)
+
+
+def main() -> None:
+    weft = griffe.load("weft", search_paths=[pathlib.Path(__file__).parent / "src"],
+                       allow_inspection=False)
+    modules = [weft, weft["postgres"], weft["aio"]]
+    contents = "\n".join(
+        f"- {link(module.path)}: "
+        + ", ".join(link(f"{module.path}.{member.name}") for member in public_members(module))
+        for module in modules)
+    paragraphs = [text for module in modules for text in describe(module, module.path, 2)]
+    sys.stdout.buffer.write("\n\n".join([INTRODUCTION, contents, *paragraphs]).encode() + b"\n")
+
+
+if __name__ == "__main__":
+    main()
