@@ -87,21 +87,24 @@ add_test(NAME owners_test COMMAND Python3::Interpreter -B
 add_test(NAME docs COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
 
-# The commands on the introductory pages must print what those pages show.
+# The commands on these pages must print what the pages show. The index of the recipes has no
+# commands, and the S3 recipe needs a server, so tests/docs/s3_test.py runs it instead.
 if(TARGET weft)
-    foreach(page README.md docs/learn/tutorial.md docs/recipes/README.md docs/operate/procedures.md
-            docs/recipes/postgres-service.md docs/recipes/http-endpoint.md)
-        string(REPLACE docs/recipes/README.md recipes.md file ${page})
-        get_filename_component(name ${file} NAME_WE)
+    file(GLOB recipes CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
+        ${PROJECT_SOURCE_DIR}/docs/recipes/*.md)
+    list(REMOVE_ITEM recipes docs/recipes/README.md docs/recipes/s3.md)
+    foreach(page README.md docs/learn/tutorial.md docs/operate/procedures.md ${recipes})
+        get_filename_component(name ${page} NAME_WE)
         string(TOLOWER docs_${name} name)
         add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
             ${WEFT_TESTED} ${PROJECT_SOURCE_DIR}/${page})
         set_tests_properties(${name} PROPERTIES COST 1000 TIMEOUT 600 SKIP_RETURN_CODE 77)
         test_uses(${name} TARGETS weft TOOLS sqlite3)
     endforeach()
-    test_uses(docs_recipes TOOLS duckdb)
-    test_uses(docs_postgres-service TOOLS postgresql)
+    test_uses(docs_duckdb TOOLS duckdb)
     test_uses(docs_http-endpoint TOOLS postgresql curl)
+    test_uses(docs_live-log TOOLS postgresql)
+    test_uses(docs_postgres-service TOOLS postgresql)
 endif()
 
 # What the reference's tests assert, and that ours are where the table says.
