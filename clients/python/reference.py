@@ -30,7 +30,7 @@ def public_members(parent: griffe.Object) -> list[griffe.Object]:
     the docstring of their class describes them."""
     members = [member.final_target if member.is_alias else member
                for name, member in parent.members.items()
-               if member.is_public and not name.startswith("_")]
+               if member.is_public and not name.startswith("_") and not member.is_module]
     if parent.is_module:
         return sorted(members, key=lambda member: (ORDER + [member.name]).index(member.name))
     return sorted((member for member in members

@@ -5,12 +5,30 @@
     node = weft.connect()
     with node.source("words") as source:
         source.send("loom")
-    for record in node.sink("words"):
-        print(record)
 
-Your program talks to the node on its own machine through a Unix socket. `weft.aio` offers the
-same interface for asyncio.
-"""
+Your program talks to the node on its own machine through a Unix socket. It gets a `Node` from
+`connect()`, and all other objects from that node, so it never calls a constructor. `weft.aio`
+offers the same interface for asyncio.
+
+**Timeouts.** Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when
+that time has passed. A call that times out or is cancelled loses nothing, and you can repeat it.
+
+**Threads and processes.** Threads can share nodes, sources and sinks, but only one thread may
+iterate over a given `Batches`. After a fork, the child can keep using the node, and must open its
+own sources, sinks and batches.
+
+**Ctrl-C and other signals.** A source remains usable after `KeyboardInterrupt`, or any other
+exception from a signal handler. If you catch the exception inside the `with` block, the end of the
+block delivers exactly the first `source.sent` records. If the exception leaves the block, the
+source fails.
+
+A sink or a watch remains usable if the exception arrives while it waits. If the exception
+interrupts the handling of received data, or a callback such as `on_mark`, the next call raises an
+error that reports the interruption. You must then open a new sink, watch or source.
+
+A signal handler may call `close()` on a source, a sink, a watch or batches. Closing a source
+delivers its records as usual. If the handler then returns, the program's next attempt to send or
+receive raises `WeftError`."""
 
 from ._batch import Batch
 from ._batches import Batches

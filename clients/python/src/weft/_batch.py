@@ -14,9 +14,15 @@ from ._rows import Rows, byte_of, without_boms
 
 
 class Batch:
-    """The records of one committed epoch. `number` is the number of that epoch.
+    """The records of one commit. `for record in batch` yields each record as bytes, exactly as it
+    was sent. `number` is the commit's epoch, which a program that uses `node.batches()` stores with
+    its results.
 
-    A batch can be read any number of times until the program requests the next batch."""
+    A batch can be read any number of times until the program requests the next batch.
+
+    A loop over the records is usually the slowest part of a Python worker. `csv()` and `lines()`
+    avoid it by handing the whole batch to a library. Both return an `io.BytesIO`, so the batch must
+    fit into memory, and `getvalue()` gives you its bytes."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
@@ -36,16 +42,27 @@ class Batch:
 
     def csv(self, header: bool = True, delimiter: Optional[str] = None, *,
             requote: bool = False, escape: Optional[str] = None) -> io.BytesIO:
-        """Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. It begins with the
-        CSV header, unless `header` is False. All rows get the line end of the batch's first line,
-        and lose a leading byte-order mark.
+        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. Every row ends like
+        the batch's first line, with LF or CRLF, and loses a leading byte-order mark.
 
-        With `requote`, rows such as `5" disk, "a, b"` are converted to the quoting of RFC 4180,
-        which all libraries read alike. `escape` is the character of `weft send --escape`, and
-        implies `requote`. By default, `delimiter` is inferred from the batch's first line.
+        - `header=False` omits the CSV header. It is required if the sources have sent none.
+        - `delimiter` is the character between two fields. By default it is inferred from the
+          batch's first line, and a row is not converted if that line leaves a doubt.
+        - `requote=True` converts rows that libraries disagree about, such as `5" disk, "a, b"`, to
+          the quoting of RFC 4180: `"5"" disk","a, b"`.
+        - `escape` is the character that was passed to `weft send --escape`. It converts the escapes
+          too, and implies `requote`. MySQL's `\N` is left unchanged.
 
-        Raises WeftError if the header is wanted but none was sent, or if a record is not exactly
-        one CSV row."""
+        Raises `WeftError` if the header is wanted but none was sent, if the sources have sent
+        different columns, or if a record is not exactly one row, for example because of an unclosed
+        quote. The number of fields is not checked.
+
+        [Reading a batch](../../clients/python/README.md#reading-a-batch) shows the call for each
+        library. Without the options shown there, a library guesses the format from the first rows
+        of each batch, and DuckDB may then drop a row that begins with `#`. Unless you state the
+        types of your columns, they can differ from batch to batch, and polars cannot guess them at
+        all if a batch has only blank lines. A blank line is a row of nulls for
+        `polars.read_csv`."""
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()
         headers = list(filter(None, map(_read_header, files)))

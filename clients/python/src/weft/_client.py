@@ -41,11 +41,13 @@ _CHECK_WITHOUT_READER_S = 0.002
 
 
 def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
-    """Connects to the node that listens at `path`. By default the socket is found as the `weft`
-    command finds it: from WEFT_NODE_SOCKET, from WEFT_CONFIG, or at the default path.
+    """Connects to the node on this machine.
 
-    `timeout` limits each request, and `wait` limits the wait for a node that is still starting.
-    Both are in seconds."""
+    - `path` is the node's socket. By default the library finds it as the `weft` command does: from
+      `$WEFT_NODE_SOCKET`, then from the configuration file in `$WEFT_CONFIG`, and otherwise at the
+      default path.
+    - `timeout` is the default time limit of each request, in seconds.
+    - `wait` is the number of seconds to wait for a node that is still starting."""
     node = Node(path or socket_path(), timeout)
     run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
         lambda: f"the node at {node.path} is not responding")
@@ -56,9 +58,12 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
 
 class Node:
     """A handle for the local node. Each request uses its own connection, so the node may restart
-    between two requests.
+    between two requests. Threads and processes may share this object.
 
-    Threads and processes may share this object."""
+    - `kv` is the [KV store](#weftkeys).
+    - `path` is the node's socket.
+    - `timeout` limits each request, such as `info()`, that has no timeout of its own. It does not
+      apply to sources, sinks, batches and watches."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -66,7 +71,8 @@ class Node:
         self.kv = Keys(self)
 
     def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Sends any request of docs/reference/requests.md, and returns the decoded answer."""
+        """Sends any [JSON request](requests.md) with the given fields, and returns the decoded
+        answer."""
         return run(_steps.call(self.path, command, fields),
                    deadline_of(self.timeout if timeout is None else timeout),
                    lambda: f"the node did not answer {command} in time")
@@ -80,26 +86,40 @@ class Node:
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
-        """Returns the members of the cluster, as soon as at least `wait` of them are active."""
+        """Returns the members of the cluster, as soon as at least `wait` of them are active. Each
+        member is a dict with fields such as `id`, `state` and `live`.
+
+            for member in node.members(wait=3):
+                print(member["id"], member["state"], member["live"])"""
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Requests a checkpoint, and returns its outcome."""
+        """Takes a [checkpoint](checkpoints.md), and returns its outcome."""
         return dict(self.call("barrier", timeout))
 
     def owner(self, stage: str, key: Union[bytes, str],
               timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns the `partition` of a key and the `node` that holds it. `partition` is None if the
-        stage has no fixed partitions, and `node` is None while nobody holds the key."""
+        """Returns a dict that tells where the records with this key go.
+
+        - `partition` is the key's partition, and `partitions` is the number of partitions. Both are
+          None if the stage has no fixed partitions.
+        - `node` and `node_name` identify the node that holds the key. Both are None while no node
+          holds it."""
         return dict(self.call("owner", timeout, **owner_fields(stage, key)))
 
     def events(self, timeout: Optional[float] = None) -> Changes:
-        """Returns an iterator over the changes of members, KV entries and checkpoints."""
+        """Returns an iterator over the changes of members, KV entries and checkpoints. `timeout`
+        limits the wait for each change."""
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
-        """Returns an iterator over the KV entries of all nodes, followed by each change. A deleted
-        entry has the value None."""
+        """Returns an iterator that yields the current KV entries of all nodes, and then every
+        change. Only entries whose names begin with `prefix` are included. The value is None when an
+        entry has been deleted or its node has stopped. `timeout` limits the wait for each change.
+
+            with node.watch("service/") as changes:
+                for entry in changes:
+                    print(entry["node"], entry["key"], entry["value"])"""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     @either_order(TIMEOUT_FIRST, TIMEOUT_LAST)
@@ -108,15 +128,32 @@ class Node:
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
                name: Optional[str] = None) -> Source:
-        """Opens a source. Waits for up to `timeout` seconds until the stage has `sinks` sinks. To
-        limit later waits, including the end of a `with` block, set `source.timeout`.
+        """Opens a [`Source`](#weftsource), which sends records to a stage.
 
-        Records with the same key go to the same sink. `key` receives a record as bytes and
-        returns its key as bytes or str. Without `key`, the key is the whole record, except for a
-        byte-order mark at its beginning and a carriage return at its end.
+        - `key` is a function that receives a record as bytes and returns its key as bytes or str.
+          Records with the same key go to the same sink. The key need not appear literally in the
+          record, and a str is encoded as UTF-8. The result is otherwise used unchanged. Without
+          `key`, the key is the whole record, except for a leading byte-order mark and a trailing
+          carriage return. [Record keys](../../clients/python/README.md#record-keys) shows how to
+          compute the same keys as `weft send`.
+        - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
+        - `timeout` limits only that wait. To limit later waits, including the end of a `with`
+          block, set `source.timeout`.
+        - `name` makes this a [named source](delivery.md#named-sources), which can resume after a
+          crash.
+        - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](checkpoints.md) passes
+          through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
 
-        A source with a `name` can resume: the program skips the first `source.committed` records,
-        or uses `source.position` and `source.skip`. The stage needs committing sinks."""
+        A named source needs a stage with exactly-once sinks. When it opens, skip the first
+        `source.committed` records of your input, or use `source.position` and `source.skip`. Use a
+        new name for each input, because the library cannot tell that the input has changed.
+
+        Only one source can use a name at a time, and a second source waits for the first. If an
+        earlier run has already finished, a new run does not wait for a sink unless it has more
+        records to send.
+
+        The library hashes your keys with the `xxhash` package or the system's libxxhash. If neither
+        is installed, it falls back to a slower implementation in pure Python."""
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
                       timeout)
 
@@ -124,15 +161,20 @@ class Node:
              on_mark: Optional[Callable[[Mark], None]] = None,
              on_outcome: Optional[Callable[[Outcome], None]] = None,
              timeout: Optional[float] = None, workers: int = 1) -> Sink:
-        """Opens a sink, which yields the records whose keys this node owns. Its input ends after
-        `sources` sources have ended, or never if that is 0. `timeout` limits the wait for each
-        record.
+        """Opens a [`Sink`](#weftsink), which receives records [at most
+        once](delivery.md#at-most-once-delivery). If the program crashes, the records that it had
+        not acknowledged are reported as lost, and are not sent again.
 
-        Several sinks of a node share its keys. If `workers` is above 1, the node accepts records
-        only while exactly that many sinks are attached.
-
-        `on_mark` is called between the records before and after a checkpoint. The checkpoint waits
-        for it to return."""
+        - `sources` is the number of sources to wait for. The input ends when that many have
+          finished and no other source is still sending. With 0, it never ends.
+        - `timeout` limits the wait for each record.
+        - `workers` is the number of processes on this node that open a sink of the stage. The node
+          divides its keys among those processes, and by default moves keys when a process joins or
+          exits. If `workers` is above 1, the node prevents that by accepting records only while
+          exactly that many are attached.
+        - `on_mark` is called with a [`Mark`](#weftmark) between the records before and after a
+          [checkpoint](checkpoints.md). The checkpoint waits for it to return.
+        - `on_outcome` is called with the checkpoint's [`Outcome`](#weftoutcome)."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
 
@@ -141,23 +183,56 @@ class Node:
                 timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
                 partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
-        """Reads a stage in batches, for exactly-once delivery. The program stores the number of
-        each batch in the same transaction as its results, and passes the stored number as `after`
-        when it restarts. At its first start it passes 0. `after` may also be a function that reads
-        the number. It is called once the directory is locked, by the thread that requests the
-        first batch, and the sink attaches after that.
+        """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
+        numbered batches. Store each batch's number in the same transaction as your results.
 
-        With `partition=(2, 3)`, the program always receives the same third of the keys, and the
-        stage waits while the program is away. A second program with the same directory waits as a
-        standby. With a partition, `after` must therefore be a function, or None if the program
-        stores no number. It is called again whenever another program may have had the partition.
+        - `directory` holds the batches that you have not processed yet. It belongs to this stage,
+          and only one program can use it at a time.
+        - `after` is the stored number of the last batch that you processed, or 0 at the first
+          start. You receive only later batches. It may also be a function that reads the number.
+          That function is called in your own thread when you request the first batch, once the
+          directory is locked and before the sink attaches.
+        - `sources` is the number of sources to wait for. The loop ends when that many have
+          finished, no other source is still sending, and you have received the last batch. With 0,
+          the loop runs forever, even while its node is stopped and started again.
+        - `timeout` limits the wait for each batch.
+        - `max_bytes` limits the size of the directory, by default to 4 GiB.
+        - `partition=(2, 3)` selects a [fixed partition](delivery.md#fixed-partitions). The program
+          then always receives the same third of the keys, on whichever node it runs.
+        - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
+          seconds, up to an hour. Raise it to receive fewer and larger batches. 0 selects the
+          shortest interval, which is 1 ms. A stage uses the longest interval of its sinks.
 
-        The batches are stored in `directory`, which belongs to this stage and to one program at a
-        time. At `max_bytes` the sink detaches until there is room. `timeout` limits the wait for
-        each batch.
+        **Fixed partitions.** The stage delivers records only while every partition has a program. A
+        second program with the same partition and directory waits as a standby, which `weft stages`
+        shows. The standby takes over when the first program stops or loses its node.
 
-        `commit_interval` is the time between two commits in seconds, up to an hour. 0 selects the
-        shortest interval, which is 1 ms. A stage uses the longest interval of its sinks."""
+        With a partition, `after` must be a function, so that a standby reads the number only when
+        it takes over. A number raises `TypeError`. The function is called again between two batches
+        whenever [another program may have had the
+        partition](delivery.md#when-a-worker-is-replaced). A program that stores no number passes
+        None. After a restart, such a program receives the batch that it was processing again.
+
+        The loop raises `StreamError` if the directory is outdated or belongs to another partition,
+        or if the stage has another number of partitions.
+        [Delivery](delivery.md#when-a-worker-is-refused) explains what to do.
+
+        **Several cores.** Run several programs on one node. Give each its own directory and the
+        same value of `sources`. If the programs share a database, store a separate batch number for
+        each directory.
+
+        **Restarting a finite job.** If your program is killed before all of its sources have
+        finished, the next program that uses the directory waits only for the remaining sources.
+        Give the sources names if you rely on this, because the stage forgets that an unnamed source
+        has finished as soon as no sink is attached.
+
+        **Restored data.** The library reports an error if your stored number is lower than the
+        number of a batch that it has already deleted, because you would otherwise skip records. It
+        does not check the number 0, so an emptied database goes unnoticed. To [detect that
+        too](delivery.md#if-your-database-is-restored), pass 1 instead of 0 when your database has
+        no number yet. With a fixed partition this is unnecessary, because 0 is then checked too.
+        The library also reports an error if the [cluster has lost
+        commits](delivery.md#if-the-cluster-loses-its-history) that the directory has received."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
@@ -166,21 +241,33 @@ class Node:
                         on_outcome: Callable[[Outcome], None], sources: int = 1,
                         on_header: Optional[Callable[[str], None]] = None,
                         timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
-        """Opens a sink for a program that implements exactly-once delivery itself, as `batches`
-        does. `on_mark` must store all earlier records durably, and the program may use them once
-        `on_outcome` reports "committed". After a LeftOutError, open a new sink. `on_header`
-        receives the header of CSV records.
+        """Opens a sink for a program that stores its pending records itself. Most programs should
+        use `batches` instead. A node accepts only one such sink per stage, and the program must
+        follow [the rules of the local protocol](../internals/local.md#exactly-once-sinks). After a
+        `LeftOutError`, open a new sink.
 
-        A program that restarts before its sources have ended passes `since`: the value of `decided`
-        that the request "outcome" returned before its first start. Named sources that have ended
-        since that epoch count towards `sources`."""
+        - `on_mark` is called with a [`Mark`](#weftmark), and must store all earlier records durably
+          before it returns.
+        - `on_outcome` is called with an [`Outcome`](#weftoutcome) when the cluster has committed or
+          aborted those records. Use them only if its `state` is "committed".
+        - `on_header` is called with the header of CSV records.
+        - `sources` and `timeout` have the same meaning as for `sink`.
+        - `since` is for a program that restarts before its sources have finished. Pass the value of
+          `decided` that the request `outcome` returned before the program's first start. Named
+          sources that have finished since that epoch count towards `sources`."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
 
 
 class Keys:
-    """The KV store. A node can change only its own entries, but can read the entries of every node.
-    Keys and values are text."""
+    """The [KV store](kv.md), which is available as `node.kv`. A node can change only its own
+    entries, but can read the entries of every node. Other nodes see a change after a short delay,
+    typically about a second. The name (`key`) and the value of an entry must be str, and any other
+    type raises `TypeError`.
+
+        node.kv.set("service/api", "10.0.0.5:8080")
+        for entry in node.kv.list("service/"):
+            print(entry["node"], entry["key"], entry["value"])"""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -205,13 +292,16 @@ class Keys:
 
     def list(self, prefix: str = "", node: Optional[int] = None,
              timeout: Optional[float] = None) -> list[dict[str, Any]]:
-        """Returns the entries of one node, or of all live nodes if `node` is None."""
+        """Returns the entries whose names begin with `prefix`, as dicts that include `node`, `key`
+        and `value`. `node` is the id of one node, or None for all live nodes."""
         return list(self._node.call("kv_ls", timeout, prefix=check_text(prefix),
                                     all=node is None, node=None if node is None else str(node)))
 
 
 class Changes:
-    """Iterates over changes. After a timeout, the next call resumes without missing a change."""
+    """The iterator that `node.watch()` and `node.events()` return. Each change is a dict. The
+    attribute `timeout` limits the wait for each change. After a timeout, the next call resumes
+    without missing a change."""
 
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -273,13 +363,25 @@ class _Stream:
 
 
 class Source(_Stream):
-    """Writes records to a stage. The end of a `with` block waits until all records are
-    acknowledged. An exception in the block fails the source. A source that is never closed drops
-    its unacknowledged records, and issues a RuntimeWarning.
+    """Sends records to a stage. `node.source()` returns it. Threads and signal handlers may share a
+    source.
 
-    Threads and signal handlers may share a source. It remains usable after a timeout, and after an
-    exception from a signal handler. The attribute `timeout`, which is None at first, applies to the
-    end of the block, and to calls that have no timeout of their own."""
+    **Always close a source**, with a `with` block or with `close()`. The end of the block waits
+    until all records are acknowledged. If the block raises an exception instead, the sinks are told
+    that the source failed. A source that is never closed drops its unacknowledged records, and
+    Python prints a `RuntimeWarning` when the source is discarded or the program exits.
+
+    **`source.timeout`** limits the wait at the end of the block, and every call that has no timeout
+    of its own. It is None at first, so the source waits without a limit, for example until a
+    missing worker returns.
+
+        with node.source("events", timeout=10) as source:
+            source.timeout = 30
+            source.send("started")
+
+    A source remains usable after a call has timed out. But if the end of the block times out, it
+    raises `TimeoutError` and the source fails. Its records may or may not have been delivered. To
+    be able to keep waiting instead, call `source.close(timeout=30)` yourself."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -320,7 +422,8 @@ class Source(_Stream):
 
     @property
     def skip(self) -> int:
-        """The number of records after `position` that are committed and must not be sent again."""
+        """The number of records after `position` that are committed and must not be sent again. A
+        commit can fall between two positions, so always skip this many records after seeking."""
         return self._stream.skip
 
     @property
@@ -342,7 +445,10 @@ class Source(_Stream):
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
         """Queues a copy of the record, which is sent within 0.1 s. If the call times out, the
-        record was not queued."""
+        record was not queued.
+
+        A record is bytes, or a str, which is encoded as UTF-8. It is sent exactly as you pass it,
+        so remove the line feed from a line that you have read from a file."""
         if not self._stream.is_collecting:
             self._do(self._steps.prepare, self._deadline(timeout))
         self._lock.call(self._add, record)
@@ -350,8 +456,10 @@ class Source(_Stream):
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
         """Sends records as the iterable yields them. Passing a list is several times faster.
 
-        A call that times out may have accepted some records. If the program repeats the call with
-        the same iterator or an equal list, it resumes after those records."""
+        A call that times out may have accepted some records. If you repeat the call with the same
+        iterator or an equal list, it resumes after those records. Repeating a call that a signal
+        has interrupted raises an error if that call may have taken a record from your iterator
+        without sending it."""
         if isinstance(records, (list, tuple)):
             self._send_list(records, self._deadline(timeout))
         else:
@@ -430,19 +538,29 @@ class Source(_Stream):
         self._must_flush.put(None)
 
     def flush(self, timeout: Optional[float] = None) -> None:
-        """Waits until all records are sent to the node."""
+        """Waits until all records have been sent to the node. They may not have reached a sink yet.
+        To know that they are safe, use `wait_for_commit()` or `close()`."""
         self._do(self._steps.flush, self._deadline(timeout))
 
     def wait_for_commit(self, timeout: Optional[float] = None) -> None:
         """Waits until all records that were sent before this call are committed. The source stays
-        open, and other threads may send and wait meanwhile.
+        open. The wait lasts up to the stage's [commit interval](delivery.md#the-commit-interval),
+        plus the time of the commit itself.
 
-        After a TimeoutError the records may still be committed, and the source remains usable. If
-        the source fails, the StreamError's `records` is the number that are known to be committed.
-        On an at-most-once stage, the call raises WeftError without failing the source.
+        Threads that share a source can all wait at once. They do not block each other's sends, and
+        one commit confirms the records of all of them.
 
-        The first call starts a thread that reads from the node, and that may call `on_mark` and
-        `on_outcome` from then on."""
+        | Exception | Meaning |
+        |---|---|
+        | `TimeoutError` | The records may still be committed. The source remains usable. |
+        | `StreamError` | The source has failed. Its first `error.records` records are committed. |
+        | `WeftError` | The stage is at-most-once and has no commits. The source remains usable. |
+
+        After a `StreamError`, the later records may have been committed too. A source without a
+        name also gets the `WeftError` from a node that is too old to report the stage's mode.
+
+        The first call starts a thread that reads from the node. From then on, that thread may call
+        `on_mark` and `on_outcome`."""
         deadline, count, wakeup = self._deadline(timeout), self._stream.count, Wakeup()
         try:
             self._steps.commit_waiters.add(wakeup.notify)
@@ -531,11 +649,16 @@ def _flush_often(source_of: Callable[[], Optional[Source]],
 
 
 class Sink(_Stream):
-    """Iterates over records. Records are acknowledged when the program requests more. If the
-    program leaves a loop early, its next loop resumes with the following record.
+    """Iterates over records, each of which is bytes. `node.sink()` and `node.committing_sink()`
+    return it. Records are acknowledged when the program requests more. If the program leaves a loop
+    early, its next loop resumes with the following record. The attribute `timeout` limits the wait
+    for each record.
 
-    Threads may share a sink, and each record then goes to one of them. If a source was lost, the
-    end of the input raises StreamError."""
+    If a source was lost, the loop delivers the records that did arrive, and raises `StreamError` at
+    the end of the input. A sink with `sources=0` never reaches the end, so check `lost`.
+
+    Threads may share a sink, and each record then goes to one of them. The end of a `with` block
+    closes the sink."""
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -560,7 +683,8 @@ class Sink(_Stream):
         return []
 
     def batches(self) -> Iterator[list[bytes]]:
-        """Yields lists of records as they arrive."""
+        """Yields lists of records as they arrive. These lists are unrelated to the numbered batches
+        of `node.batches()`."""
         return iter(self._next_batch, [])
 
     def __iter__(self) -> Sink:

@@ -64,7 +64,8 @@ _AFTER_END = "a record cannot be sent after the end of the input"
 
 
 class WeftError(Exception):
-    """The node has refused a request, or cannot be reached."""
+    """The node has refused a request, or cannot be reached. This is the base class of `NoNodeError`
+    and `StreamError`."""
 
 
 class NoNodeError(WeftError):
@@ -80,13 +81,16 @@ class StreamError(WeftError):
 
 
 class LeftOutError(StreamError):
-    """The node has given a committing sink's uncommitted records to other sinks. The program must
-    open a new sink."""
+    """A `StreamError` which reports that the node has given the uncommitted records of a
+    `committing_sink()` to other sinks. The program must open a new sink."""
 
 
 @dataclasses.dataclass(frozen=True)
 class Mark:
-    """A checkpoint's position in a stream. `records` is the number of records before it."""
+    """The argument of an `on_mark` callback: the place of a checkpoint or commit in a stream.
+
+    - `checkpoint` and `epoch` identify the checkpoint. Its `Outcome` has the same values.
+    - `records` is the number of the stream's records before this place."""
 
     checkpoint: int
     epoch: int
@@ -95,7 +99,11 @@ class Mark:
 
 @dataclasses.dataclass(frozen=True)
 class Outcome:
-    """The result of a checkpoint. `state` is "committed", "aborted" or "unknown"."""
+    """The argument of an `on_outcome` callback: the result of a checkpoint or commit.
+
+    - `checkpoint` and `epoch` identify the checkpoint, as in its `Mark`.
+    - `state` is "committed", "aborted" or "unknown".
+    - `reason` is the node's explanation, and may be empty."""
 
     checkpoint: int
     epoch: int

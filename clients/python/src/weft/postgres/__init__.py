@@ -9,7 +9,8 @@
     weft.postgres.process("lines", "postgresql://db/shop", store)
 
 Such a worker keeps nothing on its own disk, so any worker can take over from any other. This module
-needs psycopg 3.2 or later, and PostgreSQL 14 or later. docs/reference/postgres.md has the rules."""
+needs psycopg 3.2 or later, and PostgreSQL 14 or later. [PostgreSQL workers](postgres.md) has the
+rules."""
 
 from __future__ import annotations
 
@@ -41,25 +42,28 @@ def process(stage: str, database: Address, function: Function, *, max_failed: in
             node: Optional[Node] = None) -> None:
     """Calls `function(batch, db)` for the batches of a stage, until the worker is stopped.
 
-    `db` is a psycopg connection inside a transaction, which the function must not end. The changes
-    that it makes there are committed exactly once for each record. Records with the same key are
-    processed in the order in which their source sent them, and never by two workers at once. Any
-    worker may receive any key, so keep all state in the database.
+    `batch` is a [`Batch`](#weftbatch). `db` is a psycopg connection inside a transaction, which the
+    function must not end. The changes that it makes there are committed exactly once for each
+    record. Records with the same key are processed in the order in which their source sent them,
+    and never by two workers at once. Any worker may receive any key, so keep all state in the
+    database.
 
-    `database` is a libpq connection string, or a function that returns a new connection and may be
-    called from any thread. Temporary database errors are logged and retried. If `function` raises
-    any other exception, its transaction is rolled back and the exception is raised here.
+    Temporary database errors are logged and retried. If `function` raises any other exception, its
+    transaction is rolled back and the exception is raised here.
 
-    With `max_failed`, the records on which the function fails are moved to the table weft_failed
-    instead, as long as that table then holds at most this many records of the stage.
-
-    A transaction that lasts longer than `batch_timeout` seconds is ended and retried. While the
-    stage's unprocessed batches exceed `max_bytes`, its sources wait. `commit_interval` is the time
-    between two commits in seconds.
-
-    The call completes the running batch and returns when `stop` is set. In the main thread, SIGTERM
-    and Ctrl-C do the same, unless the program handles them itself, and a second signal rolls the
-    batch back. `node` is a result of `weft.connect`, and by default the local node."""
+    - `database` is a libpq connection string, or a function that returns a new connection and may
+      be called from any thread.
+    - `max_failed` is the number of the stage's records that the table `weft_failed` may hold. Up to
+      that limit, the records on which the function fails are moved there, and the worker keeps
+      running.
+    - `batch_timeout` is the number of seconds after which a transaction is ended and retried.
+    - `max_bytes` limits the size of the stage's unprocessed batches, by default to 4 GiB. Above it,
+      the sources wait.
+    - `commit_interval` is the time between two commits in seconds.
+    - `stop` is an event. When it is set, the call completes the running batch and returns. In the
+      main thread, SIGTERM and Ctrl-C do the same, unless the program handles them itself, and a
+      second signal rolls the batch back.
+    - `node` is a result of `weft.connect()`, and by default the local node."""
     _check(stage, function)
     if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
         raise ValueError(f"batch_timeout is {batch_timeout}, and must be None or between 0.001 and "
