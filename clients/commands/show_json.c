@@ -509,7 +509,7 @@ static void put_rows(FILE *out, struct json_object *rows, const struct table_col
     }
 }
 
-/* Prints, for example, "orders has 3 partitions; this node holds 0, 2". */
+/* Prints, for example, "orders has 3 partitions; this node holds partitions 0, 2". */
 static void put_partitions(FILE *out, struct json_object *stages)
 {
     for (size_t i = 0; i < json_count(stages); i++) {
@@ -522,7 +522,9 @@ static void put_partitions(FILE *out, struct json_object *stages)
         print_template(out, stage, "{name} has {partitions} partition");
         (void)fprintf(out, "%s; this node holds%s",
                 json_number(stage, "partitions") == 1 ? "" : "s",
-                json_count(held) == 0 ? " none" : "");
+                json_count(held) == 0   ? " none"
+                : json_count(held) == 1 ? " partition"
+                                        : " partitions");
         for (size_t k = 0; k < json_count(held); k++) {
             (void)fprintf(out, "%s %d", k == 0 ? "" : ",", json_object_get_int(json_item(held, k)));
         }

@@ -148,7 +148,8 @@ class KeysStay(PartitionTest):
         self.send(b)
         self.wait_for_holders(b, 3, 1, 1)
         self.check_partitions(b, "p0", "p1", "moved")
-        self.assertIn("s has 3 partitions; this node holds 1, 2\n", a.run("info").stdout.decode())
+        self.assertIn("s has 3 partitions; this node holds partitions 1, 2\n",
+                      a.run("info").stdout.decode())
 
     def test_while_a_source_runs_and_a_node_is_killed(self):
         a, b, c = self.start_nodes(3)
