@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Checks the manual against the tree: every link leads to an existing file and heading, and every
-function, table, type and file that the architecture page mentions exists."""
+"""Checks the manual against the tree: every link leads to an existing file and heading, the index
+lists every page, and every function, table, type and file that the architecture page mentions
+exists."""
 
 import collections.abc
 import pathlib
@@ -16,6 +17,7 @@ NAME = re.compile(  # of a file, of a type, or of a function or table
 FENCED = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 LINK = re.compile(r"\]\(([^)\s:]*)\)")  # without those of the web
+PAGE = re.compile(r"\bdocs/[\w/-]+\.md\b")
 DECLARATION = re.compile(r"^(?! )[^\n;/#]*?\b(\w+)(?:\(|\[)", re.MULTILINE)
 TYPE = re.compile(r"^(?:static const )?((?:struct|enum) \w+) \{", re.MULTILINE)
 
@@ -56,6 +58,20 @@ class Pages(unittest.TestCase):
         pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("clients/*/*.md")]
         self.assertGreater(len(pages), 9)
         self.assertEqual([wrong for path in pages for wrong in wrong_links(path)], [])
+
+    def test_pages_that_code_and_packages_mention_exist(self) -> None:
+        folders = (*SOURCES, ".ci", "docker", "docs")
+        paths = [*ROOT.iterdir(), *(path for each in folders for path in (ROOT / each).rglob("*")
+                                    if "__pycache__" not in path.parts)]
+        mentioned = {(path.name, page) for path in paths if path.is_file()
+                     for page in PAGE.findall(path.read_text(encoding="utf-8", errors="replace"))}
+        self.assertGreater(len(mentioned), 50)
+        self.assertEqual([each for each in mentioned if not (ROOT / each[1]).exists()], [])
+
+    def test_index_lists_every_page(self) -> None:
+        index = ROOT / "docs/README.md"
+        listed = {index.parent / link for link in LINK.findall(index.read_text(encoding="utf-8"))}
+        self.assertEqual(set(ROOT.glob("docs/*/*.md")) - listed, set())
 
     def test_pages_show_the_python_example_that_is_tested(self) -> None:
         example = (ROOT / "docs/examples/totals.py").read_text(encoding="utf-8")
