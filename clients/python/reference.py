@@ -16,13 +16,27 @@ WIDTH = 100
 # The most used names of a module come first. Any others follow in the order of the source.
 ORDER = ["connect", "Node", "Source", "Batches", "Batch", "Sink", "Keys", "Changes", "partition_of",
          "WeftError", "NoNodeError", "StreamError", "LeftOutError"]
+# The same for the members of a class.
+MEMBER_ORDER = ["source", "batches", "sink", "send", "send_many", "wait_for_commit", "text",
+                "table", "csv", "lines", "get", "set", "delete", "list", "close"]
 INTRODUCTION = """\
 <!-- Do not edit this page. `./dev reference` generates it from the library's docstrings. -->
 
 # Python reference
 
 This page describes every class, function and option of the Python library. If you are new to the
-library, read [the guide](../../clients/python/README.md) first."""
+library, read [the guide](../../clients/python/README.md) first.
+
+Most programs need only these calls:
+
+| Task | Calls |
+|---|---|
+| Connect to the local node | [`weft.connect()`](#weftconnect) |
+| Send records | [`node.source()`](#weftnodesource), then [`source.send()`](#weftsourcesend) |
+| Process records | [`node.batches()`](#weftnodebatches), then [`batch.text()`](#weftbatchtext) |
+| Process records with PostgreSQL | [`weft.postgres.process()`](#weftpostgresprocess) |
+
+These are all the modules, with their functions and classes:"""
 
 
 def public_members(parent: griffe.Object) -> list[griffe.Object]:
@@ -35,7 +49,8 @@ def public_members(parent: griffe.Object) -> list[griffe.Object]:
         return sorted(members, key=lambda member: (ORDER + [member.name]).index(member.name))
     return sorted((member for member in members
                    if not member.is_attribute or "property" in member.labels),
-                  key=lambda member: member.lineno)
+                  key=lambda member: ((MEMBER_ORDER + [member.name]).index(member.name),
+                                      member.lineno))
 
 
 def parameters(function: griffe.Object) -> Iterator[str]:

@@ -333,18 +333,14 @@ class PythonClient(SharedClusterTest):
 
     def test_example_of_the_readme_runs_as_printed(self):
         with open(os.path.join(CLIENT, "README.md"), encoding="utf-8") as f:
-            code = re.search(r"^    import weft\n\n    node(.*\n    |.*\n\n    )*.*\n", f.read(),
-                             re.MULTILINE)[0]
-        code = re.sub("^    ", "", code, flags=re.MULTILINE)
+            section = f.read().split("## Receive records at most once")[1]
+        reading, writing = (re.sub("^    ", "", code, flags=re.MULTILINE) for code in
+                            re.findall(r"^    import weft\n\n(?:    .*\n)+", section, re.MULTILINE))
         folder = os.path.join(self.cluster.dir, "example")
         os.mkdir(folder)
-        with open(os.path.join(folder, "text"), "w", encoding="ascii") as f:
-            f.write("weft\nloom\n")
-        writing, reading = code.split("for record")
         environment = {**os.environ, "WEFT_NODE_SOCKET": self.nodes[0].socket,
                        "PYTHONPATH": os.path.join(os.path.abspath(CLIENT), "src")}
-        sink = subprocess.Popen([sys.executable, "-c", "import weft\nnode = weft.connect()\n"
-                                 "for record" + reading], cwd=folder, env=environment,
+        sink = subprocess.Popen([sys.executable, "-c", reading], cwd=folder, env=environment,
                                 stdout=subprocess.PIPE)
         source = subprocess.run([sys.executable, "-c", writing], cwd=folder, env=environment,
                                 stdout=subprocess.PIPE, check=True, timeout=60)

@@ -12,6 +12,8 @@ offers the same interface for asyncio.
 
 **Timeouts.** Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when
 that time has passed. A call that times out or is cancelled loses nothing, and you can repeat it.
+The exception is the end of a source's `with` block: a timeout there [fails the
+source](#weftsource), and its records may or may not have been delivered.
 
 **Threads and processes.** Threads can share nodes, sources and sinks, but only one thread may
 iterate over a given `Batches`. After a fork, the child can keep using the node, and must open its

@@ -42,8 +42,12 @@ class Batch:
 
     def csv(self, header: bool = True, delimiter: Optional[str] = None, *,
             requote: bool = False, escape: Optional[str] = None) -> io.BytesIO:
-        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. Every row ends like
-        the batch's first line, with LF or CRLF, and loses a leading byte-order mark.
+        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. For example:
+
+            orders = pandas.read_csv(batch.csv(requote=True), sep=",", index_col=False)
+
+        Every row ends like the batch's first line, with LF or CRLF, and loses a leading byte-order
+        mark.
 
         - `header=False` omits the CSV header. It is required if the sources have sent none.
         - `delimiter` is the character between two fields. By default it is inferred from the

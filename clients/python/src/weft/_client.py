@@ -57,8 +57,11 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
 # --- requests ---
 
 class Node:
-    """A handle for the local node. Each request uses its own connection, so the node may restart
-    between two requests. Threads and processes may share this object.
+    """The local node, which `connect()` returns. Call `source()` to send records, and `batches()`
+    to process them exactly once.
+
+    Each request uses its own connection, so the node may restart between two requests. Threads and
+    processes may share this object.
 
     - `kv` is the [KV store](#weftkeys).
     - `path` is the node's socket.
@@ -130,6 +133,11 @@ class Node:
                name: Optional[str] = None) -> Source:
         """Opens a [`Source`](#weftsource), which sends records to a stage.
 
+            with node.source("orders") as source:
+                source.send("loom")
+
+        - `name` makes this a [named source](delivery.md#named-sources), which can resume after a
+          crash.
         - `key` is a function that receives a record as bytes and returns its key as bytes or str.
           Records with the same key go to the same sink. The key need not appear literally in the
           record, and a str is encoded as UTF-8. The result is otherwise used unchanged. Without
@@ -139,8 +147,6 @@ class Node:
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
         - `timeout` limits only that wait. To limit later waits, including the end of a `with`
           block, set `source.timeout`.
-        - `name` makes this a [named source](delivery.md#named-sources), which can resume after a
-          crash.
         - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](checkpoints.md) passes
           through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
 
@@ -185,6 +191,11 @@ class Node:
                 commit_interval: float = INTERVAL_S) -> Batches:
         """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
         numbered batches. Store each batch's number in the same transaction as your results.
+
+            for batch in node.batches("orders", "orders.batches", after=last_stored_number):
+                with db:  # one transaction
+                    db.executemany("INSERT INTO orders VALUES (?)", ((r,) for r in batch.text()))
+                    db.execute("INSERT INTO done VALUES (?)", (batch.number,))
 
         - `directory` holds the batches that you have not processed yet. It belongs to this stage,
           and only one program can use it at a time.
@@ -363,8 +374,8 @@ class _Stream:
 
 
 class Source(_Stream):
-    """Sends records to a stage. `node.source()` returns it. Threads and signal handlers may share a
-    source.
+    """Sends records to a stage. `node.source()` returns it. Call `send()` for each record, or
+    `send_many()` for a list of records. Threads and signal handlers may share a source.
 
     **Always close a source**, with a `with` block or with `close()`. The end of the block waits
     until all records are acknowledged. If the block raises an exception instead, the sinks are told
@@ -411,7 +422,8 @@ class Source(_Stream):
 
     @property
     def committed(self) -> int:
-        """The number of records that earlier sources with this name have committed."""
+        """The number of records that earlier sources with this name have committed. Skip this many
+        records of your input before you send the rest."""
         return self._stream.committed
 
     @property
@@ -444,11 +456,11 @@ class Source(_Stream):
         return deadline_of(self.timeout if timeout is None else timeout)
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
-        """Queues a copy of the record, which is sent within 0.1 s. If the call times out, the
-        record was not queued.
+        """Sends one record, which is bytes, or a str that is encoded as UTF-8. It is sent exactly
+        as you pass it, so remove the line feed from a line that you have read from a file.
 
-        A record is bytes, or a str, which is encoded as UTF-8. It is sent exactly as you pass it,
-        so remove the line feed from a line that you have read from a file."""
+        The call queues a copy of the record, which is sent within 0.1 s. If the call times out, the
+        record was not queued."""
         if not self._stream.is_collecting:
             self._do(self._steps.prepare, self._deadline(timeout))
         self._lock.call(self._add, record)
@@ -594,8 +606,11 @@ class Source(_Stream):
         return self._has_reader
 
     def close(self, timeout: Optional[float] = None) -> None:
-        """Ends the input, and waits for the last acknowledgement. A signal handler may call this
-        method, and the `send` that it has interrupted then either succeeds or raises WeftError."""
+        """Ends the input, and waits until all records are acknowledged. The end of a `with` block
+        does this for you. If this call times out, you can repeat it to keep waiting.
+
+        A signal handler may call this method, and the `send` that it has interrupted then either
+        succeeds or raises WeftError."""
         self._do(self._steps.finish, self._deadline(timeout))
         self._must_flush.put(None)  # This wakes the flushing thread, which then exits.
 

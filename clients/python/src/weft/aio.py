@@ -7,6 +7,8 @@
         print(record)
 
 A call that is cancelled or times out loses nothing, and the next call resumes the operation.
+But if a source's `async with` block is cancelled, or its end times out, the source fails, and its
+records may or may not have been delivered.
 
 Sources and sinks attach to their stage when you enter `async with`, or on their first call. A call
 that times out raises `asyncio.TimeoutError`, which is the same as `TimeoutError` since Python 3.11.
