@@ -109,7 +109,7 @@ class LibraryPositions(ClusterTest):
         with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as f:
             code = re.search(r"^    import weft\n\n    with open(.*\n    )*.*set_position.*\n",
                              f.read(), re.MULTILINE)[0]
-        python = [sys.executable, "-c", textwrap.dedent(code).replace('"import"', '"python"')]
+        python = [sys.executable, "-c", textwrap.dedent(code).replace('"import-2"', '"python"')]
         records = self.read("orders")
         for command in (python, [build_example(self.cluster.dir, "clients/c/README.md", 2)]):
             size = 0

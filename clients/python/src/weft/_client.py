@@ -241,7 +241,8 @@ class Node:
         number of a batch that it has already deleted, because you would otherwise skip records. It
         does not check the number 0, so an emptied database goes unnoticed. To [detect that
         too](delivery.md#if-your-database-is-restored), pass 1 instead of 0 when your database has
-        no number yet. With a fixed partition this is unnecessary, because 0 is then checked too.
+        no number yet. This skips nothing, because no batch has the number 1. With a fixed
+        partition it is unnecessary, because 0 is then checked too.
         The library also reports an error if the [cluster has lost
         commits](delivery.md#if-the-cluster-loses-its-history) that the directory has received."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
