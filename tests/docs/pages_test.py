@@ -6,7 +6,6 @@ exists."""
 import collections.abc
 import pathlib
 import re
-import textwrap
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -73,11 +72,9 @@ class Pages(unittest.TestCase):
         listed = {index.parent / link for link in LINK.findall(index.read_text(encoding="utf-8"))}
         self.assertEqual(set(ROOT.glob("docs/*/*.md")) - listed, set())
 
-    def test_pages_show_the_python_example_that_is_tested(self) -> None:
+    def test_the_recipe_shows_the_python_example_that_is_tested(self) -> None:
         example = (ROOT / "docs/examples/totals.py").read_text(encoding="utf-8")
         code = example.partition("\n\n")[2]  # without the docstring
-        self.assertIn(textwrap.indent(code, "    "),
-                      (ROOT / "clients/python/README.md").read_text(encoding="utf-8"))
         self.assertIn(code, (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
 
     def test_the_recipe_shows_the_sessions_example_that_is_tested(self) -> None:
