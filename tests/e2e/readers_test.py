@@ -39,7 +39,7 @@ def setUpModule():
 
 def section(page, title):
     text = pathlib.Path(ROOT, page).read_text(encoding="utf-8")
-    return text.split(f"### {title}\n")[1].split("\n#")[0]
+    return text.split(f"## {title}\n")[1].split("\n#")[0]
 
 
 BATCHES = ("clients/python/README.md", "Reading a batch")
