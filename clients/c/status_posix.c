@@ -492,7 +492,7 @@ static void report_in_role(struct status_reporter *r, bool is_last)
     }
 }
 
-/* Returns a number above those of active workers, which are small. */
+/* Returns a large worker number, because active workers use the small numbers. */
 static uint64_t choose_standby_number(void)
 {
     uint32_t random;

@@ -117,12 +117,12 @@ struct status_reporter {
 void status_reporter_init(struct status_reporter *r, const struct status_subject *subject);
 
 /* Begins to report, or ends a pause. Call this once the node has accepted the sink. An earlier
- * report would replace that of the active worker, or hide the refusal that the previous start has
+ * report would replace the active worker's report, or hide the refusal that the previous start has
  * reported. Does nothing if no thread can be created. */
 void status_reporter_start(struct status_reporter *r);
 
 /* Reports the program as a standby until the next start, pause or stop, which withdraws that report.
- * The report has a worker number of its own, so it does not replace that of the active worker. Does
+ * The report has its own worker number, so it does not replace the active worker's report. Does
  * nothing while the sink is failing. */
 void status_reporter_stand_by(struct status_reporter *r);
 

@@ -18,7 +18,7 @@ enum {
     BATCH_AGES_MAX = 128,
 };
 
-/* Covers the batches after those of the previous note, up to `last_epoch`. */
+/* A note covers the epochs from the end of the previous note up to `last_epoch`. */
 struct batch_ages_note {
     uint64_t last_epoch;
     uint64_t first_ms; /* When the first of these batches was committed. */

@@ -9,7 +9,7 @@
 #include "node/commit/state/name_table.h"
 #include "node/core/pipeline/complete.h"
 
-/* Returns the row of a name, which is never that of a standby, or NULL. */
+/* Returns the row of the source with this name, or NULL. The rows of standbys are skipped. */
 static struct pipeline_source *find(const struct pipeline_stage *stage, struct bytes name)
 {
     for (size_t i = 0; i < stage->sources_count; i++) {

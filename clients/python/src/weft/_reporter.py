@@ -307,7 +307,7 @@ class Reporter:
 
     def _change_subject(self, link: Link, subject: dict[str, Any]) -> None:
         """Withdraws the previous report when a standby takes over, or when a connection has
-        revealed the complete name of a database. The node then takes the next report for that of a
+        revealed the complete name of a database. The node then attributes the next report to a
         new worker, and drops the reports that its predecessors have left."""
         previous, self._reported, self._report_due = self._reported, subject, 0.0
         if "worker" in previous:
