@@ -93,8 +93,10 @@ if(TARGET weft)
     file(GLOB recipes CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
         ${PROJECT_SOURCE_DIR}/docs/recipes/*.md)
     list(REMOVE_ITEM recipes docs/recipes/README.md docs/recipes/s3.md)
-    foreach(page README.md docs/learn/tutorial.md docs/operate/procedures.md ${recipes})
-        get_filename_component(name ${page} NAME_WE)
+    foreach(page README.md clients/python/README.md docs/learn/tutorial.md
+            docs/operate/procedures.md ${recipes})
+        string(REPLACE /README "" name ${page})
+        get_filename_component(name ${name} NAME_WE)
         string(TOLOWER docs_${name} name)
         add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
             ${WEFT_TESTED} ${PROJECT_SOURCE_DIR}/${page})
@@ -105,6 +107,7 @@ if(TARGET weft)
     test_uses(docs_http-endpoint TOOLS postgresql curl)
     test_uses(docs_live-log TOOLS postgresql)
     test_uses(docs_postgres-service TOOLS postgresql)
+    test_uses(docs_python TOOLS postgresql)
 endif()
 
 # What the reference's tests assert, and that ours are where the table says.

@@ -2,17 +2,21 @@
 
 griffe reads the library's signatures and docstrings without importing it, and this script arranges
 them on one page. The docstrings are Markdown, and their links are relative to that page. A public
-name that has no docstring is an error."""
+name that has no docstring is an error. If a module's docstring has headings, those sections follow
+the module's classes and functions."""
 
 from __future__ import annotations
 
 import pathlib
+import re
 import sys
 from typing import Iterator
 
 import griffe
 
 WIDTH = 100
+# A method with no more than this docstring gets no heading, and its class shows its signature.
+ONLY_A_REFERRAL = re.compile(r"The asyncio version of \S+\.")
 # The most used names of a module come first. Any others follow in the order of the source.
 ORDER = ["connect", "Node", "Source", "Batches", "Batch", "Sink", "Keys", "Changes", "partition_of",
          "WeftError", "NoNodeError", "StreamError", "LeftOutError"]
@@ -35,6 +39,10 @@ Most programs need only these calls:
 | Send records | [`node.source()`](#weftnodesource), then [`source.send()`](#weftsourcesend) |
 | Process records | [`node.batches()`](#weftnodebatches), then [`batch.text()`](#weftbatchtext) |
 | Process records with PostgreSQL | [`weft.postgres.process()`](#weftpostgresprocess) |
+
+Rules that apply to all calls are under [Timeouts](#timeouts),
+[Threads and processes](#threads-and-processes) and
+[Ctrl-C and other signals](#ctrl-c-and-other-signals).
 
 These are all the modules, with their functions and classes:"""
 
@@ -81,17 +89,33 @@ def link(path: str) -> str:
     return f"[`{path}`](#{path.replace('.', '').lower()})"
 
 
+def docstring(member: griffe.Object) -> str:
+    if member.docstring is None:
+        sys.exit(f"{member.path} is public, but has no docstring")
+    return str(member.docstring.value)
+
+
+def signatures(members: list[griffe.Object]) -> str:
+    return "\n".join(["```python", *map(signature, members), "```"])
+
+
 def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
     """Yields the paragraphs about a member, and about its own members."""
-    if member.docstring is None:
-        sys.exit(f"{path} is public, but has no docstring")
+    text, heading, sections = docstring(member).partition("\n\n## ")
     yield f"{'#' * level} `{path}`"
     if member.is_function or member.is_attribute:
-        yield f"```python\n{signature(member)}\n```"
-    yield member.docstring.value
-    if member.is_module or member.is_class:
-        for child in public_members(member):
+        yield signatures([member])
+    yield text
+    children = public_members(member) if member.is_module or member.is_class else []
+    referrals = [child for child in children
+                 if member.is_class and ONLY_A_REFERRAL.fullmatch(docstring(child))]
+    if referrals:
+        yield signatures(referrals)
+    for child in children:
+        if child not in referrals:
             yield from describe(child, f"{path}.{child.name}", level + 1)
+    if sections:
+        yield heading.lstrip() + sections
 
 
 def main() -> None:

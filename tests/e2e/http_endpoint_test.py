@@ -11,6 +11,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support import ROOT
+from support.pages import saved_file
 from support.postgres_workers import PostgresTest, Worker
 
 CLIENTS = 12
@@ -42,7 +43,7 @@ class EndpointTest(PostgresTest):
         return super().start_node(number, **{"node.data_dir": self.data[number], **settings})
 
     def program(self, node, name, *arguments):
-        code = re.search(f"<!-- file: {name} -->\n```python\n(.*?)```", PAGE, re.DOTALL)[1]
+        code = saved_file("docs/recipes/http-endpoint.md", name)
         prologue = f"import os\nos.environ['DATABASE_URL'] = {self.postgres.url()!r}\n"
         program = Worker(self.cluster.dir, node, prologue + code, *arguments)
         self.addCleanup(program.kill)

@@ -30,13 +30,13 @@ KEY_SIZES = (1, 2, 3, 4, 8, 9, 16, 17, 32, 33, 64, 65, 96, 97, 128, 129, 143, 14
              257, 1024, 1025, 1088, 1089, 2048, 2049, 5000)
 
 
-def readme_key(flags):
-    """Returns the key function that the Python README gives for these flags of `weft send`."""
-    with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as f:
-        readme = f.read()
+def manual_key(flags):
+    """Returns the key function that the manual gives for these flags of `weft send`."""
+    with open(os.path.join(ROOT, "docs/reference/files.md"), encoding="utf-8") as f:
+        page = f.read()
     names = {"json": json, "re": re}
-    exec(textwrap.dedent(re.search(r"    def text\(record\):\n(    .*\n|\n)*", readme)[0]), names)
-    expression = re.search(rf"^\| `{flags}`[^|]*\| `(.*)` \|$", readme, re.MULTILINE)[1]
+    exec(textwrap.dedent(re.search(r"    def text\(record\):\n(    .*\n|\n)*", page)[0]), names)
+    expression = re.search(rf"^\| `{flags}`[^|]*\| `(.*)` \|$", page, re.MULTILINE)[1]
     return eval(f"lambda record: {expression}", names)
 
 
@@ -68,28 +68,28 @@ class LibraryKeys(Shared):
     def test_json_strings_with_escapes(self):
         cities = ["", *(f'Zürich "{n}" \\ \U0001F600' for n in range(100))]
         lines = windows_lines([json.dumps({"city": city}) for city in cities])
-        self.check_owners(lines, "--json city", readme_key("--json city"))
+        self.check_owners(lines, "--json city", manual_key("--json city"))
 
     def test_json_numbers(self):
         lines = [b'{"id": %d%s}' % (n, end) for n in range(40) for end in (b"", b".50", b"e2")]
-        self.check_owners(lines, "--json id", readme_key("--json id"))
+        self.check_owners(lines, "--json id", manual_key("--json id"))
 
     def test_several_fields(self):
         lines = [json.dumps({"country": "CH", "city": f"Genève {n}"}).encode() for n in range(100)]
-        self.check_owners(lines, "--json city,country", readme_key("--json city,country"))
+        self.check_owners(lines, "--json city,country", manual_key("--json city,country"))
 
     def test_csv_fields_with_doubled_quotes(self):
         lines = windows_lines([f'{n},"a ""b"", {n}"' for n in range(100)])
-        self.check_owners(lines, "--csv --key-field 2", readme_key("--csv --key-field 2"))
+        self.check_owners(lines, "--csv --key-field 2", manual_key("--csv --key-field 2"))
 
     def test_csv_fields_with_spaces_outside_and_inside_quotes(self):
         forms = ("x, a {} ,y", 'x,\t"a, {}" ,y', 'x," a {} ",y', ',5" disk {}\t,y')
         lines = [form.format(n).encode() for form in forms for n in range(25)]
-        self.check_owners(lines, "--csv --key-field 2", readme_key("--csv --key-field 2"))
+        self.check_owners(lines, "--csv --key-field 2", manual_key("--csv --key-field 2"))
 
     def test_last_field_of_windows_lines(self):
         lines = windows_lines([f"x\tkey {n}" for n in range(100)])
-        self.check_owners(lines, "--key-field 2", readme_key("--key-field 2"))
+        self.check_owners(lines, "--key-field 2", manual_key("--key-field 2"))
 
     def test_whole_windows_lines(self):
         self.check_owners(windows_lines([f"word {n}" for n in range(100)]), "", None)
@@ -100,7 +100,7 @@ class LibraryKeys(Shared):
                 for size in KEY_SIZES for _ in range(8)}
         lines = [json.dumps({"city": key}).encode() for key in ["", *sorted(keys)]]
         with mock.patch("weft._protocol.fastest_xxh3", lambda: _xxh3.portable_xxh3):
-            self.check_owners(lines, "--json city", readme_key("--json city"))
+            self.check_owners(lines, "--json city", manual_key("--json city"))
 
     def test_key_of_another_type_is_refused_and_nothing_is_sent(self):
         sink = self.recv(self.nodes[0])

@@ -10,6 +10,7 @@ import unittest
 from c_test import CLIENT, build_example
 from support import ROOT
 from support.cluster import ClusterTest
+from support.pages import saved_file
 from support.programs import joined
 from support.released import THIRD, has_commit, released_weft
 
@@ -106,10 +107,8 @@ class LibraryPositions(ClusterTest):
 
     def test_readme_examples_do_not_reread_committed_input(self):
         self.start_node()
-        with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as f:
-            code = re.search(r"^    import weft\n\n    with open(.*\n    )*.*set_position.*\n",
-                             f.read(), re.MULTILINE)[0]
-        python = [sys.executable, "-c", textwrap.dedent(code).replace('"import-2"', '"python"')]
+        code = saved_file("clients/python/README.md", "send_from_position.py")
+        python = [sys.executable, "-c", code]
         records = self.read("orders")
         for command in (python, [build_example(self.cluster.dir, "clients/c/README.md", 2)]):
             size = 0

@@ -11,6 +11,7 @@ from c_test import build_example
 from commit_files_test import Files, final_names, lines_in
 from support import ROOT
 from support.cluster import REPEAT, agree, seeded, wait_until
+from support.pages import saved_file
 from support.programs import DONE, NO, Program, joined
 
 LINES = 400000
@@ -112,10 +113,7 @@ class NamedProgram(Files):
 
     def setUp(self):
         super().setUp()
-        with open(os.path.join(ROOT, "clients", "python", "README.md"), encoding="utf-8") as f:
-            code = re.search(r"^    import itertools\n(    .*\n|\n    .*\n)*", f.read(),
-                             re.MULTILINE)[0]
-        self.command = [sys.executable, "-c", re.sub("^    ", "", code, flags=re.MULTILINE)]
+        self.command = [sys.executable, "-c", saved_file("clients/python/README.md", "send.py")]
 
     def start_program(self, number):
         """It reads `orders.txt`, by name or as its standard input."""

@@ -331,22 +331,6 @@ class PythonClient(SharedClusterTest):
         with self.assertRaisesRegex(TimeoutError, "sinks? of stage missing"):
             self.node.source("missing", timeout=0.5)
 
-    def test_example_of_the_readme_runs_as_printed(self):
-        with open(os.path.join(CLIENT, "README.md"), encoding="utf-8") as f:
-            section = f.read().split("## Receive records at most once")[1]
-        reading, writing = (re.sub("^    ", "", code, flags=re.MULTILINE) for code in
-                            re.findall(r"^    import weft\n\n(?:    .*\n)+", section, re.MULTILINE))
-        folder = os.path.join(self.cluster.dir, "example")
-        os.mkdir(folder)
-        environment = {**os.environ, "WEFT_NODE_SOCKET": self.nodes[0].socket,
-                       "PYTHONPATH": os.path.join(os.path.abspath(CLIENT), "src")}
-        sink = subprocess.Popen([sys.executable, "-c", reading], cwd=folder, env=environment,
-                                stdout=subprocess.PIPE)
-        source = subprocess.run([sys.executable, "-c", writing], cwd=folder, env=environment,
-                                stdout=subprocess.PIPE, check=True, timeout=60)
-        self.assertEqual(source.stdout, b"2\n")
-        self.assertEqual(sink.communicate(timeout=60)[0], b"b'weft'\nb'loom'\n")
-
 
 class PythonClientOfFailingNodes(ClusterTest):
     def test_client_goes_on_with_a_restarted_node(self):

@@ -6,31 +6,55 @@
     with node.source("words") as source:
         source.send("loom")
 
-Your program talks to the node on its own machine through a Unix socket. It gets a `Node` from
-`connect()`, and all other objects from that node, so it never calls a constructor. `weft.aio`
-offers the same interface for asyncio.
+Get a `Node` from `connect()`, and all other objects from that node. You never call a constructor.
 
-**Timeouts.** Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when
-that time has passed. A call that times out or is cancelled loses nothing, and you can repeat it.
-The exception is the end of a source's `with` block: a timeout there [fails the
-source](#weftsource), and its records may or may not have been delivered.
+## Timeouts
 
-**Threads and processes.** Threads can share nodes, sources and sinks, but only one thread may
-iterate over a given `Batches`. After a fork, the child can keep using the node, and must open its
-own sources, sinks and batches.
+Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when that time has
+passed. A call that times out or is cancelled loses nothing, and you can repeat it.
 
-**Ctrl-C and other signals.** A source remains usable after `KeyboardInterrupt`, or any other
-exception from a signal handler. If you catch the exception inside the `with` block, the end of the
-block delivers exactly the first `source.sent` records. If the exception leaves the block, the
-source fails.
+| This timeout | Limits | Default |
+|---|---|---|
+| `connect(timeout=…)` | each request, such as `node.info()` | 30 seconds |
+| `node.source(timeout=…)` | the wait for sinks when the source opens | no limit |
+| `source.timeout = …` | each later call, and the end of the `with` block | no limit |
+| `node.batches(timeout=…)` | the wait for each batch | no limit |
+| `node.sink(timeout=…)` | the wait for each record | no limit |
+
+The end of a source's `with` block cannot be repeated. If it times out, the source fails, and its
+last records may or may not have been delivered. To be able to keep waiting, call `close()` inside
+the block:
+
+    with node.source("orders") as source:
+        source.send("loom")
+        while True:
+            try:
+                source.close(timeout=30)
+                break
+            except TimeoutError:
+                print("still waiting for the workers")
+
+## Threads and processes
+
+Threads can share nodes, sources and sinks, but only one thread may iterate over a given `Batches`.
+After a fork, the child can keep using the node, and must open its own sources, sinks and batches.
+
+## Ctrl-C and other signals
+
+A source remains usable after `KeyboardInterrupt`, or any other exception from a signal handler. If
+you catch the exception inside the `with` block, the end of the block delivers exactly the first
+`source.sent` records. If the exception leaves the block, the source fails.
+
+Repeating a `send_many()` that a signal has interrupted raises an error if the first call may have
+taken a record from your iterator without sending it.
 
 A sink or a watch remains usable if the exception arrives while it waits. If the exception
 interrupts the handling of received data, or a callback such as `on_mark`, the next call raises an
 error that reports the interruption. You must then open a new sink, watch or source.
 
 A signal handler may call `close()` on a source, a sink, a watch or batches. Closing a source
-delivers its records as usual. If the handler then returns, the program's next attempt to send or
-receive raises `WeftError`."""
+delivers its records as usual. A `send()` that the handler has interrupted either succeeds or raises
+`WeftError`, and the program's next attempt to send or receive raises `WeftError`."""
 
 from ._batch import Batch
 from ._batches import Batches

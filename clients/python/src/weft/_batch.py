@@ -50,10 +50,10 @@ class Batch:
         mark.
 
         - `header=False` omits the CSV header. It is required if the sources have sent none.
-        - `delimiter` is the character between two fields. By default it is inferred from the
-          batch's first line, and a row is not converted if that line leaves a doubt.
         - `requote=True` converts rows that libraries disagree about, such as `5" disk, "a, b"`, to
           the quoting of RFC 4180: `"5"" disk","a, b"`.
+        - `delimiter` is the character between two fields. By default it is inferred from the
+          batch's first line. If that line is ambiguous, a row may be left unconverted.
         - `escape` is the character that was passed to `weft send --escape`. It converts the escapes
           too, and implies `requote`. MySQL's `\N` is left unchanged.
 
@@ -62,11 +62,9 @@ class Batch:
         quote. The number of fields is not checked.
 
         [Reading a batch](../../clients/python/README.md#reading-a-batch) shows the call for each
-        library. Without the options shown there, a library guesses the format from the first rows
-        of each batch, and DuckDB may then drop a row that begins with `#`. Unless you state the
-        types of your columns, they can differ from batch to batch, and polars cannot guess them at
-        all if a batch has only blank lines. A blank line is a row of nulls for
-        `polars.read_csv`."""
+        library. State the types of your columns too, because the guessed types can differ from
+        batch to batch. `polars.read_csv` reads a blank line as a row of nulls, and cannot guess any
+        types if a batch has only blank lines."""
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()
         headers = list(filter(None, map(_read_header, files)))

@@ -211,42 +211,23 @@ class BatchReader:
 
 class Batches:
     """Iterates over the batches of a stage, each of which is a [`Batch`](#weftbatch).
-    `node.batches()` returns it. Only one thread may iterate. The attribute `timeout` limits the
-    wait for each batch.
+    `node.batches()` returns it. The attribute `timeout` limits the wait for each batch.
 
     **Requesting the next batch deletes the previous batch**, so your transaction must be
-    [durable](delivery.md#batches) by then. If you leave a loop early, your next loop resumes with
-    the following batch. If a transaction fails, close this iterator and call `node.batches()` again
-    with the number that is stored in your database. If a source was lost, the end of the input
-    raises `StreamError`.
+    [durable](delivery.md#batches) by then. If a transaction fails, close this iterator, and call
+    `node.batches()` again with the number that is stored in your database. If you leave a loop
+    early, your next loop resumes with the following batch.
 
-    **The directory.** A background thread receives the records and writes them to the directory, so
-    your transaction can take as long as it needs. A program that falls behind receives larger
-    batches. If the node restarts, the thread waits for it and reconnects. After an error from which
-    the thread cannot recover, such as an I/O error, your loop receives the batches that were
-    already written and then raises `StreamError`.
+    A background thread writes arriving batches to the directory, so your transaction can take as
+    long as it needs. The thread reconnects if the node restarts, and pauses while the [directory
+    is full](delivery.md#when-a-directory-is-full). If it fails, for example with an I/O error, your
+    loop receives the batches that were already written, and then raises `StreamError`. The end of
+    the input also raises `StreamError` if a source was lost.
 
-    Keep the directory on persistent storage, because it holds the only copy of the batches that you
-    have not processed yet. You can move a program to another node together with its directory, or
-    replace it with a program that uses the [C library](../../clients/c/README.md).
-
-    When the directory reaches `max_bytes`, or the disk is full, the sink detaches from the stage
-    until there is room again. Meanwhile its keys go to the other sinks. If there are none, or if
-    the stage has fixed partitions, the sources wait.
-
-    **Monitoring.** A second background thread reports the number, size and age of the unprocessed
-    batches to the node, as well as a full disk. `weft stages` and the node's metrics show these
-    reports. If your program exits before it has processed all batches, its last report stays
-    visible until the program runs again.
-
-    The thread also reports why the worker was refused, or the exception that ended it. The error
-    remains visible across restarts, until a worker with the same directory finishes a batch, or is
-    accepted and has no backlog. `break`, `sys.exit()` and Ctrl-C are not errors.
-
-    If you catch exceptions outside the loop, or run the loop in another thread, write
-    `with node.batches(...) as batches:` around it, so that they are reported. Without that block,
-    the library sees only an uncaught exception of the main thread, which it reports even if you had
-    already left the loop."""
+    [`weft stages`](../operate/monitoring.md#look-at-one-stage) shows the worker's backlog, and any
+    uncaught exception of its main thread, even one after the loop. If you catch exceptions outside
+    the loop, or run the loop in another thread, write `with node.batches(...) as batches:` around
+    it, so that they are reported too."""
 
     def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
         self.timeout = timeout

@@ -138,15 +138,12 @@ class Node:
 
         - `name` makes this a [named source](delivery.md#named-sources), which can resume after a
           crash.
-        - `key` is a function that receives a record as bytes and returns its key as bytes or str.
-          Records with the same key go to the same sink. The key need not appear literally in the
-          record, and a str is encoded as UTF-8. The result is otherwise used unchanged. Without
-          `key`, the key is the whole record, except for a leading byte-order mark and a trailing
-          carriage return. [Record keys](../../clients/python/README.md#record-keys) shows how to
-          compute the same keys as `weft send`.
+        - `key` is a function that receives a record as bytes, and returns its key as bytes or str.
+          Records with the same key go to the same sink. By default, the key is the whole record,
+          without a leading byte-order mark or a trailing carriage return. You can compute
+          [the same keys as `weft send`](files.md#the-same-keys-in-python).
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
-        - `timeout` limits only that wait. To limit later waits, including the end of a `with`
-          block, set `source.timeout`.
+        - `timeout` limits only that wait. [`source.timeout`](#timeouts) limits the later waits.
         - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](checkpoints.md) passes
           through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
 
@@ -154,12 +151,11 @@ class Node:
         `source.committed` records of your input, or use `source.position` and `source.skip`. Use a
         new name for each input, because the library cannot tell that the input has changed.
 
-        Only one source can use a name at a time, and a second source waits for the first. If an
-        earlier run has already finished, a new run does not wait for a sink unless it has more
-        records to send.
+        A second source with the same name waits for the first. If an earlier run has already
+        finished, a new run waits for a sink only if it has more records to send.
 
-        The library hashes your keys with the `xxhash` package or the system's libxxhash. If neither
-        is installed, it falls back to a slower implementation in pure Python."""
+        Hashing the results of `key` is slow unless the package `xxhash` or the system's libxxhash
+        is installed."""
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
                       timeout)
 
@@ -200,51 +196,25 @@ class Node:
         - `directory` holds the batches that you have not processed yet. It belongs to this stage,
           and only one program can use it at a time.
         - `after` is the stored number of the last batch that you processed, or 0 at the first
-          start. You receive only later batches. It may also be a function that reads the number.
-          That function is called in your own thread when you request the first batch, once the
-          directory is locked and before the sink attaches.
+          start. You receive only later batches. It may also be a function that returns the number,
+          which is called in your own thread once the directory is locked.
         - `sources` is the number of sources to wait for. The loop ends when that many have
           finished, no other source is still sending, and you have received the last batch. With 0,
           the loop runs forever, even while its node is stopped and started again.
         - `timeout` limits the wait for each batch.
         - `max_bytes` limits the size of the directory, by default to 4 GiB.
         - `partition=(2, 3)` selects a [fixed partition](delivery.md#fixed-partitions). The program
-          then always receives the same third of the keys, on whichever node it runs.
+          then always receives the same third of the keys, on whichever node it runs. With a
+          partition, `after` must be a function, or None if the program stores no number.
         - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
           seconds, up to an hour. Raise it to receive fewer and larger batches. 0 selects the
-          shortest interval, which is 1 ms. A stage uses the longest interval of its sinks.
+          shortest interval, which is 1 ms.
 
-        **Fixed partitions.** The stage delivers records only while every partition has a program. A
-        second program with the same partition and directory waits as a standby, which `weft stages`
-        shows. The standby takes over when the first program stops or loses its node.
-
-        With a partition, `after` must be a function, so that a standby reads the number only when
-        it takes over. A number raises `TypeError`. The function is called again between two batches
-        whenever [another program may have had the
-        partition](delivery.md#when-a-worker-is-replaced). A program that stores no number passes
-        None. After a restart, such a program receives the batch that it was processing again.
-
-        The loop raises `StreamError` if the directory is outdated or belongs to another partition,
-        or if the stage has another number of partitions.
-        [Delivery](delivery.md#when-a-worker-is-refused) explains what to do.
-
-        **Several cores.** Run several programs on one node. Give each its own directory and the
-        same value of `sources`. If the programs share a database, store a separate batch number for
-        each directory.
-
-        **Restarting a finite job.** If your program is killed before all of its sources have
-        finished, the next program that uses the directory waits only for the remaining sources.
-        Give the sources names if you rely on this, because the stage forgets that an unnamed source
-        has finished as soon as no sink is attached.
-
-        **Restored data.** The library reports an error if your stored number is lower than the
-        number of a batch that it has already deleted, because you would otherwise skip records. It
-        does not check the number 0, so an emptied database goes unnoticed. To [detect that
-        too](delivery.md#if-your-database-is-restored), pass 1 instead of 0 when your database has
-        no number yet. This skips nothing, because no batch has the number 1. With a fixed
-        partition it is unnecessary, because 0 is then checked too.
-        The library also reports an error if the [cluster has lost
-        commits](delivery.md#if-the-cluster-loses-its-history) that the directory has received."""
+        The library raises an error rather than skip or repeat records, for example after your
+        database was [restored from a backup](delivery.md#if-your-database-is-restored). The
+        delivery rules list [these errors](delivery.md#batches), and explain [when the loop
+        ends after a restart](delivery.md#when-a-sink-exits) and how to [use several
+        cores](delivery.md#several-sinks-on-one-node)."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
@@ -376,24 +346,15 @@ class _Stream:
 
 class Source(_Stream):
     """Sends records to a stage. `node.source()` returns it. Call `send()` for each record, or
-    `send_many()` for a list of records. Threads and signal handlers may share a source.
+    `send_many()` for a list of records.
 
     **Always close a source**, with a `with` block or with `close()`. The end of the block waits
     until all records are acknowledged. If the block raises an exception instead, the sinks are told
     that the source failed. A source that is never closed drops its unacknowledged records, and
     Python prints a `RuntimeWarning` when the source is discarded or the program exits.
 
-    **`source.timeout`** limits the wait at the end of the block, and every call that has no timeout
-    of its own. It is None at first, so the source waits without a limit, for example until a
-    missing worker returns.
-
-        with node.source("events", timeout=10) as source:
-            source.timeout = 30
-            source.send("started")
-
-    A source remains usable after a call has timed out. But if the end of the block times out, it
-    raises `TimeoutError` and the source fails. Its records may or may not have been delivered. To
-    be able to keep waiting instead, call `source.close(timeout=30)` yourself."""
+    The attribute `timeout` [limits the wait](#timeouts) at the end of the block, and every call
+    that has no timeout of its own. It is None at first, so the source waits without a limit."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -470,9 +431,7 @@ class Source(_Stream):
         """Sends records as the iterable yields them. Passing a list is several times faster.
 
         A call that times out may have accepted some records. If you repeat the call with the same
-        iterator or an equal list, it resumes after those records. Repeating a call that a signal
-        has interrupted raises an error if that call may have taken a record from your iterator
-        without sending it."""
+        iterator or an equal list, it resumes after those records."""
         if isinstance(records, (list, tuple)):
             self._send_list(records, self._deadline(timeout))
         else:
@@ -608,10 +567,7 @@ class Source(_Stream):
 
     def close(self, timeout: Optional[float] = None) -> None:
         """Ends the input, and waits until all records are acknowledged. The end of a `with` block
-        does this for you. If this call times out, you can repeat it to keep waiting.
-
-        A signal handler may call this method, and the `send` that it has interrupted then either
-        succeeds or raises WeftError."""
+        does this for you. If this call times out, you can repeat it to keep waiting."""
         self._do(self._steps.finish, self._deadline(timeout))
         self._must_flush.put(None)  # This wakes the flushing thread, which then exits.
 

@@ -53,16 +53,18 @@ def process(stage: str, database: Address, function: Function, *, max_failed: in
 
     - `database` is a libpq connection string, or a function that returns a new connection and may
       be called from any thread.
-    - `max_failed` is the number of the stage's records that the table `weft_failed` may hold. Up to
-      that limit, the records on which the function fails are moved there, and the worker keeps
-      running.
-    - `batch_timeout` is the number of seconds after which a transaction is ended and retried.
+    - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage may
+      set aside in the table `weft_failed`, instead of raising the function's exception.
+    - `batch_timeout` is the number of seconds after which the workers tell the server to terminate
+      a transaction, whose batch is then tried again. Give all workers the same value and the same
+      database user.
     - `max_bytes` limits the size of the stage's unprocessed batches, by default to 4 GiB. Above it,
-      the sources wait.
-    - `commit_interval` is the time between two commits in seconds.
+      the sources wait until half of that size is left, and `weft info` shows this reason.
+    - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
+      seconds.
     - `stop` is an event. When it is set, the call completes the running batch and returns. In the
-      main thread, SIGTERM and Ctrl-C do the same, unless the program handles them itself, and a
-      second signal rolls the batch back.
+      main thread, SIGTERM and Ctrl-C do the same, unless the program handles them itself. A second
+      signal rolls the batch back.
     - `node` is a result of `weft.connect()`, and by default the local node."""
     _check(stage, function)
     if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
@@ -80,8 +82,9 @@ def retry_failed(stage: str, database: Address, function: Function) -> int:
     and returns the number of records on which it has failed again. Those records stay in the table
     with their new error, and the others are removed in the function's transaction.
 
-    This needs no node. Workers may keep running, and wait while a record is being processed. A
-    database error raises WeftError, and the call can then be repeated."""
+    This needs no node. Workers may keep running, but those of all stages in the database wait
+    while a record is being processed. A database error raises WeftError, and the call can then be
+    repeated."""
     _check(stage, function)
     return _failed.retry(stage, Database(database), function)
 
