@@ -87,7 +87,7 @@ add_test(NAME owners_test COMMAND Python3::Interpreter -B
 add_test(NAME docs COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
 
-# The commands on these pages must print what the pages show. The index of the recipes has no
+# The commands on these pages must print what the pages show. The README of the recipes has no
 # commands, and the S3 recipe needs a server, so tests/docs/s3_test.py runs it instead.
 if(TARGET weft)
     file(GLOB recipes CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
