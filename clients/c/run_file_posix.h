@@ -31,11 +31,8 @@ enum {
 
 #define RUN_FILE_SUFFIX COMMIT_MARKER_SUFFIX
 
-/* The format of the message that a run is being resumed. Its argument is the directory, and the
- * caller appends the marker's path. */
-#define RUN_FILE_RESUMING                                                                          \
-    "resuming an unfinished job in %s; to start a new job instead, stop this "                     \
-    "command and delete "
+/* The format of the message that a run is being resumed. Its argument is the directory. */
+#define RUN_FILE_RESUMING "resuming an unfinished job in %s"
 
 enum run_end {
     RUN_OPEN,

@@ -37,13 +37,6 @@ static int connect_and_receive(const struct cli *cli, const struct recv_options 
 
 /* --- output into files --- */
 
-/* Tells the user that a run is being resumed, and which file to delete to start a new one. */
-static void show_resumed(const struct run_file *run)
-{
-    cmd_notice(RUN_FILE_RESUMING "%s/%s%s", run->dir->path, run->dir->path,
-            sink_dir_prefix(run->dir, &run->marker), run->marker.name);
-}
-
 static int fail_with(struct driver *d, const struct error *err)
 {
     if (status_is_disk_full(err)) {
@@ -80,7 +73,7 @@ static int begin_run(void *context, struct client *client)
         rc = committer_begin_run(c, client, &err);
     }
     if (c->run.is_resumed && !was_resumed) {
-        show_resumed(&c->run);
+        cmd_notice(RUN_FILE_RESUMING, c->run.dir->path);
     }
     return rc < 0 ? fail_with(d, &err) : CLI_EXIT_DONE;
 }

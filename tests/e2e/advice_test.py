@@ -116,7 +116,6 @@ ELSEWHERE = (
     "send them to different stages",  # commit_files_test.py
     "is damaged or is not a batch file; move it away",  # batches_test.py
     "rename it to %s if its records are missing, or remove it",  # batches_test.py
-    "to start a new job instead, stop this command and delete",  # continued_runs_test.py
     "without changing the lines before the error, and run the command again",  # spool_test.py
     "in node.data_dir is damaged; copy it from another node",  # keys_test.py
     "set the same number on all nodes",  # health_test.py

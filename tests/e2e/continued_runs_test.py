@@ -4,7 +4,6 @@ import contextlib
 import fcntl
 import glob
 import os
-import re
 import select
 import sqlite3
 import subprocess
@@ -154,16 +153,17 @@ class ContinuedFiles(Named):
         self.end_well(self.send_named(2, "second", SECOND), sink)
         self.assertEqual(sorted(lines_in(self.dirs[3])), sorted(SECOND))
 
-    def test_advice_for_a_run_that_is_given_up(self):
+    def test_deleting_the_marker_abandons_the_job(self):
         sink = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(2, "first", FIRST))
         self.assertNotIn("unfinished job", sink.said())
         self.kill(sink)
         sink = self.sink(1, None, "--sources", "2", "--quiet")
-        advice = "resuming an unfinished job in .*, stop this command and delete (.*)\n"
-        wait_until("it says so", lambda: re.search(advice, sink.said()))
+        wait_until("it says so", lambda: "resuming an unfinished job" in sink.said())
+        self.assertNotIn("delete", sink.said())
         self.kill(sink)
-        os.unlink(re.search(advice, sink.said())[1])
+        (marker,) = glob.glob(os.path.join(self.dirs[0], ".weft", ".*.since"))
+        os.unlink(marker)
         sink = self.sink(1)
         self.end_well(self.send_named(3, "second", SECOND), sink)
         self.assertNotIn("unfinished job", sink.said())

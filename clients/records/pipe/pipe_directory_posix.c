@@ -131,7 +131,7 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
         return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     }
     if (job.marker[0] != '\0') {
-        cmd_notice(RUN_FILE_RESUMING "%s/%s", d->path, d->path, job.marker);
+        cmd_notice(RUN_FILE_RESUMING, d->path);
     }
     d->has_ended = job.has_ended;
     *exit = job.end == RUN_ENDED_WITH_LOSS ? cmd_fail(CLI_EXIT_FAILURE, RUN_FILE_LOSS)
