@@ -1,10 +1,8 @@
 """Python and C programs resume from the position that they stored with their records."""
 
 import os
-import re
 import subprocess
 import sys
-import textwrap
 import unittest
 
 from c_test import CLIENT, build_example

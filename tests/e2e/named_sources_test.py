@@ -1,7 +1,6 @@
 """Sources with names: after any failure, the same program continues."""
 
 import os
-import re
 import subprocess
 import sys
 import time
