@@ -273,6 +273,8 @@ install(FILES README.md SECURITY.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} 
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs OPTIONAL
     FILES_MATCHING PATTERN "*.md" PATTERN "*.png" PATTERN "*.svg"
     PATTERN examples EXCLUDE)
+install(FILES clients/c/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/clients/c OPTIONAL)
+install(FILES clients/python/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/clients/python OPTIONAL)
 
 # What names other installed files is written when the prefix is certain.
 install(CODE "
