@@ -130,7 +130,7 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
     if (pipe_files_find_job(&d->files, &job, &err) != 0) {
         return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     }
-    if (job.marker[0] != '\0') {
+    if (job.is_unfinished) {
         cmd_notice(RUN_FILE_RESUMING, d->path);
     }
     d->has_ended = job.has_ended;

@@ -326,14 +326,17 @@ static int find_run_marker(
 int pipe_files_find_job(struct pipe_files *p, struct pipe_job *job, struct error *err)
 {
     struct directory *d = &p->directory;
+    char marker[PIPE_NAME_BYTES];
     struct file_status ended;
+    int rc;
 
     if (d->ops->stat(d, PIPE_ENDED, &ended) == 0) {
-        *job = (struct pipe_job){.marker = PIPE_ENDED, .has_ended = true, .end = ended.size};
+        *job = (struct pipe_job){.is_unfinished = true, .has_ended = true, .end = ended.size};
         return 0;
     }
-    *job = (struct pipe_job){.has_ended = false};
-    return find_run_marker(p, job->marker, err);
+    rc = find_run_marker(p, marker, err);
+    *job = (struct pipe_job){.is_unfinished = rc == 0 && marker[0] != '\0'};
+    return rc;
 }
 
 int pipe_files_end_input(struct pipe_files *p, struct error *err)

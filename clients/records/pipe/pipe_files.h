@@ -83,7 +83,7 @@ int pipe_files_update_note(
 
 /* What an earlier pipe has left of its job. */
 struct pipe_job {
-    char marker[PIPE_NAME_BYTES]; /* The run marker or DIR/ended, or "" if there is no job. */
+    bool is_unfinished; /* The directory has a run marker or DIR/ended. */
     bool has_ended; /* The input has ended. */
     uint64_t end; /* How it has ended, as an enum run_end. */
 };
