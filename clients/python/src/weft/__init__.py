@@ -52,9 +52,10 @@ A sink or a watch remains usable if the exception arrives while it waits. If the
 interrupts the handling of received data, or a callback such as `on_mark`, the next call raises an
 error that reports the interruption. You must then open a new sink, watch or source.
 
-A signal handler may call `close()` on a source, a sink, a watch or batches. Closing a source
-delivers its records as usual. A `send()` that the handler has interrupted either succeeds or raises
-`WeftError`, and the program's next attempt to send or receive raises `WeftError`."""
+A signal handler may send records, and may call `close()` on a source, a sink, a watch or batches.
+Closing a source delivers its records as usual, and a `send()` that the handler has interrupted
+either succeeds or raises `WeftError`. The program's next attempt to use the closed object raises
+`WeftError`."""
 
 from ._batch import Batch
 from ._batches import Batches

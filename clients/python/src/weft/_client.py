@@ -138,10 +138,10 @@ class Node:
 
         - `name` makes this a [named source](delivery.md#named-sources), which can resume after a
           crash.
-        - `key` is a function that receives a record as bytes, and returns its key as bytes or str.
-          Records with the same key go to the same sink. By default, the key is the whole record,
-          without a leading byte-order mark or a trailing carriage return. You can compute
-          [the same keys as `weft send`](files.md#the-same-keys-in-python).
+        - `key` is a function that receives a record as bytes, and returns its key: any bytes, or a
+          str that is encoded as UTF-8. Records with the same key go to the same sink. By default,
+          the key is the whole record, without a leading byte-order mark or a trailing carriage
+          return. You can compute [the same keys as `weft send`](files.md#the-same-keys-in-python).
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
         - `timeout` limits only that wait. [`source.timeout`](#timeouts) limits the later waits.
         - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](checkpoints.md) passes
@@ -210,10 +210,11 @@ class Node:
           seconds, up to an hour. Raise it to receive fewer and larger batches. 0 selects the
           shortest interval, which is 1 ms.
 
-        The library raises an error rather than skip or repeat records, for example after your
-        database was [restored from a backup](delivery.md#if-your-database-is-restored). The
-        delivery rules list [these errors](delivery.md#batches), and explain [when the loop
-        ends after a restart](delivery.md#when-a-sink-exits) and how to [use several
+        The library reports an error if your database was [restored from a
+        backup](delivery.md#if-your-database-is-restored). To detect an emptied database too, pass 1
+        instead of 0 at the first start. The delivery rules list [the other
+        errors](delivery.md#batches), and explain [when the loop ends after a
+        restart](delivery.md#when-a-sink-exits) and how to [use several
         cores](delivery.md#several-sinks-on-one-node)."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
