@@ -244,7 +244,7 @@ class Programs(Piped):
         pipe.wait()
         pipe = self.pipe(2, "cat")
         self.end_well(self.sink(1), pipe)
-        self.assertIn(f"stop this command and delete {ended}\n", pipe.said())
+        self.assertIn("resuming an unfinished job", pipe.said())
         self.assertEqual(self.lines(), [b"a"])
         self.assertFalse(os.path.exists(ended))
 

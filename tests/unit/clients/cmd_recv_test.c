@@ -739,7 +739,7 @@ TEST(legacy_files_are_settled_in_order_with_the_others)
                     ".words-000000000003-3.9.since ");
     expect_file(&s, "words-000000000008-3.csv", "old");
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "/.weft/.words-000000000004-3.7.since");
+    peer_expect_error(s.p, CLI_EXIT_FAILURE, "resuming an unfinished job");
     (void)close(locked[0]);
     (void)close(locked[1]);
     end_story(&s);
