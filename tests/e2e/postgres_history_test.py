@@ -24,8 +24,12 @@ class DatabaseHistory(SharedPostgresTest):
         return node.start()
 
     def leave_unresolved(self, lines):
-        """Leaves a committed batch whose worker has died before it could record the commit."""
-        worker = self.worker("weft.postgres._inbox.Inbox._record_commit = lambda *_: os._exit(3)")
+        """Leaves a committed batch whose worker has died before it could record the commit.
+
+        The long interval makes one commit cover both the lines and the end of the input. Otherwise
+        the worker could die between two commits, and the source would wait for another worker."""
+        worker = self.worker("weft.postgres._inbox.Inbox._record_commit = lambda *_: os._exit(3)",
+                             "commit_interval=60")
         self.send(lines)
         self.assertEqual(worker.wait(), 3)
 
