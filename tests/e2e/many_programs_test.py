@@ -50,6 +50,8 @@ class ManyPrograms(ClusterTest):
     def setUp(self):
         super().setUp()
         allow_files(self, 2 * PROGRAMS)
+        # A sanitizer keeps freed memory, so the measured size would grow with the elapsed time.
+        os.environ.setdefault("ASAN_OPTIONS", "quarantine_size_mb=1")
 
     def attach(self, node, role, count):
         programs = [Program(self, node, role, f"idle-{i}") for i in range(count)]
