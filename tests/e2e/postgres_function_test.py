@@ -146,16 +146,14 @@ class FunctionErrors(SharedPostgresTest):
 
 class DatabaseBatches(SharedPostgresTest):
     def test_each_call_has_the_header_of_its_records(self):
-        """Both sources send within one long commit interval, so the batch has two parts."""
+        """Batches with different columns are waiting together when the worker starts."""
         code = """
             def function(batch, db):
                 db.execute("INSERT INTO lines (line) VALUES (%s)", (batch.csv().read().decode(),))
                 assert next(batch.table()).encode() == batch.header"""
-        holder = self.worker(HOLDING, "commit_interval=2")
-        self.expect_sinks(1)
-        sources = [self.spawn(self.nodes[0], "send", self.name, "-q", "--csv", "--key-field", "k",
-                              self.path(f"{name}.csv", f'k,{name}\n1,"x\ny"\n')) for name in "ab"]
-        self.assertEqual([source.wait(60) for source in sources], [0, 0])
+        holder = self.worker(HOLDING)
+        for name in "ab":
+            self.send([f"k,{name}", '1,"x\ny"'], "--csv", "--key-field", "k")
         holder.kill()
         self.worker(code)
         self.send(["k,c", "1,2"], "--csv", "--key-field", "k")
