@@ -159,7 +159,8 @@ class ContinuedFiles(Named):
         self.assertNotIn("unfinished job", sink.said())
         self.kill(sink)
         sink = self.sink(1, None, "--sources", "2", "--quiet")
-        wait_until("it says so", lambda: "resuming an unfinished job" in sink.said())
+        notice = f"resuming an unfinished job in {self.dirs[0]}\n"
+        wait_until("the sink reports that it resumes", lambda: notice in sink.said())
         self.assertNotIn("delete", sink.said())
         self.kill(sink)
         (marker,) = glob.glob(os.path.join(self.dirs[0], ".weft", ".*.since"))

@@ -244,7 +244,7 @@ class Programs(Piped):
         pipe.wait()
         pipe = self.pipe(2, "cat")
         self.end_well(self.sink(1), pipe)
-        self.assertIn("resuming an unfinished job", pipe.said())
+        self.assertIn(f"resuming an unfinished job in {self.path('pipe2')}\n", pipe.said())
         self.assertEqual(self.lines(), [b"a"])
         self.assertFalse(os.path.exists(ended))
 
