@@ -82,9 +82,9 @@ def retry_failed(stage: str, database: Address, function: Function) -> int:
     and returns the number of records on which it has failed again. Those records stay in the table
     with their new error, and the others are removed in the function's transaction.
 
-    This needs no node. Workers may keep running, but those of all stages in the database wait
-    while a record is being processed. A database error raises WeftError, and the call can then be
-    repeated."""
+    The call needs no node, and you need not stop your workers. While it processes a record, every
+    worker that uses this database waits, whatever its stage. A database error raises WeftError,
+    and you can then repeat the call."""
     _check(stage, function)
     return _failed.retry(stage, Database(database), function)
 
