@@ -12,6 +12,7 @@ if(TARGET weft)
     add_library(suspended MODULE e2e/support/suspended.c) # loaded ahead of sanitizers
     target_compile_options(suspended PRIVATE -Wall -Wextra -Wconversion -Wshadow)
     set(client)
+    set(library PYTHONPATH=${PROJECT_SOURCE_DIR}/clients/python/src)
     set(programs weft suspended)
     if(TARGET libweft)
         add_executable(client e2e/client.c)
@@ -55,7 +56,7 @@ if(TARGET weft)
         add_test(NAME ${name} COMMAND ${own_network} ${python} -u
             ${CMAKE_CURRENT_SOURCE_DIR}/e2e/${file}.py ${class})
         set_tests_properties(${name} PROPERTIES COST ${cost} TIMEOUT 600 SKIP_RETURN_CODE 77
-            ENVIRONMENT "WEFT=${WEFT_TESTED};SUSPEND=$<TARGET_FILE:suspended>;${client}")
+            ENVIRONMENT "WEFT=${WEFT_TESTED};SUSPEND=$<TARGET_FILE:suspended>;${library};${client}")
         if(mode STREQUAL "serial")
             set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
         endif()

@@ -15,8 +15,8 @@ import time
 import unittest
 import zipfile
 
-from http_test import ask
 from support import ROOT
+from support.admin import ask
 from support.cluster import WEFT, ClusterTest, agree, allow_files, wait_until
 from support.proxy import free_port
 from support.sources import read_source

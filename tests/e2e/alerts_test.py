@@ -18,10 +18,10 @@ import threading
 import time
 import unittest
 
-from http_test import ask, served
-from slow_disks_test import slow_syncs
 from support import ROOT
+from support.admin import ask, served
 from support.cluster import CALL, ClusterTest, agree, freeze, wait_until
+from support.disks import slow_syncs
 from support.metrics import promtool
 from support.programs import Stories
 

@@ -7,52 +7,16 @@ import subprocess
 import sys
 import unittest
 
-import batch_room_test as room
-from continued_runs_test import CLIENT
-from pipe_test import OneNode
-from support import ROOT
+from support import PYTHON_LIBRARY
+from support.batches import BusyWorker, Reports
+from support.c_programs import CLIENT
 from support.cluster import wait_until
+from support.disks import on_small_disk
 from support.programs import DONE, NO, Program
 from support.released import THIRD, has_commit, released_weft
 
 
-class Reports(OneNode):
-    on_small_disk = room.Room.on_small_disk
-
-    def report(self, directory):
-        rows = [row for row in self.nodes[0].info().get("programs", ())
-                if row.get("directory") == os.path.realpath(directory) and row["kind"] != "standby"]
-        return rows[0] if rows else {}
-
-    def await_report(self, directory, **fields):
-        wait_until(f"the report has {fields}", lambda: self.report(directory) and all(
-            self.report(directory).get(name) == value for name, value in fields.items()))
-        return self.report(directory)
-
-    def await_backlog(self, directory, count, batches=None, **fields):
-        pattern = os.path.join(batches or directory, f"{self.stage()}-*")
-        wait_until("the batches are there", lambda: len(glob.glob(pattern)) == count)
-        size = sum(map(os.path.getsize, glob.glob(pattern)))
-        return self.await_report(directory, batches=count, bytes=size, **fields)
-
-    def await_full_disk(self, directory):
-        return self.await_report(directory, error_kind="disk",
-                                 error=f"the disk that holds {os.path.realpath(directory)} is full")
-
-    def launch(self, launcher, *args):
-        process = subprocess.Popen([*launcher, *self.nodes[0].command(*args)])
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        return process
-
-
-class Python(Reports):
-    """The program keeps its first batch until `go_on`."""
-
-    command = room.RoomOfBatches.command
-    start = room.RoomOfBatches.start
-    go_on = room.RoomOfBatches.go_on
-
+class Python(Reports, BusyWorker):
     def test_report_follows_the_directory(self):
         directory = self.path("batches")
         self.start(0, 2**30, directory)
@@ -78,7 +42,7 @@ class Python(Reports):
 
     def test_full_disk_is_reported_until_there_is_room(self):
         disk = self.path("disk")
-        program = self.start(0, 2**30, f"{disk}/batches", self.on_small_disk(disk, 2**16))
+        program = self.start(0, 2**30, f"{disk}/batches", on_small_disk(disk, 2**16))
         self.pipes_on(1)
         self.source(self.nodes[0]).write([b"x" * 1000] * 200)
         self.await_full_disk(f"{disk}/batches")
@@ -107,7 +71,7 @@ class Exceptions(Reports):
             [sys.executable, "-c",
              "import asyncio, sys, weft, weft.aio\npath, stage, directory = sys.argv[1:]\n" + code,
              self.nodes[0].socket, self.stage(), directory], stderr=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(program.kill)
         self.pipes_on(1)
         self.source(self.nodes[0]).write([b"a"])
@@ -136,7 +100,7 @@ class Commands(Reports):
 
     def test_recv_reports_the_full_disk_that_ends_it(self):
         disk = self.path("disk")
-        recv = self.launch(self.on_small_disk(disk, 2**16),
+        recv = self.launch(on_small_disk(disk, 2**16),
                            "recv", self.stage(), "--commit-to", f"{disk}/out")
         self.pipes_on(1)
         self.source(self.nodes[0]).write([b"x" * 1000] * 200)

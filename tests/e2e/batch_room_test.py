@@ -3,15 +3,14 @@ there is room, and each record counts once."""
 
 import contextlib
 import os
-import subprocess
-import sys
 import unittest
 
-from commit_files_test import lines_in
-from continued_runs_test import CLIENT, Pipe
-from pipe_test import Piped
-from support import ROOT
+from support.batches import BusyWorker
+from support.c_programs import CLIENT
 from support.cluster import wait_until
+from support.disks import on_small_disk
+from support.files import lines_in
+from support.pipes import Piped
 from support.programs import DONE, lines_of
 
 PART_BYTES = 20_000
@@ -59,45 +58,8 @@ class Room(Piped):
                 return source
         raise AssertionError(f"no status has {text}")
 
-    def on_small_disk(self, path, size):
-        """What starts a command with a file system of its own, on which `filler` is."""
-        os.mkdir(path)
-        launcher = ["unshare", "--map-root-user", "--mount", "sh", "-ec",
-                    f'mount -t tmpfs -o size={size + 2**20} small "$0"; '
-                    f'head -c {2**20} /dev/zero > "$0/filler"; exec "$@"', path]
-        if subprocess.run([*launcher, "true"], capture_output=True, check=False).returncode != 0:
-            self.skipTest("it needs a mount namespace")
-        return launcher
 
-
-class RoomOfBatches(Room):
-    """Batches of the Python client. The program has its first batch until `go_on`."""
-
-    PROGRAM = """if True:
-        import os, sys, weft
-        path, stage, sources, directory, results = sys.argv[1:]
-        with open(results, "wb", buffering=0) as out:
-            for batch in weft.connect(path).batches(stage, directory, 0, sources=int(sources),
-                                                    max_bytes=int(os.environ["MAX_BYTES"])):
-                print("batch", flush=True)
-                out.write(b"".join(record + b"\\n" for record in batch))"""
-    command = [sys.executable, "-c", PROGRAM]
-
-    def start(self, sources, max_bytes, directory, launcher=()):
-        self.printed = Pipe(self)
-        self.printed.fill()
-        program = subprocess.Popen(
-            [*launcher, *self.command, self.nodes[0].socket, self.stage(), str(sources), directory,
-             self.path("results")], stdout=self.printed.writing,
-            env={**os.environ, "MAX_BYTES": str(max_bytes),
-                 "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return program
-
-    def go_on(self):
-        os.read(self.printed.reading, 1 << 20)
-
+class RoomOfBatches(Room, BusyWorker):
     def results(self):
         with open(self.path("results"), "rb") as f:
             return lines_of(f.read())
@@ -143,7 +105,7 @@ class RoomOfBatches(Room):
     def test_source_waits_for_a_full_disk(self):
         """The sink goes on when another file is removed, while the program is still busy."""
         disk = self.path("disk")
-        program = self.start(1, 2**30, f"{disk}/batches", self.on_small_disk(disk, MAX_BYTES))
+        program = self.start(1, 2**30, f"{disk}/batches", on_small_disk(disk, MAX_BYTES))
         source = self.send_until("the sink is detached, because the disk that holds "
                                  f"{disk}/batches is full")
         os.unlink(f"/proc/{program.pid}/root{disk}/filler")
@@ -189,7 +151,7 @@ class RoomOfPipes(Room):
 
     def test_program_runs_again_when_the_disk_has_room(self):
         disk = self.path("pipe1")
-        launcher = self.on_small_disk(disk, PART_BYTES * 3 // 2)
+        launcher = on_small_disk(disk, PART_BYTES * 3 // 2)
         node = self.nodes[0]
         command, node.command = node.command, lambda *args: [*launcher, *command(*args)]
         pipe = self.pipe(1, "cat")

@@ -5,7 +5,7 @@ import subprocess
 import sys
 import unittest
 
-from support import ROOT
+from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, agree
 
 # A trace function stands in for the handler, because it also runs on the interrupted thread.
@@ -50,7 +50,7 @@ class Closing(ClusterTest):
         agree([node], (1,))
         result = subprocess.run(
             [sys.executable, "-B", "-c", PROGRAM, node.socket, self.path("batches")], text=True,
-            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")},
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
             capture_output=True, timeout=120, check=False)
         self.assertEqual((result.returncode, result.stderr), (0, ""))
         # The signal must have arrived in these functions, which share state with the sink's thread.

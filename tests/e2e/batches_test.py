@@ -18,15 +18,12 @@ import threading
 import time
 import unittest
 
-from support import ROOT
+import weft
+import weft.aio
+from support import PYTHON_LIBRARY
+from support.batches import EXAMPLE
+from support.c_programs import CLIENT
 from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
-
-SOURCES = os.path.join(ROOT, "clients", "python", "src")
-EXAMPLE = os.path.join(ROOT, "docs", "examples", "totals.py")
-CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
-sys.path.insert(0, SOURCES)
-import weft  # noqa: E402
-import weft.aio  # noqa: E402
 
 FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s",
         "checkpoint.align_timeout": "3s"}
@@ -116,7 +113,7 @@ class RandomKills(Batches):
     directory."""
 
     def start_program(self, node):
-        environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": SOURCES}
+        environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": PYTHON_LIBRARY}
         return subprocess.Popen([sys.executable, EXAMPLE], cwd=self.cluster.dir, env=environment)
 
     def check(self, orders):
@@ -331,7 +328,7 @@ class Loops(Batches):
             time.sleep(60)"""
         parent = subprocess.Popen([sys.executable, "-c", program, self.nodes[0].socket,
                                    self.directory], stdout=subprocess.PIPE, text=True,
-                                  env={**os.environ, "PYTHONPATH": SOURCES})
+                                  env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         self.send(b"one")
         with parent.stdout:
             child, error = parent.stdout.readline().split(maxsplit=1)
@@ -478,7 +475,8 @@ class Failures(Batches):
         large = b"x" * 200_000
         reader = subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-            env={**os.environ, "PYTHONPATH": SOURCES}, restore_signals=False,  # SIGXFSZ is ignored
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
+            restore_signals=False,  # SIGXFSZ is ignored
             preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000)))
         self.addCleanup(reader.kill)
         with reader.stdout, weft.connect(self.nodes[2].socket).source(

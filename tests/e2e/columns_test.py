@@ -4,18 +4,14 @@ import contextlib
 import glob
 import os
 import subprocess
-import sys
 import unittest
 
-from support import ROOT
+import weft
+from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.programs import DONE, NO, Program, Stories
 from support.released import FOURTH, has_commit, released_weft
 
-sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
-import weft  # noqa: E402
-
-CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 EAST, WEST = b"item,count", b"count,item"
 CSV = ("--csv", "--key-field", "item")
 

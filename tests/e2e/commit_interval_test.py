@@ -7,10 +7,10 @@ import sys
 import time
 import unittest
 
-from continued_runs_test import CLIENT
-from pipe_test import OneNode
-from support import ROOT
+from support import PYTHON_LIBRARY
+from support.c_programs import CLIENT
 from support.cluster import wait_until
+from support.pipes import OneNode
 from support.programs import DONE, Program
 
 RECORDS = 30
@@ -31,7 +31,7 @@ class Intervals(OneNode):
     def start(self, command, **environment):
         program = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src"),
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY,
                  **environment})
         self.addCleanup(program.__exit__, None, None, None)
         self.addCleanup(program.kill)

@@ -5,9 +5,9 @@ import pathlib
 import subprocess
 import unittest
 
-from commit_files_test import Files, final_names, lines_in
 from support import ROOT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.files import Files, final_names, lines_in
 from support.programs import DONE, NO, Stories, joined, words
 from support.released import FIRST, FOURTH, SECOND, THIRD, has_commit, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are

@@ -5,7 +5,7 @@ import os
 import re
 import subprocess
 
-from http_test import TOKEN, port_of, served
+from support.admin import TOKEN, port_of, served
 from support.browser import Browser
 from support.cluster import ClusterTest, agree, wait_until
 from support.nginx import Nginx

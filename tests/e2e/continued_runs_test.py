@@ -10,35 +10,18 @@ import subprocess
 import sys
 import unittest
 
-from commit_files_test import Files, final_names, hidden_names, lines_in
-from support import ROOT
+from support import PYTHON_LIBRARY
+from support.batches import Pipe
+from support.c_programs import CLIENT
 from support.cluster import WEFT, wait_until
+from support.files import Files, final_names, hidden_names, lines_in
 from support.programs import DONE, Program, joined, lines_of
 from support.released import SECOND as SECOND_RELEASE
 from support.released import has_commit, released_weft
 
-CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 F_SETPIPE_SZ = 1031  # Python 3.9 lacks this constant.
 FIRST = [b"first %d" % n for n in range(1000)]
 SECOND = [b"second %d" % n for n in range(1000)]
-
-
-class Pipe:
-    """The output of a program, which waits when the pipe is full."""
-
-    def __init__(self, test):
-        self.reading, self.writing = os.pipe()
-        test.addCleanup(os.close, self.reading)
-        test.addCleanup(os.close, self.writing)
-
-    def fill(self):
-        """Opens the pipe again, because O_NONBLOCK on `writing` would affect the program too."""
-        fd = os.open(f"/proc/self/fd/{self.writing}", os.O_WRONLY | os.O_NONBLOCK)
-        for size in (4096, 1):
-            with contextlib.suppress(BlockingIOError):
-                while True:
-                    os.write(fd, b"x" * size)
-        os.close(fd)
 
 
 class SteppedErrors(Pipe):
@@ -223,7 +206,7 @@ class ContinuedBatches(Named):
         program = subprocess.Popen(
             self.command(self.nodes[0].socket, self.stage(), self.path("batches"),
                          self.path("results")), stdout=output or subprocess.DEVNULL,
-            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(program.wait)
         self.addCleanup(program.kill)
         return program

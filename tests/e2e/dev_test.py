@@ -16,9 +16,9 @@ import sys
 import tempfile
 import unittest
 
+from support import PYTHON_LIBRARY
 from support.cluster import WEFT, wait_until
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROGRAM = os.path.abspath(WEFT)
 LIMIT_S = 60
 # An ordinary user for a user namespace. Its /tmp/weft-UID is unique to this process.
@@ -40,7 +40,7 @@ class DevTest(unittest.TestCase):
         self.env = {name: value for name, value in os.environ.items()
                     if not name.startswith(("WEFT_", "XDG_"))}
         self.env["PATH"] = os.path.dirname(PROGRAM) + os.pathsep + self.env["PATH"]
-        self.env["PYTHONPATH"] = str(ROOT / "clients/python/src")
+        self.env["PYTHONPATH"] = PYTHON_LIBRARY
 
     def spawn(self, *command, **variables):
         """Starts a command. Its `said()` returns what it has printed so far."""

@@ -5,9 +5,9 @@ import subprocess
 import sys
 import unittest
 
-from partitions_test import KEYS, PartitionTest
-from support import ROOT
+from support import PYTHON_LIBRARY
 from support.cluster import wait_until
+from support.partitions import KEYS, PartitionTest
 
 WORKER = """if True:
     import sys, threading, weft
@@ -21,7 +21,7 @@ class Backlog(PartitionTest):
     def stuck_worker(self, node, index):
         process = subprocess.Popen(
             [sys.executable, "-B", "-c", WORKER, node.socket, self.path(f"p{index}"), str(index)],
-            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")})
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         return process

@@ -4,7 +4,7 @@ import re
 import time
 import unittest
 
-from http_test import ask, served
+from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
 from support.released import FIRST, SECOND, has_commit, released_weft
 

@@ -10,10 +10,11 @@ import sys
 import tarfile
 import unittest
 
-from batches_test import CLIENT, weft
-from commit_files_test import FAST, final_names, lines_in
+import weft
 from support import ROOT
+from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.files import FAST, final_names, lines_in
 from support.flow import Flow
 from support.programs import DONE, NO, TIMED_OUT, Program, Stories
 from support.released import SECOND, THIRD, has_commit, released_weft

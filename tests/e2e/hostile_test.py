@@ -19,14 +19,23 @@ import time
 import unittest
 
 from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
-from support.frames import HELLO, addr_of, frame, hello
+from support.frames import (
+    FAKE_PEER,
+    HELLO,
+    PING,
+    SKIPPED,
+    UNASSIGNED,
+    addr_of,
+    frame,
+    greet,
+    hello,
+)
 from support.proxy import reset
 
 DATAGRAMS = 24000 * REPEAT
 FRAMES = 3000 * REPEAT
 LINKS = 96  # at one time: below what one host may have
 DONOR = 987654321987654321  # no mutation of its name is the name of a peer
-FAKE_PEER = 700000
 
 SETTINGS = {
     "gossip.members_max": 256,
@@ -40,13 +49,7 @@ SETTINGS = {
 BOUND_KIB = (32 + 4 + 16 + 12) * 1024
 AGAIN_KIB = 8 * 1024  # a second storm of the same kind may add this much
 
-GREET, PING, UNASSIGNED, SKIPPED = 0x10, 0x21, 0x60, 0x80
 TAGS = [0x02, 0x04, 0x05, 0x10, 0x11, 0x20, 0x21, 0x22, *range(0x30, 0x37), 0x80, 0xFF]
-
-
-def greet(node_id, peer_id):
-    return frame(GREET, struct.pack("<HHQQQQHI", 1, 1, node_id, 5, peer_id, 0, 1, 256)
-                 + bytes([7]) + b"default")
 
 
 def unread_bytes(udp_port):

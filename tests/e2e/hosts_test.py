@@ -6,7 +6,7 @@ import subprocess
 import sys
 import time
 
-from http_test import TOKEN, token_file
+from support.admin import TOKEN, token_file
 from support.cluster import agree, wait_until
 from support.hosts import HostsTest, main
 

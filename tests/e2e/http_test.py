@@ -1,7 +1,5 @@
 """The admin HTTP server of real nodes, asked as browsers, probes and Prometheus do."""
 
-import contextlib
-import gzip
 import http.client
 import json
 import os
@@ -14,44 +12,10 @@ import unittest
 import urllib.parse
 
 from support import ROOT
+from support.admin import STREAMS, TOKEN, ask, ask_at, port_of, served, token_file
 from support.cluster import CALL, WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
 from support.metrics import Prometheus, promtool
 from support.nginx import Nginx
-
-TOKEN = "0123456789abcdef"
-STREAMS, CONNECTIONS = 16, 48  # node/http/http_uv.h
-READ_SECONDS = 10
-
-
-def port_of(node):
-    """The port in the node's log."""
-    return int(re.search(r"admin HTTP at http://\S+:(\d+)", node.log()).group(1))
-
-
-class Answer:
-    def __init__(self, response):
-        self.status = response.status
-        self.headers = response.headers
-        self.body = response.read()
-        self.is_packed = self.headers["Content-Encoding"] == "gzip"
-        self.text = (gzip.decompress(self.body) if self.is_packed else self.body).decode()
-
-    def json(self):
-        return json.loads(self.text)
-
-
-def ask(node, *request, **how):
-    """The answer of a node to one request."""
-    return ask_at(port_of(node), *request, **how)
-
-
-def ask_at(port, method, path, body=None, token=TOKEN, timeout=30, **headers):
-    if token is not None:
-        headers["Authorization"] = f"Bearer {token}"
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
-    with contextlib.closing(connection):
-        connection.request(method, path, body, headers)
-        return Answer(connection.getresponse())
 
 
 class Events:
@@ -78,19 +42,6 @@ class Events:
                 event = json.loads(line[6:])
                 if kind in event and condition(event[kind]):
                     return event[kind]
-
-
-def token_file(directory, text=TOKEN + "\n", mode=0o600, encoding="utf-8"):
-    path = os.path.join(directory, "token")
-    with open(path, "w", encoding=encoding, newline="") as f:
-        f.write(text)
-    os.chmod(path, mode)
-    return path
-
-
-def served(cluster, **settings):
-    """Settings of a node with a server on a port of its own."""
-    return {"admin.bind": "127.0.0.1:0", "admin.token_file": token_file(cluster.dir), **settings}
 
 
 class HttpAnswers(SharedClusterTest):

@@ -9,7 +9,7 @@ import sys
 import textwrap
 import time
 
-from support import ROOT
+from support import PYTHON_LIBRARY, ROOT
 from support.cluster import ClusterTest, agree, wait_until
 from support.hosts import Hosts, main
 
@@ -93,7 +93,7 @@ class Pods(ClusterTest):
         script = textwrap.dedent(re.search(r"- \|\n((?: {18}.*\n)+)", manifest())[1])
         probe = subprocess.run([sys.executable, "-B", "-c", script], env={
             **os.environ, "WEFT_NODE_SOCKET": node.socket,
-            "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")},
+            "PYTHONPATH": PYTHON_LIBRARY},
             capture_output=True, timeout=60, check=False)
         self.assertNotIn(b"Traceback", probe.stderr)
         return probe.returncode == 0

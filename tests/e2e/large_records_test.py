@@ -5,10 +5,10 @@ import random
 import re
 import unittest
 
-from commit_files_test import Files, joined, lines_in
 from support.checkpoints import FAST
 from support.cluster import ClusterTest, agree
-from support.programs import DONE, NO, Stories
+from support.files import Files, lines_in
+from support.programs import DONE, NO, Stories, joined
 from support.released import FIRST, SECOND, has_commit, released_weft
 
 MIB = 1 << 20

@@ -7,22 +7,17 @@ import os
 import random
 import re
 import subprocess
-import sys
 import textwrap
 import unittest
 from unittest import mock
 
-import c_test
-from support import ROOT
+import weft
+import weft.aio
+from support import ROOT, c_programs
 from support.cluster import ClusterTest
 from support.programs import DONE, Shared, Stories, joined
 from support.released import FIRST, SECOND, THIRD, has_commit, released_weft
-
-PYTHON_CLIENT = os.path.join(ROOT, "clients", "python")
-sys.path.insert(0, os.path.join(PYTHON_CLIENT, "src"))
-import weft  # noqa: E402
-import weft.aio  # noqa: E402
-from weft import _xxh3  # noqa: E402
+from weft import _xxh3
 
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 # Both ends of each length class of XXH3, and of its stripes and blocks.
@@ -55,7 +50,7 @@ class LibraryKeys(Shared):
         with weft.connect(self.nodes[1].socket).source(stage, key, sinks=3, timeout=30) as source:
             source.send_many(lines[::2])
             source.send_many(iter(lines[1::2]))
-        program = c_test.Program(self, self.nodes[2], "hashed", stage, 3)
+        program = c_programs.Program(self, self.nodes[2], "hashed", stage, 3)
         program.write(joined((key(n).encode() if key else b"*") + b"\t" + n for n in lines))
         program.wait()
         self.end_well(*sinks)
@@ -113,7 +108,7 @@ class LibraryKeys(Shared):
         self.assertEqual(sink.lines(), [b'"b"'])
 
     def test_sink_that_asks_for_keyed_records_still_receives_them(self):
-        keyed = c_test.Program(self, self.nodes[0], "encoded", self.stage())
+        keyed = c_programs.Program(self, self.nodes[0], "encoded", self.stage())
         whole = self.recv(self.nodes[1])
         lines = [f"{n},x" for n in range(100)]
         with weft.connect(self.nodes[2].socket).source(
@@ -145,7 +140,7 @@ class LibraryKeysAtOtherNodes(ClusterTest, Stories):
         node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
         batches = weft.connect(node.socket).batches("orders", self.path("b"), after=0, timeout=30)
         self.addCleanup(batches.close)
-        subprocess.run([c_test.CLIENT, "hashed", node.socket, "orders", "1", "import"],
+        subprocess.run([c_programs.CLIENT, "hashed", node.socket, "orders", "1", "import"],
                        input=b"key\trecord\n", check=True, timeout=60)
         self.assertEqual([record for batch in batches for record in batch], [b"record"])
         with weft.connect(node.socket).source("orders", name="import", timeout=30) as source:

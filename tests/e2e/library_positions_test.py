@@ -5,17 +5,13 @@ import subprocess
 import sys
 import unittest
 
-from c_test import CLIENT, build_example
-from support import ROOT
+import weft
+from support import PYTHON_LIBRARY, ROOT
+from support.c_programs import CLIENT, build_example
 from support.cluster import ClusterTest
 from support.pages import saved_file
 from support.programs import joined
 from support.released import THIRD, has_commit, released_weft
-
-PYTHON_CLIENT = os.path.join(ROOT, "clients", "python")
-SOURCES = os.path.join(PYTHON_CLIENT, "src")
-sys.path.insert(0, SOURCES)
-import weft  # noqa: E402
 
 # These two programs behave like `client positions` of tests/e2e/client.c.
 BLOCKING = """
@@ -53,7 +49,7 @@ class LibraryPositions(ClusterTest):
     def start_node(self, **settings):
         self.node = self.cluster.node(
             1, **{"node.data_dir": self.path("data"), "admin.bind": ""}, **settings).start()
-        self.environment = {**os.environ, "PYTHONPATH": SOURCES,
+        self.environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY,
                             "WEFT_NODE_SOCKET": self.node.socket}
 
     def read(self, stage):

@@ -4,9 +4,10 @@ import pathlib
 import re
 import socket
 
+from support import ROOT
 from support.cluster import ClusterTest
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/internals/local.md"
+PAGE = pathlib.Path(ROOT, "docs/internals/local.md")
 STATE, REASON, REFUSED = 0x43, 0x48, 2
 
 # A connection's name, a direction, and bytes that may continue on indented lines.

@@ -4,8 +4,8 @@ import json
 import os
 import unittest
 
-from commit_files_test import Files, lines_in
 from support.cluster import agree, wait_until
+from support.files import Files, lines_in
 from support.programs import DONE, NO, joined
 from support.released import THIRD, has_commit, released_weft
 

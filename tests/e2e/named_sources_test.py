@@ -6,18 +6,16 @@ import sys
 import time
 import unittest
 
-from c_test import build_example
-from commit_files_test import Files, final_names, lines_in
-from support import ROOT
+from support import PYTHON_LIBRARY
+from support.c_programs import build_example
 from support.cluster import REPEAT, agree, seeded, wait_until
+from support.files import Files, final_names, lines_in
 from support.pages import saved_file
 from support.programs import DONE, NO, Program, joined
 
 LINES = 400000
 KILLS = 8 * REPEAT
-SOURCES = os.path.join(ROOT, "clients", "python", "src")
-sys.path.insert(0, SOURCES)
-import weft  # noqa: E402
+import weft
 
 
 class NamedSources(Files):
@@ -116,7 +114,7 @@ class NamedProgram(Files):
 
     def start_program(self, number):
         """It reads `orders.txt`, by name or as its standard input."""
-        environment = {**os.environ, "PYTHONPATH": SOURCES,
+        environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY,
                        "WEFT_NODE_SOCKET": self.nodes[number - 1].socket}
         with open(self.path("orders.txt"), "rb+", buffering=0) as orders:
             program = subprocess.Popen(self.command, cwd=self.cluster.dir, env=environment,

@@ -11,8 +11,8 @@ import tempfile
 import time
 import unittest
 
-from commit_files_test import FAST, final_names, hidden_names, lines_in, marked_names
 from support.cluster import WEFT, ClusterTest, agree, freeze, wait_until
+from support.files import FAST, final_names, hidden_names, lines_in, marked_names
 from support.flow import Flow
 from support.programs import DONE, Stories
 from support.released import SECOND, THIRD, has_commit, released_weft

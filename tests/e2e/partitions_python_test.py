@@ -4,19 +4,15 @@ import asyncio
 import os
 import shutil
 import subprocess
-import sys
 import threading
 import unittest
 
-from support import ROOT
+import weft
+import weft.aio
+from support.c_programs import CLIENT
 from support.cluster import Cluster, ClusterTest, SharedClusterTest, agree, wait_until
 from support.released import THIRD, has_commit, released_weft
 
-sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
-import weft  # noqa: E402
-import weft.aio  # noqa: E402
-
-CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 KEYS = [b"key %d" % n for n in range(60)]
 
 

@@ -3,8 +3,8 @@
 import pathlib
 import unittest
 
-from pipe_failures_test import Reported
 from support.cluster import wait_until
+from support.pipes import Reported
 
 
 class ChangingColumns(Reported):

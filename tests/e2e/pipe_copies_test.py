@@ -4,8 +4,8 @@ import pathlib
 import shutil
 import unittest
 
-from pipe_test import OneNode
 from support.cluster import WEFT, agree, wait_until
+from support.pipes import OneNode
 from support.programs import DONE, NO, Program
 from support.released import FOURTH, has_commit, released_weft
 

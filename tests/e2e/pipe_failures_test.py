@@ -7,26 +7,13 @@ import signal
 import subprocess
 import unittest
 
-from pipe_test import OneNode
 from support.cluster import WEFT, wait_until
+from support.pipes import Reported
 from support.programs import DONE, NO, joined
 from support.released import THIRD, has_commit, released_weft
 
 # Copies its input, but fails at a line that contains "bad".
 PICKY = ("awk", "/bad/ { exit 2 } { print }")
-
-
-class Reported(OneNode):
-    def says(self, pipe, text, times=1):
-        wait_until(f"the pipe says {text!r}", lambda: pipe.said().count(text) >= times)
-
-    def arrives(self, *lines):
-        wait_until("the output is committed", lambda: self.lines() == list(lines))
-
-    def failed(self):
-        """The contents of the files that were set aside."""
-        paths = pathlib.Path(self.path("pipe1")).glob("failed/*")
-        return [path.read_bytes() for path in sorted(paths)]
 
 
 class ExitCodes(Reported):

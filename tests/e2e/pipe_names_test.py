@@ -3,8 +3,8 @@
 import os
 import unittest
 
-from pipe_test import OneNode
 from support.cluster import wait_until
+from support.pipes import OneNode
 from support.programs import DONE, NO, Program
 
 

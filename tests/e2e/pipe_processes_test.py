@@ -7,8 +7,8 @@ import signal
 import subprocess
 import unittest
 
-from pipe_test import OneNode
 from support.cluster import wait_until
+from support.pipes import OneNode
 from support.programs import DONE, NO
 
 # Each of these processes appends its id to the file "$0", and then sleeps.

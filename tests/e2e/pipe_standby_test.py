@@ -7,8 +7,8 @@ import shutil
 import signal
 import unittest
 
-from pipe_test import OneNode
 from support.cluster import WEFT, freeze, wait_until
+from support.pipes import OneNode
 from support.programs import NO, Program
 from support.released import FOURTH, has_commit, released_weft
 

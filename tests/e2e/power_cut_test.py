@@ -11,16 +11,13 @@ import sys
 import time
 import unittest
 
-from commit_files_test import lines_in
-from support import ROOT
+import weft
+from support import PYTHON_LIBRARY, ROOT
 from support.cluster import REPEAT, ClusterTest, seeded, wait_until
 from support.disks import Disk, needs_root
+from support.files import lines_in
 from support.programs import Program, Stories
 from support.voters import Voters, commits_of
-
-LIBRARY = os.path.join(ROOT, "clients/python/src")
-sys.path.insert(0, LIBRARY)
-import weft  # noqa: E402
 
 NEEDS = ["strace"]
 TIMEOUT_S = 60
@@ -55,7 +52,7 @@ class Launched:
 
     @staticmethod
     def spawn(*command, **kwargs):
-        return subprocess.Popen(command, env={**os.environ, "PYTHONPATH": LIBRARY}, **kwargs)
+        return subprocess.Popen(command, env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY}, **kwargs)
 
 
 @needs_root
@@ -335,7 +332,7 @@ class SqliteExample(ClusterTest):
         os.symlink(self.path("batches"), f"{disk.path}/orders.batches")
         worker = subprocess.Popen(
             [sys.executable, "-B", os.path.join(ROOT, "docs/examples/totals.py")], cwd=disk.path,
-            env={**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": LIBRARY})
+            env={**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(worker.wait)
         self.addCleanup(worker.kill)
         node.run("send", "orders", "--csv", "--key-field", "customer", "--name", "first",

@@ -8,13 +8,10 @@ import threading
 import unittest
 from unittest import mock
 
-from support import ROOT
+import weft
+import weft.aio
+from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest
-
-SOURCES = os.path.join(ROOT, "clients", "python", "src")
-sys.path.insert(0, SOURCES)
-import weft  # noqa: E402
-import weft.aio  # noqa: E402
 
 WAIT_S = 60
 
@@ -53,7 +50,8 @@ class PythonCalls(ClusterTest):
             with self.subTest(program):
                 errors = subprocess.run(
                     [sys.executable, "-B", "-c", start + program], stderr=subprocess.PIPE,
-                    env={**os.environ, "PYTHONPATH": SOURCES, "WEFT_NODE_SOCKET": self.node.path},
+                    env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY,
+                         "WEFT_NODE_SOCKET": self.node.path},
                     text=True, check=True, timeout=WAIT_S).stderr
                 self.assertEqual(errors.count(
                     "RuntimeWarning: a source of stage notes was never closed, so records may "

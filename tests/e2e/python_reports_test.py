@@ -7,13 +7,10 @@ import sys
 import textwrap
 import unittest
 
-from backlog_test import Reports
-from support import ROOT
+import weft
+from support import PYTHON_LIBRARY
+from support.batches import Reports
 from support.cluster import wait_until
-
-LIBRARY = os.path.join(ROOT, "clients", "python", "src")
-sys.path.insert(0, LIBRARY)
-import weft  # noqa: E402
 
 PROLOGUE = """\
 import asyncio, os, sys, time, weft, weft.aio
@@ -34,7 +31,7 @@ class Workers(Reports):
         worker = subprocess.Popen(
             [sys.executable, "-c", PROLOGUE + textwrap.dedent(code), self.nodes[0].socket,
              self.stage(), directory or self.directory], stderr=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": LIBRARY})
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(worker.communicate)
         self.addCleanup(worker.kill)
         return worker

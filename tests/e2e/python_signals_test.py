@@ -24,15 +24,12 @@ import unittest
 import warnings
 from unittest import mock
 
-from support import ROOT
+import weft
+import weft.aio
+from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, seeded
-
-SOURCES = os.path.join(ROOT, "clients", "python", "src")
-sys.path.insert(0, SOURCES)
-import weft  # noqa: E402
-import weft.aio  # noqa: E402
-from weft import _protocol as wire  # noqa: E402
-from weft._shared import Shared  # noqa: E402
+from weft import _protocol as wire
+from weft._shared import Shared
 
 WAIT_S = 60
 LARGE = b"L" * 250_000  # A socket accepts only a part of this record at a time.
@@ -62,7 +59,8 @@ class Signal:
         code = frame.f_code
         if code.co_name == "__del__":
             self._finalizing = frame  # Python ignores an exception in a finalizer.
-        if not (code is self.place[0] if self.place else code.co_filename.startswith(SOURCES)):
+        if not (code is self.place[0] if self.place
+                else code.co_filename.startswith(PYTHON_LIBRARY)):
             return None
         if self._finalizing and any(f is self._finalizing for f, _ in traceback.walk_stack(frame)):
             return None

@@ -8,13 +8,10 @@ import threading
 import time
 import unittest
 
-from support import ROOT
+import weft
+import weft.aio
+from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, SharedClusterTest, agree, wait_until
-
-CLIENT = os.path.join(ROOT, "clients", "python")
-sys.path.insert(0, os.path.join(CLIENT, "src"))
-import weft  # noqa: E402
-import weft.aio  # noqa: E402
 
 
 class Reader(threading.Thread):
@@ -357,7 +354,7 @@ class PythonClientOfFailingNodes(ClusterTest):
             f.write(f'[cluster]\nname = x\n\n[Node]\n  socket = "{node.socket}"  ; its path\n')
         program = "import weft; print(weft.connect().path)"
         for variable, value in (("WEFT_CONFIG", file), ("WEFT_NODE_SOCKET", node.socket)):
-            environment = {**os.environ, "PYTHONPATH": os.path.join(os.path.abspath(CLIENT), "src")}
+            environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}
             for name in ("WEFT_CONFIG", "WEFT_NODE_SOCKET"):
                 environment.pop(name, None)
             environment[variable] = value

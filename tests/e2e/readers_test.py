@@ -14,12 +14,12 @@ import sys
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import weft
 from support import ROOT
 from support.cluster import ClusterTest
 from support.programs import Program, Stories
 
-sys.path[:0] = [os.path.join(ROOT, "clients/python/src"), os.path.join(ROOT, "build/readers")]
-import weft  # noqa: E402
+sys.path.insert(0, os.path.join(ROOT, "build/readers"))
 
 NEEDS = ["readers"]
 LIBRARIES = dict.fromkeys(("duckdb", "pandas", "polars", "pyarrow"))  # filled by setUpModule

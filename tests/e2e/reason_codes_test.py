@@ -7,9 +7,9 @@ import subprocess
 import sys
 import unittest
 
-from partitions_test import PartitionTest
-from support import ROOT
+import weft
 from support.cluster import WEFT, wait_until
+from support.partitions import PartitionTest
 from support.released import (
     FIRST,
     FOURTH,
@@ -19,10 +19,7 @@ from support.released import (
     released_python,
     released_weft,
 )
-
-sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
-import weft  # noqa: E402
-from weft._protocol import SinkStream  # noqa: E402
+from weft._protocol import SinkStream
 
 # Waits for a sink, and then sends one record.
 PYTHON_SOURCE = """

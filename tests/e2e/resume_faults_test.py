@@ -5,8 +5,8 @@ import os
 import subprocess
 import unittest
 
-from commit_files_test import FAST, lines_in
 from support.cluster import ClusterTest, wait_until
+from support.files import FAST, lines_in
 from support.programs import DONE, NO, Program, Stories, joined
 from support.released import THIRD, has_commit, released_weft
 

@@ -1,17 +1,12 @@
 """`weft send --name` verifies the committed part of its input before it skips it."""
 
 import gzip
-import os
-import sys
 import unittest
 
-from commit_files_test import FAST, lines_in
-from support import ROOT
+import weft
 from support.cluster import REPEAT, ClusterTest, seeded, wait_until
+from support.files import FAST, lines_in
 from support.programs import DONE, NO, Stories, joined
-
-sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
-import weft  # noqa: E402
 
 
 class Resume(ClusterTest, Stories):

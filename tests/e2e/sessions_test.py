@@ -16,11 +16,10 @@ import threading
 import time
 import unittest
 
-from support import ROOT
+from support import PYTHON_LIBRARY, ROOT
 from support.cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
 
 EXAMPLE = os.path.join(ROOT, "docs", "examples", "sessions.py")
-SOURCES = os.path.join(ROOT, "clients", "python", "src")
 PARTITIONS = 3
 GAP_S = 30 * 60
 LINES_PER_S = 500
@@ -123,7 +122,7 @@ class Sessions(ClusterTest):
 
     def start_worker(self, i):
         node = self.places[i]
-        environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": SOURCES}
+        environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": PYTHON_LIBRARY}
         with open(self.path("output"), "ab") as output:
             worker = subprocess.Popen([sys.executable, "-B", EXAMPLE, f"{i}/{PARTITIONS}"],
                                       cwd=node.dir, env=environment, stderr=output)

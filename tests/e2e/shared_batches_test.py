@@ -8,10 +8,11 @@ import sys
 import time
 import unittest
 
-from continued_runs_test import CLIENT, Pipe
-from pipe_test import Piped
-from support import ROOT
+from support import PYTHON_LIBRARY
+from support.batches import Pipe
+from support.c_programs import CLIENT
 from support.cluster import REPEAT, seeded, wait_until
+from support.pipes import Piped
 from support.programs import DONE, Program, joined, lines_of
 
 KILLS = 8 * REPEAT
@@ -44,7 +45,7 @@ class SharedBatches(Piped):
             [*COMMANDS[language], self.nodes[1].socket, self.stage(), str(sources),
              self.path(f"{language}.batches"), self.path(f"{language}.results")], stdout=stdout,
             env={**os.environ, "MAX_BYTES": str(max_bytes),
-                 "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
+                 "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(program.wait)
         self.addCleanup(program.kill)
         return program

@@ -6,7 +6,7 @@ import subprocess
 import sys
 import unittest
 
-from support import ROOT
+from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
 from support.released import FIRST, SECOND, has_commit, released_weft
@@ -116,7 +116,7 @@ class PlainSinks(Shared, Shares):
         self.assertTrue(sinks[1].lines())
 
     def test_python_workers(self):
-        environment = {**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")}
+        environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}
         command = [sys.executable, "-B", "-c", WORKER, self.nodes[1].socket, self.stage()]
         workers = [subprocess.Popen(command, stdout=subprocess.PIPE, env=environment)
                    for _ in range(2)]

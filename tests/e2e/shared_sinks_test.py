@@ -4,8 +4,8 @@ import os
 import re
 import unittest
 
-from commit_files_test import Files, final_names
 from support.cluster import WEFT, agree, wait_until
+from support.files import Files, final_names
 from support.programs import NO
 from support.released import SECOND, has_commit, released_weft
 

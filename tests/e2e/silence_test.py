@@ -7,8 +7,8 @@ import signal
 import socket
 import unittest
 
-from hostile_test import addr_of
 from support.cluster import ClusterTest, agree, freeze, wait_until
+from support.frames import addr_of
 from support.programs import DONE
 
 STRANGERS = 20

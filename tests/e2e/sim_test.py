@@ -11,9 +11,10 @@ import tempfile
 import time
 import unittest
 
+import support
 from support.cluster import REPEAT, WEFT
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(support.ROOT)
 SAMPLES = sorted((ROOT / "conf").glob("sim-*.ini"))
 USAGE, CONFIG = 2, 78
 SMALL = """[scenario]

@@ -10,10 +10,9 @@ import socket
 import struct
 import time
 
-from hostile_test import FAKE_PEER, greet
-from http_test import CONNECTIONS, READ_SECONDS, TOKEN, ask, port_of, served
+from support.admin import CONNECTIONS, READ_SECONDS, TOKEN, ask, port_of, served
 from support.cluster import CALL, ClusterTest, agree, allow_files, wait_until
-from support.frames import addr_of, hello
+from support.frames import FAKE_PEER, addr_of, greet, hello
 
 LINKS = 128  # of one host: shuffle/link/pool.c
 LOCAL_CLIENTS, FIRST_FRAME_SECONDS = 1032, 5  # node/local/local.h

@@ -5,22 +5,15 @@ import re
 import subprocess
 import unittest
 
-from commit_files_test import lines_in
-from http_test import ask, served
+from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
+from support.disks import slow_syncs
+from support.files import lines_in
 from support.programs import Stories
 from support.voters import Voters
 
 NEEDS = ["strace"]
 TIMEOUT_S = 180
-
-
-def slow_syncs(seconds):
-    """A launcher that delays every sync. The leak checker does not work in a traced process."""
-    options = os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"
-    return ["env", f"ASAN_OPTIONS={options}", "strace", "-D", "-f", "--seccomp-bpf",
-            "-o", "/dev/null", "-e", "trace=fsync,fdatasync",
-            "-e", f"inject=fsync,fdatasync:delay_enter={int(seconds * 1e6)}"]
 
 
 class SlowDisks(ClusterTest, Stories, Voters):

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import unittest
 
-from support import ROOT
+from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, agree, wait_until
 
 PRODUCER = """
@@ -41,7 +41,7 @@ class SourceStatesTest(ClusterTest):
         self.start(self.node.command("recv", "s", "--follow", "--commit-to", self.path("out")))
 
     def start(self, command):
-        environment = {**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")}
+        environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}
         program = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
                                    stderr=subprocess.DEVNULL, env=environment)
         self.addCleanup(program.wait)

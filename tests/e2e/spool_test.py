@@ -9,9 +9,9 @@ import subprocess
 import time
 import unittest
 
-from commit_files_test import Files, lines_in
 from support import released
 from support.cluster import REPEAT, WEFT, seeded, wait_until
+from support.files import Files, lines_in
 from support.programs import DONE, NO, Program, joined, lines_of
 
 NEEDS = ["strace"]

@@ -9,9 +9,9 @@ import subprocess
 import unittest
 import zlib
 
-from commit_files_test import lines_in
 from support import released
 from support.cluster import ClusterTest, wait_until
+from support.files import lines_in
 from support.programs import DONE, FAST, NO, Program, Stories, joined
 
 ROWS = [b"order %d of customer %d" % (n, n * 7919 % 9973) for n in range(60_000)]

@@ -2,16 +2,12 @@
 
 import os
 import subprocess
-import sys
 import unittest
 
-from support import ROOT
+import weft
+from support.c_programs import CLIENT
 from support.cluster import ClusterTest, agree
 
-sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
-import weft  # noqa: E402
-
-CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 STAGES = (".orders", ".", "..", ".weft", ".lock", "-1-2.3", "a.since", "." * 64)
 
 

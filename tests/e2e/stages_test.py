@@ -11,7 +11,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from support import ROOT
+from support import PYTHON_LIBRARY
 from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.released import THIRD, has_commit, released_weft
 
@@ -50,7 +50,7 @@ class StagesTest(ClusterTest):
         return node.command("recv", stage, "--commit-to", self.path(directory), *args)
 
     def slow_worker(self, node, stage):
-        environment = {**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")}
+        environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}
         return self.start([sys.executable, "-c", SLOW_WORKER, node.socket, stage, self.path(stage)],
                           env=environment)
 

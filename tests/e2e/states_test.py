@@ -13,8 +13,8 @@ import subprocess
 import sys
 import unittest
 
-from http_test import ask, port_of
-from support import ROOT
+from support import PYTHON_LIBRARY, ROOT
+from support.admin import ask, port_of
 from support.browser import Browser
 from support.cluster import ClusterTest, agree, wait_until
 from support.metrics import promtool
@@ -67,7 +67,7 @@ class Situations(ClusterTest, Stories):
     def worker(self, stage, divisor):
         worker = subprocess.Popen(
             [sys.executable, "-c", WORKER, self.two.socket, stage, self.path(stage), str(divisor)],
-            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")},
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
             stderr=subprocess.DEVNULL)
         self.addCleanup(worker.wait)
         self.addCleanup(worker.kill)

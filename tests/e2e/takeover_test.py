@@ -10,15 +10,12 @@ import subprocess
 import sys
 import unittest
 
-from support import ROOT
+import weft
+from support import PYTHON_LIBRARY
+from support.c_programs import CLIENT
 from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.released import FOURTH, has_commit, released_weft
 
-SOURCES = os.path.join(ROOT, "clients", "python", "src")
-sys.path.insert(0, SOURCES)
-import weft  # noqa: E402
-
-CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 # The same program as `client worker`.
 WORKER = """
 import pathlib, sys, weft
@@ -109,7 +106,7 @@ class Worker:
             self.process = subprocess.Popen(
                 [*test.program, node.socket, "s", test.path(directory), test.path("stored"),
                  str(max_bytes)], stdin=subprocess.PIPE, stdout=log, bufsize=0,
-                env={**os.environ, "PYTHONPATH": SOURCES})
+                env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         test.addCleanup(self.kill)
 
     def kill(self):

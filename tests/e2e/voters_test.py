@@ -5,9 +5,9 @@ import re
 import shutil
 import unittest
 
-from commit_files_test import Files, final_names, lines_in
-from http_test import ask, served
+from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
+from support.files import Files, final_names, lines_in
 from support.programs import DONE, NO, TIMED_OUT, Stories
 from support.voters import Voters, commits_of, trouble_of, voters_are
 

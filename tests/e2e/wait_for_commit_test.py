@@ -1,9 +1,7 @@
 """Waiting for a commit on an open source, in Python, asyncio and C."""
 
 import asyncio
-import os
 import signal
-import sys
 import threading
 import time
 import unittest
@@ -11,13 +9,10 @@ import warnings
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from c_test import Program
-from support import ROOT
+import weft
+import weft.aio
+from support.c_programs import Program
 from support.cluster import ClusterTest, freeze, wait_until
-
-sys.path.insert(0, os.path.join(ROOT, "clients", "python", "src"))
-import weft  # noqa: E402
-import weft.aio  # noqa: E402
 
 THREADS, ROUNDS = 8, 5
 MAY_STILL = "1 of 2 records are known to be committed, and the others may still be committed"

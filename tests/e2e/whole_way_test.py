@@ -11,9 +11,10 @@ import sys
 import time
 import unittest
 
-from batches_test import EXAMPLE, SOURCES
-from commit_files_test import Files
+from support import PYTHON_LIBRARY
+from support.batches import EXAMPLE
 from support.cluster import REPEAT, agree, seeded, wait_until
+from support.files import Files
 from support.programs import Program
 
 RANDOM_S = 10 * REPEAT
@@ -53,7 +54,8 @@ class WholeWay(Files):
     def start_program(self):
         program = subprocess.Popen(
             [sys.executable, EXAMPLE], cwd=self.cluster.dir,
-            env={**os.environ, "WEFT_NODE_SOCKET": self.nodes[2].socket, "PYTHONPATH": SOURCES})
+            env={**os.environ, "WEFT_NODE_SOCKET": self.nodes[2].socket,
+                 "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(program.wait)
         self.addCleanup(program.kill)
         return program

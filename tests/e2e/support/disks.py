@@ -1,4 +1,4 @@
-"""File systems that lose everything that was not synced, as a disk does in a power cut."""
+"""Disks that are small, that are slow, or that lose what was not synced, as in a power cut."""
 
 import contextlib
 import ctypes
@@ -85,3 +85,20 @@ class Disk:
         self.unmount()
         if not self.mount():
             raise AssertionError(f"cannot mount {self.path} again")
+
+
+def on_small_disk(path, size):
+    """Returns a launcher that gives its command a file system at `path` with `size` free bytes.
+    Deleting the file `filler` there frees another mebibyte."""
+    os.mkdir(path)
+    return ["unshare", "--map-root-user", "--mount", "sh", "-ec",
+            f'mount -t tmpfs -o size={size + 2**20} small "$0"; '
+            f'head -c {2**20} /dev/zero > "$0/filler"; exec "$@"', path]
+
+
+def slow_syncs(seconds):
+    """A launcher that delays every sync. The leak checker does not work in a traced process."""
+    options = os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"
+    return ["env", f"ASAN_OPTIONS={options}", "strace", "-D", "-f", "--seccomp-bpf",
+            "-o", "/dev/null", "-e", "trace=fsync,fdatasync",
+            "-e", f"inject=fsync,fdatasync:delay_enter={int(seconds * 1e6)}"]

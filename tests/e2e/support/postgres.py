@@ -10,11 +10,11 @@ import sys
 import tempfile
 import time
 
-from support import ROOT
+from support import PYTHON_LIBRARY, ROOT
 from support.proxy import free_port
 
 NEEDS = ["postgresql"]
-PYTHONPATH = [os.path.join(ROOT, "clients/python/src"), os.path.join(ROOT, "build/psycopg")]
+PYTHONPATH = [PYTHON_LIBRARY, os.path.join(ROOT, "build/psycopg")]
 USER, PASSWORD, DATABASE = "weft", "s3cret-word", "shop"
 START_S = 60
 # Both servers refuse to run as root. In a user namespace, root has another id but keeps its files.
