@@ -27,7 +27,7 @@ import rows
 from job.measuring import ROWS, ROWS_PER_S, Figures, Orders, compare, feed, interleave, percentiles
 from job.postgres_systems import NatsOnPostgres, WeftOnHosts, WeftOnPostgres, WithPostgres
 from job.systems import WORKERS, wait_until_ready
-from support.hosts import may_make_hosts
+from support import machine
 
 LATENCY_S = 8
 SOAK_MINUTES = 60
@@ -119,7 +119,7 @@ def measure_recovery(is_silent: bool) -> Figures:
 
 
 def bench_recovery(rounds: int) -> None:
-    if not may_make_hosts():
+    if not machine.has("hosts"):
         sys.exit("the group `recovery` needs root, iproute2 and nftables")
     killed, vanished = interleave(rounds, lambda: measure_recovery(False),
                                   lambda: measure_recovery(True))

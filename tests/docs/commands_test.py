@@ -22,15 +22,18 @@ import dataclasses
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests/e2e"))
+from support import machine, postgres
+
 TIMEOUT_S = 400
 SKIPPED = 77
-OPTIONAL_TOOLS = ("duckdb", "sqlite3")  # `./dev test` installs them
+# A page whose commands contain one of these words has that need (tests/e2e/support/machine.py).
+NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL": "postgresql"}
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
                    r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 
@@ -105,17 +108,12 @@ def run(steps: list[Step], scratch: pathlib.Path, environment: dict[str, str]) -
 def start_postgres(directory: str, environment: dict[str, str],
                    cleanups: contextlib.ExitStack) -> None:
     """The page reaches the server through its Unix socket, because it has a network of its own."""
-    sys.path.insert(0, str(ROOT / "tests/e2e"))
-    from support import postgres
-
     server = postgres.Postgres(directory)
     cleanups.callback(server.close)
     server.start()
     environment["DATABASE_URL"] = (f"postgresql://{postgres.USER}@/{postgres.DATABASE}"
                                    f"?host={server.dir}&port={server.port}")
     environment["PYTHONPATH"] = os.pathsep.join(postgres.PYTHONPATH)
-    environment["PATH"] = os.pathsep.join([os.path.dirname(postgres.program("psql")),
-                                           environment["PATH"]])
 
 
 def main(weft: str, page: str) -> int:
@@ -124,15 +122,9 @@ def main(weft: str, page: str) -> int:
         sys.exit(f"{page} has no command with expected output")
 
     path = os.pathsep.join([os.path.dirname(os.path.abspath(weft)), os.path.dirname(sys.executable),
-                            str(ROOT / "build/duckdb/duckdb_cli"), os.environ["PATH"],
-                            "/usr/sbin", "/sbin"])
-    for tool in OPTIONAL_TOOLS:
-        is_used = any(tool in step.script.split() for step in steps)
-        if is_used and not shutil.which(tool, path=path):
-            print(f"skipped: {tool} is not installed")
-            return SKIPPED
-    if subprocess.run([*ISOLATE, "true"], check=False).returncode != 0:
-        print("skipped: this user may not create namespaces")
+                            machine.search_path()])
+    needs = {need for word, need in NEEDS.items() if any(word in step.script for step in steps)}
+    if not machine.can_run({"namespaces", *needs}):
         return SKIPPED
 
     environment = {name: value for name, value in os.environ.items()
@@ -142,7 +134,7 @@ def main(weft: str, page: str) -> int:
         scratch = pathlib.Path(directory)
         environment.update(PATH=path, HOME=directory, LC_ALL="C", PYTHONDONTWRITEBYTECODE="1",
                            PYTHONPATH=str(ROOT / "clients/python/src"))
-        if any("DATABASE_URL" in step.script for step in steps):
+        if "postgresql" in needs:
             start_postgres(directory, environment, cleanups)
         problems = run(steps, scratch, environment)
         if problems:

@@ -3,14 +3,14 @@
 import os
 import subprocess
 import time
-import unittest
 
 from support.cluster import agree, wait_until
 from support.flow import Flow, check_done
 from support.healing import Healing
-from support.hosts import HostsTest, main
+from support.hosts import HostsTest
+from support.machine import needs
 from support.programs import DONE, lines_of
-from support.released import has_commit, released_weft
+from support.released import released_weft
 
 
 class Moving(HostsTest, Healing):
@@ -63,7 +63,7 @@ class Streams(Moving):
 class BesideAnEarlierRelease(Moving):
     """It takes a node at another address for another process."""
 
-    @unittest.skipUnless(has_commit(), "this checkout has no history")
+    @needs("releases")
     def test_streams_fail_with_exact_counts(self):
         a, b, c = self.nodes
         self.hosts.add(4)
@@ -114,7 +114,3 @@ class Commits(Moving):
         self.assertEqual(numbers, list(range(flow.report()["records"])))
         for sink in sinks:
             self.assertNotIn("left out", sink.said())
-
-
-if __name__ == "__main__":
-    main()

@@ -18,6 +18,7 @@ import zipfile
 from support import ROOT
 from support.admin import ask
 from support.cluster import WEFT, ClusterTest, agree, allow_files, wait_until
+from support.machine import needs
 from support.proxy import free_port
 from support.sources import read_source
 
@@ -833,7 +834,7 @@ class Collected(unittest.TestCase):
         self.assertEqual(missing, [], "advice that no test here follows")
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can become another user")
+@needs("users")
 class OtherUsers(Advice):
     """Files of root, and a node with a user of its own."""
 
@@ -864,6 +865,7 @@ class OtherUsers(Advice):
         node.settings["security.key_file"] = key
         node.start()
 
+    @needs("mounts")
     def test_the_token_of_the_manual(self):
         """On a machine with the package's user."""
         with open(os.path.join(ROOT, "docs/reference/http.md"), encoding="utf-8") as f:
@@ -895,6 +897,7 @@ class OtherUsers(Advice):
         self.assertIn("encrypted with key", node.log())
         self.assertEqual(ask(node, "PUT", "/v1/kv/x", b"y", "0123456789abcdef").status, 200)
 
+    @needs("mounts")
     def test_commands_beside_a_service_with_credentials(self):
         """Only the service sees the key that its open ports need."""
         machine = ("mount -t tmpfs run /run && mkdir -p /run/systemd/system && "
@@ -913,6 +916,7 @@ class OtherUsers(Advice):
                                     capture_output=True, timeout=60, check=False)
             self.assertEqual(result.returncode, code, result)
 
+    @needs("mounts")
     def test_a_limit_on_memory(self):
         """The files of both versions of control groups say 100 MiB."""
         with open("/proc/self/cgroup", encoding="ascii") as f:
@@ -991,6 +995,7 @@ class OtherUsers(Advice):
         node = self.service(**settings).start()
         self.works(node, "health")
 
+    @needs("mounts")
     def test_a_machine_with_the_service(self):
         """Its files in a mount namespace, where nothing runs it."""
         data, token = self.path("data"), self.path("admin.token", "0123456789abcdef\n")
@@ -1024,7 +1029,3 @@ class OtherUsers(Advice):
         code, said = on_machine(
             f"{start} {alice} {self.weft} health {flag}; code=$?; kill $node; wait; exit $code")
         self.assertEqual(code, DONE, said)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

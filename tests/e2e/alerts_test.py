@@ -22,10 +22,10 @@ from support import ROOT
 from support.admin import ask, served
 from support.cluster import CALL, ClusterTest, agree, freeze, wait_until
 from support.disks import slow_syncs
+from support.machine import needs
 from support.metrics import promtool
 from support.programs import Stories
 
-NEEDS = ["strace"]
 RULES = os.path.join(ROOT, "conf", "alerts.yml")
 INTERVALS = (15, 60)  # of scrapes, in seconds of Prometheus
 CLIENTS = 4  # of a node whose loop is busy
@@ -129,6 +129,7 @@ class Recording:
             promtool("test", "rules", path)
 
 
+@needs("prometheus")
 class AlertRules(unittest.TestCase):
     def test_each_is_documented_and_has_a_test(self):
         with open(RULES, encoding="utf-8") as f:
@@ -180,6 +181,7 @@ class AlertRules(unittest.TestCase):
                    WeftRecordsLost=range(1, 6))
 
 
+@needs("prometheus")
 class Alerts(ClusterTest, Stories):
     def record(self, nodes, **kwargs):
         agree(nodes, [node.number for node in nodes])
@@ -348,7 +350,7 @@ class AlertsOfPrograms(Alerts):
 
 
 class AlertsOfLoops(Alerts):
-    runs_alone = True  # A node has to use a whole core.
+    is_release_check = True  # A node has to use a whole core, so nothing may run beside it.
 
     def flood(self, node):
         """Clients that call without a pause. Each has few calls on the way, so that the node
@@ -453,6 +455,7 @@ class AlertsOfCheckpoints(Alerts):
         recording.expect(2)
         recording.check()
 
+    @needs("strace")
     def test_slow_disk_is_reported(self):
         def start(number, **settings):
             data_dir = os.path.join(self.cluster.dir, f"data{number}")
@@ -468,7 +471,3 @@ class AlertsOfCheckpoints(Alerts):
         recording = self.record(nodes)
         recording.expect(7, "WeftDiskSlow")
         recording.check()
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -14,12 +14,12 @@ import signal
 import struct
 import threading
 import time
-import unittest
 
+from support import BUILD
 from support.cluster import INTERVAL_MS, ClusterTest, agree, wait_until
 from support.programs import DONE, FAST, NO, Stories, joined, number
 
-SUSPEND = os.environ.get("SUSPEND")
+SUSPEND = os.path.join(BUILD, "tests/libsuspended.so")
 BACK = "back"  # the stage that flows from the sleeper
 BURIED = re.compile(r"node 2 was declared dead: its sink received ([\d,]+) records of \S+ and "
                     r"confirmed ([\d,]+)")
@@ -182,8 +182,6 @@ class Asleep(ClusterTest, Stories):
 
     def test_a_machine_that_was_suspended(self):
         """Its clock stands still meanwhile, so nothing comes late."""
-        if not SUSPEND:
-            self.skipTest("SUSPEND names no libsuspended.so")
         a, c = self.cluster.start(2, **FAST)
         b = self.cluster.node(3, **FAST)
         clock = f"{b.dir}/suspended"
@@ -266,7 +264,3 @@ class Asleep(ClusterTest, Stories):
         agree([a, b, c], [1, 2, 3])
         self.check_healthy([a, b, c])
         self.check_carries(b, c)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -5,15 +5,15 @@ import os
 import shutil
 import subprocess
 import sys
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.batches import BusyWorker, Reports
 from support.c_programs import CLIENT
 from support.cluster import wait_until
 from support.disks import on_small_disk
+from support.machine import needs
 from support.programs import DONE, NO, Program
-from support.released import THIRD, has_commit, released_weft
+from support.released import THIRD, released_weft
 
 
 class Python(Reports, BusyWorker):
@@ -40,6 +40,7 @@ class Python(Reports, BusyWorker):
         self.assertEqual(program.wait(30), 0)
         self.assertEqual(self.report(directory), {})
 
+    @needs("namespaces")
     def test_full_disk_is_reported_until_there_is_room(self):
         disk = self.path("disk")
         program = self.start(0, 2**30, f"{disk}/batches", on_small_disk(disk, 2**16))
@@ -98,6 +99,7 @@ class Commands(Reports):
         active.end()
         self.await_report(self.dirs[0], records=0, is_stale=False)
 
+    @needs("namespaces")
     def test_recv_reports_the_full_disk_that_ends_it(self):
         disk = self.path("disk")
         recv = self.launch(on_small_disk(disk, 2**16),
@@ -195,7 +197,7 @@ class Partitions(Reports):
         self.check_standbys(self.pipe_in, "pipe")
 
 
-@unittest.skipUnless(has_commit(THIRD), "it needs the history of the repository")
+@needs("releases")
 class ReleasedNode(Reports):
     def test_pipe_sends_only_its_text(self):
         node = self.nodes[0]
@@ -210,7 +212,3 @@ class ReleasedNode(Reports):
         wait_until("the text is older than the first pause", lambda: [
             (row["status"], row["age_ms"] > 1500) for row in node.info().get("programs", ())
         ] == [("false exited with 1; retrying", True)])
-
-
-if __name__ == "__main__":
-    unittest.main()

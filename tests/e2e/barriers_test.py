@@ -14,7 +14,6 @@ import re
 import signal
 import threading
 import time
-import unittest
 
 from support.checkpoints import ABORTED, ALIGN_S, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
 from support.cluster import REPEAT, ClusterTest, agree, everything, freeze, seeded, wait_until
@@ -808,7 +807,3 @@ class Storm(ClusterTest, Barriers):
                 self.failures.append(f"node {node.number}: {key} is aborted without a reason")
         if known != e["outcome"]:
             self.failures.append(f"node {node.number}: {key} is {known} and {e['outcome']}")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -3,13 +3,13 @@ there is room, and each record counts once."""
 
 import contextlib
 import os
-import unittest
 
 from support.batches import BusyWorker
 from support.c_programs import CLIENT
 from support.cluster import wait_until
 from support.disks import on_small_disk
 from support.files import lines_in
+from support.machine import needs
 from support.pipes import Piped
 from support.programs import DONE, lines_of
 
@@ -102,6 +102,7 @@ class RoomOfBatches(Room, BusyWorker):
         self.go_on()
         self.check_end(source, program)
 
+    @needs("namespaces")
     def test_source_waits_for_a_full_disk(self):
         """The sink goes on when another file is removed, while the program is still busy."""
         disk = self.path("disk")
@@ -149,6 +150,7 @@ class RoomOfPipes(Room):
         self.sink(2, self.dirs[0])
         wait_until("it says so", lambda: self.says("finished while the sink was detached"), 60)
 
+    @needs("namespaces")
     def test_program_runs_again_when_the_disk_has_room(self):
         disk = self.path("pipe1")
         launcher = on_small_disk(disk, PART_BYTES * 3 // 2)
@@ -160,7 +162,3 @@ class RoomOfPipes(Room):
                                  "retrying")
         os.unlink(f"/proc/{pipe.process.pid}/root{disk}/filler")
         self.check_end(source, pipe)
-
-
-if __name__ == "__main__":
-    unittest.main()

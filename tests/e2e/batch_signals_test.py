@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, agree
@@ -55,7 +54,3 @@ class Closing(ClusterTest):
         self.assertEqual((result.returncode, result.stderr), (0, ""))
         # The signal must have arrived in these functions, which share state with the sink's thread.
         self.assertLessEqual({"<lambda>", "remove", "admit", "close"}, set(result.stdout.split()))
-
-
-if __name__ == "__main__":
-    unittest.main()

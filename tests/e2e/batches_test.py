@@ -16,14 +16,14 @@ import subprocess
 import sys
 import threading
 import time
-import unittest
 
 import weft
 import weft.aio
 from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE
-from support.c_programs import CLIENT
+from support.c_programs import CLIENT, TOTALS
 from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
+from support.machine import needs
 
 FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s",
         "checkpoint.align_timeout": "3s"}
@@ -165,16 +165,12 @@ class RandomKills(Batches):
         wait_until("the program has a sink", commits)
 
 
+@needs("libsqlite3")
 class RandomKillsOfC(RandomKills):
     """The same for the example in C, which CMake builds if there is SQLite."""
 
-    def setUp(self):
-        if "TOTALS" not in os.environ:
-            self.skipTest("it needs libsqlite3-dev")
-        super().setUp()
-
     def start_program(self, node):
-        return subprocess.Popen([os.environ["TOTALS"]], cwd=self.cluster.dir,
+        return subprocess.Popen([TOTALS], cwd=self.cluster.dir,
                                 env={**os.environ, "WEFT_NODE_SOCKET": node.socket})
 
 
@@ -592,7 +588,3 @@ class Mock(socketserver.ThreadingUnixStreamServer):
             call = request.recv(struct.unpack(">IB", head)[0] - 1, socket.MSG_WAITALL)
             request.sendall(struct.pack(">IB", 7 + len(self.answer), 0x41) + call[:4]
                             + b"\0\1" + self.answer)
-
-
-if __name__ == "__main__":
-    unittest.main()

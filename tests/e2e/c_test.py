@@ -6,8 +6,8 @@ import signal
 import subprocess
 import unittest
 
-from support import ROOT
-from support.c_programs import HEADER, LIBRARY, Program, build, build_example
+from support import BUILD, ROOT
+from support.c_programs import HEADER, Program, build, build_example
 from support.cluster import ClusterTest, SharedClusterTest, freeze, memory_kib, wait_until
 
 MEMORY_KIB = 16 * 1024  # that a source may take while its sink is full
@@ -139,13 +139,13 @@ class Header(unittest.TestCase):
         function_types = {"weft_event_function", "weft_after_function"}
         described = set(re.findall(r"\b(weft_\w+)\(", text)) - function_types
         listed = subprocess.run(["nm", "--dynamic", "--defined-only", "--format=posix",
-                                 os.path.join(LIBRARY, "libweft.so")],
+                                 os.path.join(BUILD, "libweft.so")],
                                 check=True, capture_output=True, text=True).stdout
         exported = {line.split("@")[0] for line in listed.splitlines() if " T " in line}
         self.assertEqual(exported, described)
 
     def test_library_needs_only_the_c_library(self):
-        listed = subprocess.run(["readelf", "--dynamic", os.path.join(LIBRARY, "libweft.so")],
+        listed = subprocess.run(["readelf", "--dynamic", os.path.join(BUILD, "libweft.so")],
                                 check=True, capture_output=True, text=True).stdout
         needed = set(re.findall(r"\(NEEDED\).*\[lib(\w+)", listed))
         self.assertEqual(needed - {"asan", "ubsan", "tsan", "pthread"}, {"c"})
@@ -194,7 +194,3 @@ class CLibraryAtFailingNodes(ClusterTest):
         source.write(b"y\n")
         self.assertEqual(source.wait()[-1], "acknowledged 1")
         self.assertEqual(sink.wait()[-1], "record y")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -4,13 +4,13 @@ import contextlib
 import glob
 import os
 import subprocess
-import unittest
 
 import weft
 from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.machine import needs
 from support.programs import DONE, NO, Program, Stories
-from support.released import FOURTH, has_commit, released_weft
+from support.released import FOURTH, released_weft
 
 EAST, WEST = b"item,count", b"count,item"
 CSV = ("--csv", "--key-field", "item")
@@ -235,7 +235,7 @@ class TwoNodes(Columns):
         self.assertLessEqual(set(found[WEST]), set(rows(WEST, range(count))))
 
 
-@unittest.skipUnless(has_commit(FOURTH), "this checkout has no history")
+@needs("releases")
 class EarlierNode(Columns):
     """A node of release 0.4 delivers the rows of both sources, so the sink must refuse them."""
 
@@ -288,7 +288,3 @@ class EarlierNode(Columns):
             finally:
                 program.kill()
             self.check_message(program.stdout.read().decode())
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -6,7 +6,6 @@ import os
 import pathlib
 import signal
 import time
-import unittest
 
 from support.cluster import agree, everything, freeze, wait_until
 from support.files import (
@@ -299,7 +298,3 @@ class UnusableDirectories(Files):
         self.assertEqual(
             result.stderr.decode(),
             f"weft: cannot create files in {self.dirs[0]}: Permission denied\n")
-
-
-if __name__ == "__main__":
-    unittest.main()

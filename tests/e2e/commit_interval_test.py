@@ -5,7 +5,6 @@ import os
 import subprocess
 import sys
 import time
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.c_programs import CLIENT
@@ -140,7 +139,3 @@ class Intervals(OneNode):
             command = Program(self, self.nodes[0], "recv", "orders", *flags)
             self.assertEqual(command.wait(), 2)
             self.assertIn(message, command.said())
-
-
-if __name__ == "__main__":
-    unittest.main()

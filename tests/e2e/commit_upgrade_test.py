@@ -3,20 +3,19 @@
 import os
 import pathlib
 import subprocess
-import unittest
 
 from support import ROOT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.files import Files, final_names, lines_in
+from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import FIRST, FOURTH, SECOND, THIRD, has_commit, released_weft
+from support.released import FIRST, FOURTH, SECOND, THIRD, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
-needs_releases = unittest.skipUnless(has_commit(THIRD), "this checkout has no history")
 
 
-@needs_releases
+@needs("releases")
 class RollingUpgrade(Files):
     """Old and new nodes decide epochs together, whichever leads. Until the last node is upgraded,
     each version opens the `data_dir` of the other."""
@@ -100,7 +99,7 @@ class RollingUpgradeFromSecondWithExpect(RollingUpgradeWithExpect):
     release = SECOND
 
 
-@needs_releases
+@needs("releases")
 class Releases(ClusterTest, Stories, Voters):
     """Jobs that write to one directory on node 2, whichever version runs there."""
 
@@ -333,7 +332,3 @@ class Obstacles(Releases):
         result = self.force(new)
         self.assertEqual(result.returncode, DONE, result.stderr)
         self.assertEqual(lines_in(self.commit_record(new, b"second")), [b"second"])
-
-
-if __name__ == "__main__":
-    unittest.main()

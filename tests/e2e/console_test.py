@@ -8,6 +8,7 @@ import subprocess
 from support.admin import TOKEN, port_of, served
 from support.browser import Browser
 from support.cluster import ClusterTest, agree, wait_until
+from support.machine import needs
 from support.nginx import Nginx
 from support.programs import Program, Stories
 from support.voters import Voters, voters_are
@@ -16,6 +17,7 @@ SCREENSHOTS = os.environ.get("SCREENSHOTS")  # a folder, to look at them
 MARKUP = "<img src=x onerror=document.title=1>"
 
 
+@needs("browser")
 class ConsoleTest(ClusterTest, Stories, Voters):
     def browse(self, port, path="/", **how):
         browser = Browser(**how)
@@ -100,6 +102,7 @@ class Console(ConsoleTest):
         self.assertEqual(self.headings(page), ["Pipelines", "Nodes"])
         self.keep(page, "narrow")
 
+    @needs("nginx")
     def test_page_works_below_the_path_of_a_proxy(self):
         node = self.cluster.node(1, **served(self.cluster)).start()
         nginx = Nginx(self.cluster.dir, port_of(node))
@@ -156,6 +159,7 @@ class Pipelines(ConsoleTest):
         wait_until(f"{stage} is open", lambda: page.run(
             "return document.querySelector('#details h3')?.firstChild.data") == stage)
 
+    @needs("namespaces")
     def test_banner_names_stage_node_and_cause_of_five_faults(self):
         one, two, three = nodes = self.start_nodes(3, **{"admin.bind": "127.0.0.1:0"})
         failing = self.path(MARKUP, "#!/bin/sh\nexit 7\n", mode=0o700)
@@ -268,9 +272,3 @@ class Pipelines(ConsoleTest):
         self.assertEqual(page.run("return document.querySelectorAll('.chart .bad').length"), 1)
         self.assertEqual(self.tone(page), "good")
         self.keep(page, "timeline")
-
-
-if __name__ == "__main__":
-    import unittest
-
-    unittest.main()

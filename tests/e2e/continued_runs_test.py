@@ -8,16 +8,16 @@ import select
 import sqlite3
 import subprocess
 import sys
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.batches import Pipe
 from support.c_programs import CLIENT
 from support.cluster import WEFT, wait_until
 from support.files import Files, final_names, hidden_names, lines_in
+from support.machine import needs
 from support.programs import DONE, Program, joined, lines_of
 from support.released import SECOND as SECOND_RELEASE
-from support.released import has_commit, released_weft
+from support.released import released_weft
 
 F_SETPIPE_SZ = 1031  # Python 3.9 lacks this constant.
 FIRST = [b"first %d" % n for n in range(1000)]
@@ -161,7 +161,7 @@ class ContinuedFiles(Named):
         self.check_files(self.dirs[0])
 
 
-@unittest.skipUnless(has_commit(SECOND_RELEASE), "this checkout has no history")
+@needs("releases")
 class FilesOfReleasedNode(Files):
     """A node of version 0.2 knows no runs."""
 
@@ -276,7 +276,3 @@ class ContinuedBatchesOfC(ContinuedBatches):
     def results(self):
         with open(self.path("results"), "rb") as f:
             return lines_of(f.read())
-
-
-if __name__ == "__main__":
-    unittest.main()

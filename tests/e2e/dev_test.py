@@ -1,7 +1,7 @@
 """`weft dev`, the default socket, and the examples in the help.
 
-These tests need the default ports and sockets, so the file runs itself again in new network
-and mount namespaces, with an empty /run.
+These tests need the default ports and sockets, so they run in new network and mount namespaces,
+with an empty /run.
 """
 
 import json
@@ -16,14 +16,23 @@ import sys
 import tempfile
 import unittest
 
-from support import PYTHON_LIBRARY
+from support import PYTHON_LIBRARY, machine
 from support.cluster import WEFT, wait_until
+from support.machine import needs
 
 PROGRAM = os.path.abspath(WEFT)
 LIMIT_S = 60
 # An ordinary user for a user namespace. Its /tmp/weft-UID is unique to this process.
 UID = 1_000_000 + os.getpid()
 AS_USER = ["unshare", f"--map-user={UID}", f"--map-group={UID}"]
+
+
+def setUpModule():
+    if not machine.has("network"):
+        machine.isolate_user()
+    machine.isolate_network()
+    machine.isolate_mounts()
+    subprocess.run(["mount", "-t", "tmpfs", "none", "/run"], check=True)
 
 
 def is_running(pid):
@@ -33,6 +42,7 @@ def is_running(pid):
         return False
 
 
+@needs("namespaces")
 class DevTest(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="weft-dev-"))
@@ -283,13 +293,3 @@ class HelpExamples(DevTest):
         self.assertNotIn(new, fingerprints())
         self.shell("weft leave")
         self.finish(node)
-
-
-if __name__ == "__main__":
-    if "IN_NAMESPACES" not in os.environ:
-        os.environ["IN_NAMESPACES"] = "1"
-        os.execvp("unshare", [
-            "unshare", "--net", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"]),
-            "sh", "-c", 'ip link set lo up && mount -t tmpfs none /run && exec "$@"', "sh",
-            sys.executable, "-B", "-u", *sys.argv])
-    unittest.main()

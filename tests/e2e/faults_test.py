@@ -11,7 +11,7 @@ import time
 from support.checkpoints import FAST
 from support.cluster import REPEAT, agree, seeded, wait_until
 from support.healing import CONVERGENCE_S, DETECTION_S, INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
-from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest, main
+from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest
 
 STORM_S = 6 * REPEAT
 SHORT_S, LONG_S = 3 * INTERVAL_S, 25 * INTERVAL_S  # no node is declared dead, and each is
@@ -290,7 +290,3 @@ class Storm(Faults):
         self.hosts.move(node.number, self.chance.choice(free))
         self.address_is_known(node.number)
         time.sleep(seconds)
-
-
-if __name__ == "__main__":
-    main()

@@ -12,14 +12,12 @@ import signal
 import socket
 import subprocess
 import time
-import unittest
 
 from support.cluster import REPEAT, seeded, wait_until
-from support.metrics import program
+from support.machine import needs, program
 from support.postgres_workers import STAGE, PostgresTest
 from support.proxy import free_port
 
-NEEDS = ["nginx", "logrotate"]
 SECONDS = float(os.environ.pop("WEFT_SECONDS", 15 * REPEAT))
 USERS = 7
 NGINX = """\
@@ -52,6 +50,7 @@ LOGROTATE = """\
 """
 
 
+@needs("logrotate", "nginx")
 class RotatedAccessLog(PostgresTest):
     nodes_count = 3
     usual_seconds = 40
@@ -144,7 +143,3 @@ class RotatedAccessLog(PostgresTest):
         self.assertEqual(found, {f"u{n}": list(range(n, total, USERS)) for n in range(USERS)},
                          self.follower_log())
         self.assertNotIn("gap", self.follower_log())
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

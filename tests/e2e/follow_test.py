@@ -8,7 +8,6 @@ import os
 import pathlib
 import signal
 import time
-import unittest
 
 from support.cluster import ClusterTest, freeze, wait_until
 
@@ -294,7 +293,3 @@ class RotatedWhileDown(Following):
         self.expect_failure("was modified earlier")
         self.follow("--rotated", glob.escape(str(self.log)) + ".*")
         self.expect("a", "b")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.cluster import wait_until
@@ -56,7 +55,3 @@ class Backlog(PartitionTest):
                      f"1 unprocessed batch of stage s in {self.path(f'p{index}')}")
             wait_until("the node logs both commands and its backlog",
                        lambda: all(line in node.log() for line in lines))
-
-
-if __name__ == "__main__":
-    unittest.main()

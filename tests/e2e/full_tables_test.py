@@ -1,7 +1,6 @@
 """More kept KV entries and cluster keys arrive at once than a node can hold."""
 
 import os
-import unittest
 
 from support.cluster import ClusterTest, agree, wait_until
 
@@ -51,7 +50,3 @@ class FullTables(ClusterTest):
                 self.assertEqual(removed.returncode, 0, removed.stderr)
         added = nodes[0].run("keys", "add", self.key_file("last.key"))
         self.assertEqual(added.returncode, 0, added.stderr)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

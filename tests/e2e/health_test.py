@@ -2,11 +2,11 @@
 
 import re
 import time
-import unittest
 
 from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
-from support.released import FIRST, SECOND, has_commit, released_weft
+from support.machine import needs
+from support.released import FIRST, SECOND, released_weft
 
 WRONG = {"gossip.advertise": "127.0.0.1:9"}
 
@@ -52,7 +52,7 @@ class Health(ClusterTest):
         agree([first, second.start()], [1, 2])
         wait_until("a checkpoint commits", lambda: second.call("barrier")[0] == 0)
 
-    @unittest.skipUnless(has_commit(), "this checkout has no history")
+    @needs("releases")
     def test_nodes_beside_earlier_releases(self):
         old = [self.cluster.node(i, weft=released_weft(commit)).start()
                for i, commit in ((1, FIRST), (2, SECOND))]
@@ -63,7 +63,3 @@ class Health(ClusterTest):
         time.sleep(20)  # without a record between the nodes
         for node in (*old, new):
             self.assertEqual(node.run("health").returncode, 0, node.log())
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -8,7 +8,6 @@ import shutil
 import subprocess
 import sys
 import tarfile
-import unittest
 
 import weft
 from support import ROOT
@@ -16,8 +15,9 @@ from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.files import FAST, final_names, lines_in
 from support.flow import Flow
+from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Program, Stories
-from support.released import SECOND, THIRD, has_commit, released_weft
+from support.released import SECOND, THIRD, released_weft
 
 LOST = "so it has lost its commit history; start again with a new directory"
 BEHIND = r"the cluster is only at epoch \d+, " + LOST
@@ -147,10 +147,10 @@ class LostHistory(Directories):
         self.expect_c_error(reader, BEHIND)
         self.write_output(b"b", stage="other")  # Each stage has its own marker.
 
+    @needs("xattrs")
     def test_refusal_of_an_emptied_directory_names_its_attribute(self):
         self.write_output(b"a")
-        if "user.weft.out" not in os.listxattr(self.path("out")):
-            self.skipTest("needs extended attributes")
+        self.assertIn("user.weft.out", os.listxattr(self.path("out")))
         for name in final_names(self.path("out")):
             os.remove(self.path(f"out/{name}"))
         latest = self.decided()
@@ -256,7 +256,7 @@ class StoppedNode(Directories):
         self.assertTrue(any(int(line.split()[1]) > restarted for line in reader.stdout))
 
 
-@unittest.skipUnless(has_commit(THIRD), "needs the history of the repository")
+@needs("releases")
 class Releases(Directories):
     def write_released_batch(self, record, after):
         archive = subprocess.run(["git", "-C", ROOT, "archive", THIRD, "clients/python/src"],
@@ -302,7 +302,3 @@ class Releases(Directories):
         self.node.weft = released_weft(THIRD)
         self.restart(self.node, is_emptied=True)
         self.expect_refusal(self.output(), BEHIND)
-
-
-if __name__ == "__main__":
-    unittest.main()

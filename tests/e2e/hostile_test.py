@@ -16,7 +16,6 @@ import struct
 import subprocess
 import threading
 import time
-import unittest
 
 from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
 from support.frames import (
@@ -355,7 +354,3 @@ class Hostile(ClusterTest):
         self.assertEqual(self.b.process.wait(10), 1, self.b.log())
         self.assertIn("exiting on a second signal, without leaving the cluster "
                       "cleanly", self.b.log())
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -8,7 +8,7 @@ import time
 
 from support.admin import TOKEN, token_file
 from support.cluster import agree, wait_until
-from support.hosts import HostsTest, main
+from support.hosts import HostsTest
 
 COUNTS = re.compile(r"(\d+) of (\d+) records not confirmed")
 
@@ -290,7 +290,3 @@ class Outages(HostsTest):
         self.assertEqual([sink.wait(60) for sink in sinks], [0, 1])
         for sink in sinks:
             sink.stderr.close()
-
-
-if __name__ == "__main__":
-    main()

@@ -7,7 +7,6 @@ import re
 import shutil
 import threading
 import time
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support import ROOT
@@ -121,7 +120,3 @@ class RestartedNode(EndpointTest):
         node.start()
         self.wait_until("the retry is confirmed", lambda: post(port, "second") == 204)
         self.expect_events(["second"])
-
-
-if __name__ == "__main__":
-    unittest.main()

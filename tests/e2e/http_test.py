@@ -8,12 +8,12 @@ import socket
 import struct
 import subprocess
 import time
-import unittest
 import urllib.parse
 
 from support import ROOT
 from support.admin import STREAMS, TOKEN, ask, ask_at, port_of, served, token_file
 from support.cluster import CALL, WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
+from support.machine import needs
 from support.metrics import Prometheus, promtool
 from support.nginx import Nginx
 
@@ -174,6 +174,7 @@ class HttpAnswers(SharedClusterTest):
         self.assertEqual(entry["outcome"], "committed")
         self.assertIn(epoch, [c["epoch"] for c in ask(self.node, "GET", "/v1/checkpoints").json()])
 
+    @needs("prometheus")
     def test_metrics_pass_the_check_of_prometheus(self):
         answer = ask(self.node, "GET", "/metrics")
         self.assertTrue(answer.headers["Content-Type"].startswith("text/plain; version=0.0.4"))
@@ -232,6 +233,7 @@ class HttpOfChangingNodes(ClusterTest):
                 ask(node, "GET", "/readyz", token=None).text, "not ready\n")
 
 
+@needs("nginx")
 class HttpBehindNginx(ClusterTest):
     def serve(self, lines="", **settings):
         """A node, and the port of its proxy."""
@@ -260,6 +262,7 @@ class HttpBehindNginx(ClusterTest):
             self.assertIn("admin.token_file", answer.text)
 
 
+@needs("prometheus")
 class HttpMetrics(ClusterTest):
     """The queries of conf/, in a real Prometheus that scrapes two clusters in one job."""
 
@@ -417,7 +420,3 @@ class HttpClientsThatMisbehave(ClusterTest):
         s = self.connect(node, b"GET / HTTP/1.1\r\nX: " + b"x" * 100000)
         self.assertIn(b" 431 ", s.recv(4096))
         self.assertEqual(ask(node, "GET", "/livez").status, 200)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -3,7 +3,6 @@
 import gzip
 import os
 import struct
-import unittest
 
 from support.programs import DONE, NO, Program, Shared, joined
 
@@ -56,7 +55,3 @@ class InputFiles(Shared):
         source, lines = self.send_files(path, "--key-field", "3", "--delimiter", ",")
         self.assertEqual((source.wait(), len(lines)), (DONE, 2))
         self.assertRegex(source.said(), "line 2 of .* inside quotes.* add --csv")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -3,7 +3,6 @@
 import json
 import os
 import pathlib
-import unittest
 
 from support.cluster import ClusterTest, wait_until
 from support.programs import Stories
@@ -94,7 +93,3 @@ class Journal(ClusterTest, Stories, Voters):
         self.commit_record(nodes[2], b"fourth")
         voters_are(nodes, 1, 2, 3)
         self.assertEqual(records_of(nodes[2], "third"), 1)
-
-
-if __name__ == "__main__":
-    unittest.main()

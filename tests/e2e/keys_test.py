@@ -11,14 +11,14 @@ import signal
 import socket
 import struct
 import time
-import unittest
 
 from support.capture import Capture
 from support.cluster import CALL, REPEAT, ClusterTest, agree, freeze, wait_until
 from support.flow import Flow, whole
 from support.frames import addr_of, frame, hello
+from support.machine import needs
 from support.programs import DONE, Stories
-from support.released import has_commit, released_weft
+from support.released import released_weft
 
 HALF_OPEN = 10000  # connections
 REPLAYED = 50000 * REPEAT  # datagrams
@@ -132,6 +132,7 @@ class Attacked(Keys):
             for i in range(REPLAYED):
                 s.sendto(datagrams[i % len(datagrams)], self.gossip)
 
+    @needs("network")
     def test_replayed_datagrams_change_nothing(self):
         capture = Capture([self.gossip[1]])
         time.sleep(2)
@@ -195,9 +196,11 @@ class Overheard(Keys):
         self.assertGreater(len(everything), 5000)
         return [word for word in self.WORDS if word in everything]
 
+    @needs("network")
     def test_a_key_hides_every_word(self):
         self.assertEqual(self.overhear({"security.key_file": self.key_file()}), [])
 
+    @needs("network")
     def test_without_a_key_every_word_is_there(self):
         self.assertEqual(self.overhear({"security.insecure": "yes"}), list(self.WORDS))
 
@@ -290,7 +293,7 @@ class Changing(Keys):
         self.assertEqual(refused.returncode, 1)
         self.assertIn(b"node 3 (n3) has no data directory", refused.stderr)
 
-    @unittest.skipUnless(has_commit(), "this checkout has no history")
+    @needs("releases")
     def test_a_plain_cluster_moves_without_losing_a_record(self):
         file = self.key_file()
         nodes = [self.cluster.node(i, weft=released_weft()).start() for i in (1, 2, 3)]
@@ -307,6 +310,7 @@ class Changing(Keys):
             self.assertEqual(node.info()["gossip"]["dialect"], "encrypted")
 
 
+@needs("ptrace")
 class InMemory(Keys):
     """What a core file of a node would tell of the cluster's keys."""
 
@@ -314,8 +318,6 @@ class InMemory(Keys):
         super().setUp()
         self.first = secrets.token_bytes(32)
         self.nodes = self.start_keyed(3, self.key_file(key=self.first.hex()))
-        if not os.access(f"/proc/{self.nodes[0].process.pid}/mem", os.R_OK):
-            self.skipTest("only root may read the memory of a node with a key")
 
     def stored_key(self):
         with open(self.path("data1/keys"), encoding="ascii") as f:
@@ -354,7 +356,3 @@ class InMemory(Keys):
                     time.sleep(0.001)
                 self.assertNotIn(key.hex().encode(), s.recv(4096))
             self.is_in_no_core_file(key)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

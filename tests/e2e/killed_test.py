@@ -7,7 +7,6 @@ crash took before.
 
 import os
 import time
-import unittest
 
 from support.checkpoints import COMMITTED, Barriers
 from support.cluster import ClusterTest, agree, wait_until
@@ -75,7 +74,3 @@ class Killed(ClusterTest, Barriers):
         source.write(b"%d" % n for n in range(1000, 2000))
         wait_until("all lines are in files", lambda: len(lines()) == 2000, every=0.02)
         self.check_intervals("all lines are in files", start)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -11,7 +11,8 @@ import time
 
 from support import PYTHON_LIBRARY, ROOT
 from support.cluster import ClusterTest, agree, wait_until
-from support.hosts import Hosts, main
+from support.hosts import Hosts
+from support.machine import needs
 
 PODS = (1, 2, 3)
 IPV4, IPV6 = "10.77.0.%d", "2001:db8::%d"
@@ -29,6 +30,7 @@ def manifest_settings():
     return {f"{section}.{key}".lower(): value for section, key, value in found}
 
 
+@needs("hosts")
 class Pods(ClusterTest):
     usual_seconds = 35
 
@@ -120,7 +122,3 @@ class Pods(ClusterTest):
 
     def test_both(self):
         self.check(IPV4, IPV6)
-
-
-if __name__ == "__main__":
-    main()

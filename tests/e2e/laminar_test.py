@@ -10,7 +10,6 @@ import struct
 import subprocess
 import threading
 import time
-import unittest
 
 from support.cluster import ClusterTest, wait_until
 from support.frames import addr_of, frame, hello
@@ -220,7 +219,3 @@ class PeerOfPaper(ClusterTest):
         print(f"    refused after {time.monotonic() - start:.2f} s", flush=True)
         self.assertEqual(result.returncode, 1)
         self.assertIn("42", result.stderr.decode())
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

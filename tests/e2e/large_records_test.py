@@ -3,13 +3,13 @@ and beside nodes of earlier releases."""
 
 import random
 import re
-import unittest
 
 from support.checkpoints import FAST
 from support.cluster import ClusterTest, agree
 from support.files import Files, lines_in
+from support.machine import needs
 from support.programs import DONE, NO, Stories, joined
-from support.released import FIRST, SECOND, has_commit, released_weft
+from support.released import FIRST, SECOND, released_weft
 
 MIB = 1 << 20
 SIZES = (16 * MIB, 1, 300_000, 262_132, 3 * MIB, 262_133, 5 * MIB, 100_000, 12 * MIB)
@@ -56,7 +56,7 @@ class LargeRecords(ClusterTest, Stories):
         sink.wait()
         return sent.stderr.decode()
 
-    @unittest.skipUnless(has_commit(SECOND), "this checkout has no history")
+    @needs("releases")
     def test_nodes_of_earlier_releases_refuse_them(self):
         for commit in (FIRST, SECOND):
             with self.subTest(commit):
@@ -82,7 +82,3 @@ class LargeRecordsInFiles(Files):
         self.end_well(*sinks)
         came = [line for directory in self.dirs[:2] for line in lines_in(directory)]
         self.assertEqual(sorted(map(hash, came)), sorted(map(hash, lines)))
-
-
-if __name__ == "__main__":
-    unittest.main()

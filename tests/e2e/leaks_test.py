@@ -13,10 +13,9 @@ it, and docker/twenty asks the same of it. WEFT_LEAK_ROUNDS says how many rounds
 
 import os
 import time
-import unittest
 
 from support.checkpoints import FAST
-from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, agree, is_sanitized, wait_until
 from support.flow import Flow
 from support.healing import Healing
 from support.programs import DONE, joined, words
@@ -27,11 +26,6 @@ GROWTH_KIB = 512  # in all of them: two windows
 SANITIZED_KIB = 4096
 os.environ["ASAN_OPTIONS"] = ":".join(
     filter(None, [os.environ.get("ASAN_OPTIONS"), "quarantine_size_mb=1"]))
-
-
-def is_sanitized():
-    with open(WEFT, "rb") as f:
-        return b"__asan_init" in f.read()
 
 
 class Leaks(ClusterTest, Healing):
@@ -145,7 +139,3 @@ class OfSleepers(Leaks):
             self.assertEqual((sent.returncode, sink.wait()), (DONE, DONE))
             self.barrier(a)
         self.again_and_again(sleeps)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

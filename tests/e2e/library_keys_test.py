@@ -15,8 +15,9 @@ import weft
 import weft.aio
 from support import ROOT, c_programs
 from support.cluster import ClusterTest
+from support.machine import needs
 from support.programs import DONE, Shared, Stories, joined
-from support.released import FIRST, SECOND, THIRD, has_commit, released_weft
+from support.released import FIRST, SECOND, THIRD, released_weft
 from weft import _xxh3
 
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
@@ -122,8 +123,7 @@ class LibraryKeys(Shared):
 class PortableHash(unittest.TestCase):
     def test_equals_a_native_implementation(self):
         native = _xxh3._from_package() or _xxh3._from_library()
-        if native is None:
-            self.skipTest("neither the xxhash package nor libxxhash is installed")
+        self.assertIsNotNone(native, "Weft itself cannot be built without libxxhash")
         chance = random.Random(1)
         for size in (*range(330), *range(1000, 1100), *range(2040, 2120)):
             for key in (chance.randbytes(size), b"\xff" * size):
@@ -146,7 +146,7 @@ class LibraryKeysAtOtherNodes(ClusterTest, Stories):
         with weft.connect(node.socket).source("orders", name="import", timeout=30) as source:
             self.assertEqual(source.committed, 1)
 
-    @unittest.skipUnless(has_commit(THIRD), "needs the repository's history")
+    @needs("releases")
     def test_python_keys_work_with_every_released_node(self):
         async def send_with_asyncio(path):
             async with (await weft.aio.connect(path)).source("aio", bytes.lower) as source:
@@ -169,7 +169,3 @@ class LibraryKeysAtOtherNodes(ClusterTest, Stories):
             self.assertEqual(sinks[0].lines(),
                              [b"inside"] if release == FIRST else [b"OUTSIDE", b"inside"])
             self.assertEqual(sinks[1].lines(), [b"asyncio"])
-
-
-if __name__ == "__main__":
-    unittest.main()

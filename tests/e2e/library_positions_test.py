@@ -3,15 +3,15 @@
 import os
 import subprocess
 import sys
-import unittest
 
 import weft
 from support import PYTHON_LIBRARY, ROOT
 from support.c_programs import CLIENT, build_example
 from support.cluster import ClusterTest
+from support.machine import needs
 from support.pages import saved_file
 from support.programs import joined
-from support.released import THIRD, has_commit, released_weft
+from support.released import THIRD, released_weft
 
 # These two programs behave like `client positions` of tests/e2e/client.c.
 BLOCKING = """
@@ -42,7 +42,6 @@ asyncio.run(main(*sys.argv[1:]))
 PROGRAMS = {"c": [CLIENT, "positions"],
             "blocking": [sys.executable, "-c", BLOCKING],
             "asyncio": [sys.executable, "-c", ASYNCIO]}
-needs_history = unittest.skipUnless(has_commit(THIRD), "needs the repository's history")
 
 
 class LibraryPositions(ClusterTest):
@@ -91,7 +90,7 @@ class LibraryPositions(ClusterTest):
                 self.assertEqual(self.resume_after_kills(language),
                                  ["None 0", "20 5", "20 7", "40 0"])
 
-    @needs_history
+    @needs("releases")
     def test_killed_program_resumes_by_count_at_a_released_node(self):
         self.start_node(weft=released_weft(THIRD))
         for language in PROGRAMS:
@@ -134,7 +133,7 @@ class LibraryPositions(ClusterTest):
         with node.source("orders", name="import", timeout=30) as source:
             self.assertEqual((source.position, source.skip), (b"\0", 0))
 
-    @needs_history
+    @needs("releases")
     def test_released_clients_ignore_positions(self):
         """The released `weft send` contains the released C library."""
         self.start_node()
@@ -153,7 +152,3 @@ class LibraryPositions(ClusterTest):
         subprocess.run([*PROGRAMS["c"], self.node.socket, "orders", "7", "2"],
                        stdin=subprocess.DEVNULL, check=True, timeout=60)
         self.expect(records, range(7))
-
-
-if __name__ == "__main__":
-    unittest.main()

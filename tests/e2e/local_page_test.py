@@ -56,9 +56,3 @@ class LocalPage(ClusterTest):
         self.assertEqual(set(connections), {"client", "source", "sink"})
         (stage,) = node.info()["stages"]
         self.assertEqual((stage["name"], stage["records_out"]), ("words", 2))
-
-
-if __name__ == "__main__":
-    import unittest
-
-    unittest.main()

@@ -102,9 +102,3 @@ class ManyPrograms(ClusterTest):
         self.assertLess(node.memory_kib() - before_kib, MEMORY_KIB)
         self.pass_lines(node, node, "busy")
         wait_until("the node answers others", lambda: node.run("health").returncode == 0)
-
-
-if __name__ == "__main__":
-    import unittest
-
-    unittest.main()

@@ -4,7 +4,6 @@ import os
 import pathlib
 import signal
 import socket
-import unittest
 
 from support.cluster import ClusterTest, agree, wait_until
 
@@ -146,7 +145,3 @@ class Members(ClusterTest):
         )
         self.assertEqual(a.live(), [1])
         self.assertNotIn("1", b.members())
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -127,7 +127,3 @@ class Troubleshooting(unittest.TestCase):
         missing = [part for message in messages for part in re.split(r"\b[A-Z]+\b|…", message)
                    if part.strip(" :;,") not in text]
         self.assertEqual(missing, [])
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -2,12 +2,12 @@
 
 import json
 import os
-import unittest
 
 from support.cluster import agree, wait_until
 from support.files import Files, lines_in
+from support.machine import needs
 from support.programs import DONE, NO, joined
-from support.released import THIRD, has_commit, released_weft
+from support.released import THIRD, released_weft
 
 TABLE_SIZE = 1024
 USAGE = 2
@@ -66,7 +66,7 @@ class Forget(Names):
         self.end_well(sink)
 
 
-@unittest.skipUnless(has_commit(THIRD), "this checkout has no history")
+@needs("releases")
 class TablesOfEarlierRelease(Names):
     """The cluster begins on 0.3. While it is stopped, the test fills the stored tables."""
 
@@ -156,7 +156,3 @@ class TablesOfEarlierRelease(Names):
         self.assertIn("cannot verify", resumed.stderr.decode())
         self.assertEqual(self.send(self.nodes[1], b"x\nb\nc\n", "--name", "import").returncode, NO)
         self.assertEqual(lines_in(self.dirs[0]), [b"a", b"b"])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -4,7 +4,6 @@ import os
 import subprocess
 import sys
 import time
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.c_programs import build_example
@@ -155,7 +154,3 @@ class NamedProgramInC(NamedProgram):
     def setUp(self):
         super().setUp()
         self.command = [build_example(self.cluster.dir, "clients/c/README.md", 1)]
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -8,7 +8,6 @@ import signal
 import socket
 import subprocess
 import time
-import unittest
 
 from support.cluster import WEFT, ClusterTest, wait_until
 
@@ -303,7 +302,3 @@ class MixedUpOperator(ClusterTest):
         for program in programs:
             program.close()
         wait_until("it answers", lambda: node.run("health").returncode == OK)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

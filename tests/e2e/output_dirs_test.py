@@ -9,13 +9,13 @@ import signal
 import stat
 import tempfile
 import time
-import unittest
 
 from support.cluster import WEFT, ClusterTest, agree, freeze, wait_until
 from support.files import FAST, final_names, hidden_names, lines_in, marked_names
 from support.flow import Flow
+from support.machine import needs
 from support.programs import DONE, Stories
-from support.released import SECOND, THIRD, has_commit, released_weft
+from support.released import SECOND, THIRD, released_weft
 
 
 def plain_files(directory):
@@ -190,7 +190,7 @@ class Rotation(Output):
         self.check(flow, [sink], self.out)
 
 
-@unittest.skipUnless(has_commit(THIRD), "this checkout has no history")
+@needs("releases")
 class EarlierReleases(Output):
     """Node 2 has a sink of this version, which the tests stop in order to delay an epoch."""
 
@@ -271,7 +271,3 @@ class EarlierReleases(Output):
         for ending in ("-1.2.csv", "-1", "-2"):
             self.next_file(ending)
         self.check(flow, [*olds, sink], self.out)
-
-
-if __name__ == "__main__":
-    unittest.main()

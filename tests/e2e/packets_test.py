@@ -2,11 +2,11 @@
 
 import base64
 import os
-import unittest
 
 from support.cluster import agree, wait_until
-from support.hosts import HostsTest, main
-from support.released import has_commit, released_weft
+from support.hosts import HostsTest
+from support.machine import needs
+from support.released import released_weft
 
 KEYS = 60
 
@@ -45,7 +45,7 @@ class Packets(HostsTest):
         for node in [*self.nodes, late]:
             self.assertEqual(node.info()["gossip"]["dropped"]["part"], 0)
 
-    @unittest.skipUnless(has_commit(), "this checkout has no history")
+    @needs("releases")
     def test_beside_a_released_node_too(self):
         self.join(5, weft=released_weft())
         values = self.write_keys(self.nodes[1])
@@ -92,7 +92,7 @@ class Upgrade(HostsTest):
         self.assertEqual(taken.communicate(timeout=30)[0], b"a\nb\nc\n")
         self.assertEqual(source.run("barrier").returncode, 0)
 
-    @unittest.skipUnless(has_commit(), "this checkout has no history")
+    @needs("releases")
     def test_nodes_are_upgraded_one_after_another(self):
         for number in (1, 2, 3):
             self.replace(number, weft=released_weft())
@@ -101,7 +101,3 @@ class Upgrade(HostsTest):
             self.assertEqual(len(self.shows_versions()), 1 if number == 3 else 2)
             self.send(self.nodes[0], self.nodes[2])
             self.send(self.nodes[2], self.nodes[0])
-
-
-if __name__ == "__main__":
-    main()

@@ -11,7 +11,8 @@ import weft
 import weft.aio
 from support.c_programs import CLIENT
 from support.cluster import Cluster, ClusterTest, SharedClusterTest, agree, wait_until
-from support.released import THIRD, has_commit, released_weft
+from support.machine import needs
+from support.released import THIRD, released_weft
 
 KEYS = [b"key %d" % n for n in range(60)]
 
@@ -273,7 +274,7 @@ class Partitions(SharedClusterTest):
         asyncio.run(main())
 
 
-@unittest.skipUnless(has_commit(THIRD), "needs the repository's history")
+@needs("releases")
 class EarlierRelease(ClusterTest):
     def test_worker_asks_for_an_upgrade(self):
         node = self.cluster.node(1, weft=released_weft(THIRD),
@@ -283,7 +284,3 @@ class EarlierRelease(ClusterTest):
         with batches, self.assertRaisesRegex(weft.StreamError, "does not support partitions"):
             next(batches)
         self.assertEqual(os.listdir(self.path("b")), [])
-
-
-if __name__ == "__main__":
-    unittest.main()

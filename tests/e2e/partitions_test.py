@@ -7,12 +7,12 @@ import glob
 import os
 import shutil
 import subprocess
-import unittest
 
 from support.c_programs import CLIENT
 from support.cluster import WEFT, agree, wait_until
+from support.machine import needs
 from support.partitions import KEY_FIELD, KEYS, PartitionTest
-from support.released import THIRD, has_commit, released_weft
+from support.released import THIRD, released_weft
 
 
 class KeysStay(PartitionTest):
@@ -402,7 +402,7 @@ class Owners(PartitionTest):
                                  [key for key in KEYS if expected[key] == node])
 
 
-@unittest.skipUnless(has_commit(THIRD), "the history of the repository is missing")
+@needs("releases")
 class EarlierRelease(PartitionTest):
     def test_a_claim_waits_until_the_last_node_is_upgraded(self):
         a = self.start_node(1)
@@ -424,7 +424,3 @@ class EarlierRelease(PartitionTest):
         self.wait_for_holders(a, 1, 2)
         self.send(b)
         self.check_partitions(a, "p0", "p1")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,7 +1,6 @@
 """`weft pipe --max-failures` with a program whose columns change between runs."""
 
 import pathlib
-import unittest
 
 from support.cluster import wait_until
 from support.pipes import Reported
@@ -47,7 +46,3 @@ class ChangingColumns(Reported):
         self.says(pipe, "set aside")
         self.output()
         self.arrives(b"k,v", b"1,a")
-
-
-if __name__ == "__main__":
-    unittest.main()

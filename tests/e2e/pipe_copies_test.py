@@ -2,12 +2,12 @@
 
 import pathlib
 import shutil
-import unittest
 
 from support.cluster import WEFT, agree, wait_until
+from support.machine import needs
 from support.pipes import OneNode
 from support.programs import DONE, NO, Program
-from support.released import FOURTH, has_commit, released_weft
+from support.released import FOURTH, released_weft
 
 
 class Copies(OneNode):
@@ -108,7 +108,7 @@ class OneRelease(Copies):
         self.arrives(b"first", b"first")
 
 
-@unittest.skipUnless(has_commit(FOURTH), "needs the repository's history")
+@needs("releases")
 class MixedReleases(Copies):
     def restart(self, weft):
         node = self.nodes[0]
@@ -136,7 +136,3 @@ class MixedReleases(Copies):
         self.arrives(b"first", b"second")
         self.restart(WEFT)
         self.copy_is_refused(b"first", b"second")
-
-
-if __name__ == "__main__":
-    unittest.main()

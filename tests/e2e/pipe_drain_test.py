@@ -1,7 +1,6 @@
 """`weft pipe` when its batches end with an error."""
 
 import pathlib
-import unittest
 
 from support.cluster import wait_until
 from support.pipes import Reported
@@ -23,7 +22,3 @@ class InputErrors(Reported):
         self.assertEqual(pipe.wait(), NO)
         self.arrives(b"intact")
         self.assertEqual(list(pathlib.Path(self.path("pipe1/out")).glob("*0000*")), [])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,12 +5,12 @@ import pathlib
 import re
 import signal
 import subprocess
-import unittest
 
 from support.cluster import WEFT, wait_until
+from support.machine import needs
 from support.pipes import Reported
 from support.programs import DONE, NO, joined
-from support.released import THIRD, has_commit, released_weft
+from support.released import THIRD, released_weft
 
 # Copies its input, but fails at a line that contains "bad".
 PICKY = ("awk", "/bad/ { exit 2 } { print }")
@@ -115,7 +115,7 @@ class SettingAside(Reported):
         self.assertIn("set aside 1 unprocessed record in", pipe.said())
         self.assertEqual((self.lines(), self.failed()), ([], [b"older\n", b"a\n"]))
 
-    @unittest.skipUnless(has_commit(THIRD), "this checkout has no history")
+    @needs("releases")
     def test_input_that_blocks_a_released_pipe_is_set_aside(self):
         sink = self.sink(1)
         self.nodes[0].weft = released_weft(THIRD)
@@ -169,12 +169,11 @@ class SettingAside(Reported):
         self.assertEqual(pipe.wait(), -signal.SIGTERM)
         self.assertEqual(self.failed(), [])
 
+    @needs("namespaces")
     def test_full_disk_sets_nothing_aside(self):
         inside = ["unshare", "--user", "--map-root-user", "--mount", "sh", "-c",
                   'mount -t tmpfs -o size=256k none "$0" && exec "$@"', self.path("small")]
         os.mkdir(self.path("small"))
-        if subprocess.run([*inside, "true"], check=False).returncode != DONE:
-            self.skipTest("this system cannot create namespaces")
         command = self.nodes[0].command("pipe", self.stage(), "other", "--dir", self.path("small"),
                                         "--max-failures", "1", "--",
                                         "head", "-c", "1M", "/dev/zero")
@@ -206,7 +205,3 @@ class SettingAside(Reported):
         pathlib.Path(path).write_bytes(b'{"k":1}\n')
         self.end_well(self.pipe(1, "false", flags=["--json", "k"]), sink)
         self.assertEqual(self.lines(), [b'{"k":1}'])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,7 +1,6 @@
 """`weft pipe` with stage names that resemble hidden files or each other."""
 
 import os
-import unittest
 
 from support.cluster import wait_until
 from support.pipes import OneNode
@@ -42,7 +41,3 @@ class StageNames(OneNode):
         pipe.end()
         pipe = self.pipe_of(".logs", "--follow", "--", "cat")
         wait_until("the file is reported", lambda: "holds 1 file of records" in pipe.said())
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,11 +5,11 @@ import pathlib
 import pty
 import signal
 import subprocess
-import unittest
 
 from support.cluster import wait_until
+from support.machine import needs
 from support.pipes import OneNode
-from support.programs import DONE, NO
+from support.programs import NO
 
 # Each of these processes appends its id to the file "$0", and then sleeps.
 SLEEPER = "sh -c 'echo $$ >> \"$0\"; exec sleep 120' \"$0\""
@@ -166,11 +166,10 @@ class Processes(OneNode):
         self.end_well(self.pipe(1, "cat"), sink)
         self.assertEqual(self.lines(), [b"a"])
 
+    @needs("namespaces")
     def test_first_process_of_a_container_reaps_orphans(self):
         inside = ["unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child",
                   "--mount-proc"]
-        if subprocess.run([*inside, "true"], check=False).returncode != DONE:
-            self.skipTest("this system cannot create namespaces")
         self.output()
         outer = self.launch([*inside, "sh", "-c", 'sleep 120 & exec "$@"', "sh"],
                             "(true &); (sleep 0.1 > /dev/null &); cat")
@@ -179,7 +178,3 @@ class Processes(OneNode):
         wait_until("only the inherited child is left", lambda: len(children_of(pipe)) == 1)
         os.kill(children_of(pipe)[0], signal.SIGKILL)
         wait_until("no zombie is left", lambda: not children_of(pipe))
-
-
-if __name__ == "__main__":
-    unittest.main()

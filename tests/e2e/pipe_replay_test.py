@@ -1,7 +1,6 @@
 """Sending the input that a pipe has set aside again."""
 
 import pathlib
-import unittest
 
 from support.cluster import wait_until
 from support.pipes import OneNode
@@ -59,7 +58,3 @@ class Replay(OneNode):
         sent = self.nodes[0].run("send", self.stage(), str(path))
         self.assertEqual(sent.returncode, DONE, sent.stderr)
         wait_until("all rows have arrived", lambda: len(self.lines()) == len(ROWS) + 1)
-
-
-if __name__ == "__main__":
-    unittest.main()

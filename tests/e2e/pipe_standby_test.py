@@ -5,12 +5,12 @@ import os
 import pathlib
 import shutil
 import signal
-import unittest
 
 from support.cluster import WEFT, freeze, wait_until
+from support.machine import needs
 from support.pipes import OneNode
 from support.programs import NO, Program
-from support.released import FOURTH, has_commit, released_weft
+from support.released import FOURTH, released_weft
 
 # Copies its input, reports that, and then waits for permission to exit.
 GATED = 'cat; : > "$0.ran"; until test -e "$0.go"; do sleep 0.02; done'
@@ -116,7 +116,7 @@ class Locks(Standby):
         self.start("cat")
         self.arrives(b"first", b"second")
 
-    @unittest.skipUnless(has_commit(FOURTH), "needs the repository's history")
+    @needs("releases")
     def test_release_0_4_sends_output_that_a_successor_has_renamed(self):
         self.leave_renamed_output()
         self.output()
@@ -151,7 +151,3 @@ class NodeGone(Standby):
         self.feed(b"once\n")
         self.arrives(b"once")
         self.assertIsNone(waiting.process.poll())
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -4,14 +4,14 @@ import os
 import signal
 import subprocess
 import time
-import unittest
 
 from support.batches import Pipe
 from support.c_programs import CLIENT
 from support.cluster import REPEAT, WEFT, agree, freeze, seeded, wait_until
+from support.machine import needs
 from support.pipes import Piped
 from support.programs import DONE, NO, Program, joined
-from support.released import SECOND, has_commit, released_weft
+from support.released import SECOND, released_weft
 
 LINES = 60000
 KILLS = 8 * REPEAT
@@ -202,7 +202,7 @@ class Programs(Piped):
         self.assertFalse(os.path.exists(ended))
 
 
-@unittest.skipUnless(has_commit(SECOND), "this checkout has no history")
+@needs("releases")
 class PipeOfReleasedNode(Piped):
     """A node of version 0.2 knows neither names nor the request "status"."""
 
@@ -234,7 +234,3 @@ class PipeOfReleasedNode(Piped):
         source.stdin.close()
         self.end_well(source)
         wait_until("both are counted", lambda: os.path.getsize(self.path("results")) == 4)
-
-
-if __name__ == "__main__":
-    unittest.main()

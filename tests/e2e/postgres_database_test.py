@@ -7,7 +7,6 @@ import signal
 import subprocess
 import sys
 import time
-import unittest
 
 from support.cluster import freeze
 from support.postgres import PASSWORD, PYTHONPATH, PgBouncer
@@ -259,7 +258,3 @@ class DatabaseOutages(SharedPostgresTest):
         self.wait_until("the failure is counted", lambda: re.search(
             rf'weft_stage_failures_total{{stage="{self.name}"}} [1-9]', self.metrics()))
         self.assertEqual(self.lines(), ["a"])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -19,7 +19,8 @@ import unittest
 
 from support import clicks
 from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
-from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, Hosts, main
+from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, Hosts
+from support.machine import needs
 from support.postgres import PgBouncer, Postgres
 from support.postgres_breaker import COMMIT, INSERT, Breaker
 from support.postgres_mutations import MUTATIONS
@@ -44,6 +45,7 @@ FAULTS = ["kill_worker", "kill_worker_in_batch", "kill_worker_in_cut", "pause_wo
             for moment in ("before", "after", "late"))]
 
 
+@needs("hosts", "postgresql")
 class Exactness(ClusterTest):
     usual_seconds = 80
     faults = FAULTS
@@ -409,7 +411,3 @@ class Mutations(unittest.TestCase):
             with self.subTest(name):
                 self.assertLessEqual(set(mutation.faults), set(FAULTS))
                 mutation.changed_files()
-
-
-if __name__ == "__main__":
-    main()

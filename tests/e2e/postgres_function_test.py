@@ -1,7 +1,6 @@
 """What the function of a PostgreSQL worker receives, and what happens when it fails."""
 
 import textwrap
-import unittest
 
 from support.cluster import memory_kib
 from support.postgres_workers import HOLDING, PROLOGUE, SharedPostgresTest, Worker
@@ -206,7 +205,3 @@ class DatabaseBatches(SharedPostgresTest):
             peak_kib = next(int(line.split()[1]) for line in status if line.startswith("VmHWM:"))
         print(f"    a backlog of 80 MB has taken {peak_kib - before_kib} KiB")
         self.assertLess(peak_kib - before_kib, 40_000)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -2,7 +2,6 @@
 
 import re
 import shutil
-import unittest
 
 from support.postgres_workers import HOLDING, PostgresTest, SharedPostgresTest
 from support.voters import commits_of, trouble_of, voters_are
@@ -173,7 +172,3 @@ class ForcedRecovery(PostgresTest):
         self.worker(node=other)
         self.send(["c"], node=other)
         self.expect_lines("abc")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,6 +5,7 @@ import time
 
 from support import hosts
 from support.cluster import wait_until
+from support.machine import needs
 from support.postgres import PgBouncer, Postgres
 from support.postgres_workers import PROLOGUE, Worker
 
@@ -22,6 +23,7 @@ def function(batch, db):
 """
 
 
+@needs("postgresql")
 class VanishedMachine(hosts.HostsTest):
     def node(self, i, wait=True, **settings):
         return super().node(i, wait, **{"node.data_dir": self.path(f"data{i}"),
@@ -74,7 +76,3 @@ class VanishedMachine(hosts.HostsTest):
                                          for stage, worker in survivors.items()])
         self.send("direct-silent", "later")
         wait_until("a later record is processed", lambda: stored()[-1][0] == "later")
-
-
-if __name__ == "__main__":
-    hosts.main()

@@ -1,6 +1,6 @@
 """Shows that postgres_exact_test.py finds a wrong result if a rule of the library is broken.
 
-    WEFT=build/release/weft python3 tests/e2e/postgres_mutants.py [Mutants.test_NAME ...]
+    tests/e2e/run.py postgres_mutants[.Mutants.test_NAME]
 
 Each test runs workers with one mutation of support/postgres_mutations.py, and repeats the faults
 that expose it until the database contains a wrong result. A worker that crashes is replaced, so a
@@ -10,7 +10,6 @@ import time
 
 import postgres_exact_test
 from support.clicks import WrongResult
-from support.hosts import main
 from support.postgres_mutations import MUTATIONS
 
 
@@ -32,6 +31,3 @@ class Mutants(postgres_exact_test.Exactness):
 
 for name, mutation in MUTATIONS.items():
     setattr(Mutants, f"test_{name}", lambda self, mutation=mutation: self.expose(mutation))
-
-if __name__ == "__main__":
-    main()

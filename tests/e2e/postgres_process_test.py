@@ -2,7 +2,6 @@
 
 import signal
 import time
-import unittest
 
 from support.postgres import PgBouncer
 from support.postgres_workers import HOLDING, SharedPostgresTest
@@ -199,7 +198,3 @@ class WorkerDelays(SharedPostgresTest):
         self.expect_lines("abc")
         self.expect_metric("database_backlog_batches", 0)
         self.assertIsNone(worker.process.poll())
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,6 +1,5 @@
 """What a PostgreSQL worker reports about the age of its backlog, and about its crashes."""
 
-import unittest
 
 from support.postgres_workers import SharedPostgresTest
 
@@ -40,7 +39,3 @@ class WorkerReports(SharedPostgresTest):
         self.expect_lines(["a"])
         self.wait_until("only the successor is reported", lambda: [
             row["is_stale"] for row in self.reports()] == [False], timeout=45)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -9,17 +9,16 @@ import sqlite3
 import subprocess
 import sys
 import time
-import unittest
 
 import weft
 from support import PYTHON_LIBRARY, ROOT
 from support.cluster import REPEAT, ClusterTest, seeded, wait_until
-from support.disks import Disk, needs_root
+from support.disks import Disk
 from support.files import lines_in
+from support.machine import needs
 from support.programs import Program, Stories
 from support.voters import Voters, commits_of
 
-NEEDS = ["strace"]
 TIMEOUT_S = 60
 FAST_COMMITS = ("--follow", "--commit-interval", "1ms")
 STRACE = ("strace", "-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync")
@@ -55,7 +54,7 @@ class Launched:
         return subprocess.Popen(command, env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY}, **kwargs)
 
 
-@needs_root
+@needs("disks", "ptrace", "strace")
 class PowerCuts(ClusterTest, Stories, Voters):
     """A named source sends to the stage `orders`, whose keys are shared by `weft recv`, a batch
     reader and a pipe. Each of these sinks and each node has a disk that loses power. The reader's
@@ -323,7 +322,7 @@ class PipeWithoutSyncs(FilesWithoutSyncs):
     kinds = ("pipe",)
 
 
-@needs_root
+@needs("disks")
 class SqliteExample(ClusterTest):
     def test_transaction_is_on_disk_when_its_batch_is_deleted(self):
         (node,) = self.cluster.start(1, **{"node.data_dir": self.path("data")})
@@ -342,7 +341,3 @@ class SqliteExample(ClusterTest):
         disk.cut_power()
         with contextlib.closing(sqlite3.connect(f"{disk.path}/totals.db")) as db:
             self.assertEqual(db.execute("SELECT * FROM totals").fetchall(), [("ada", 7)])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,7 +5,6 @@ import os
 import subprocess
 import sys
 import threading
-import unittest
 from unittest import mock
 
 import weft
@@ -167,7 +166,3 @@ class PythonCalls(ClusterTest):
                 self.assertEqual(list(await batches.__anext__()), [b"three"])
 
         asyncio.run(asyncio.wait_for(story(), WAIT_S))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,7 +5,6 @@ import shutil
 import subprocess
 import sys
 import textwrap
-import unittest
 
 import weft
 from support import PYTHON_LIBRARY
@@ -154,7 +153,3 @@ class Reconnections(Workers):
         self.await_report(self.directory, failures=2)
         self.assertIn(f'weft_stage_failures_total{{stage="{self.stage()}"}} 2\n',
                       weft.connect(self.nodes[0].socket).call("metrics"))
-
-
-if __name__ == "__main__":
-    unittest.main()

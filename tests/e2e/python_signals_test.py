@@ -553,7 +553,3 @@ class RealSignals(ClusterTest):
             self.assertEqual(source.acknowledged, accepted)
 
         self.check_commits(run)
-
-
-if __name__ == "__main__":
-    unittest.main()

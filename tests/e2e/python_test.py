@@ -6,7 +6,6 @@ import subprocess
 import sys
 import threading
 import time
-import unittest
 
 import weft
 import weft.aio
@@ -398,7 +397,3 @@ class PythonClientOfFailingNodes(ClusterTest):
         self.assertRegex(str(reader.error), "source 1 of node 1 was lost after 1 record")
         self.assertEqual(len(reader.sink.lost), 1)
         agree(nodes, (1, 2))
-
-
-if __name__ == "__main__":
-    unittest.main()

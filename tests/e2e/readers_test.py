@@ -11,17 +11,16 @@ import os
 import pathlib
 import re
 import sys
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import weft
 from support import ROOT
 from support.cluster import ClusterTest
+from support.machine import needs
 from support.programs import Program, Stories
 
 sys.path.insert(0, os.path.join(ROOT, "build/readers"))
 
-NEEDS = ["readers"]
 LIBRARIES = dict.fromkeys(("duckdb", "pandas", "polars", "pyarrow"))  # filled by setUpModule
 CSV, JSON = 0, 1  # The columns of the manual's tables.
 BOM = "\ufeff"
@@ -95,6 +94,7 @@ def json_lines(rows, end="\n", **options):
     return "".join(json.dumps(item, **options) + end for item in objects)
 
 
+@needs("readers")
 class Readers(ClusterTest, Stories):
     usual_seconds = 35
 
@@ -213,7 +213,3 @@ class Readers(ClusterTest, Stories):
                  for quoting in (csv.QUOTE_ALL, csv.QUOTE_NONE)]
         self.check_batches([files], ROWS * 2, ["--csv", "--escape", "\\", "--key-field", "id"],
                            edit=("requote=True", r'escape="\\"'))
-
-
-if __name__ == "__main__":
-    unittest.main()

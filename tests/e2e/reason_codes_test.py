@@ -5,17 +5,16 @@ import os
 import socket
 import subprocess
 import sys
-import unittest
 
 import weft
 from support.cluster import WEFT, wait_until
+from support.machine import needs
 from support.partitions import PartitionTest
 from support.released import (
     FIRST,
     FOURTH,
     SECOND,
     THIRD,
-    has_commit,
     released_python,
     released_weft,
 )
@@ -29,7 +28,7 @@ with weft.connect(sys.argv[1]).source(sys.argv[2]) as source:
 """
 
 
-@unittest.skipUnless(has_commit(), "the earlier releases are not in this checkout")
+@needs("releases")
 class ReasonCodes(PartitionTest):
     def launch(self, *command, **kwargs):
         """Starts a program, whose attribute `said` returns its messages so far."""
@@ -96,7 +95,3 @@ class ReasonCodes(PartitionTest):
 
     def test_python_recognizes_a_permanent_refusal_of_a_released_node(self):
         self.check_refusals(self.start_node(1, weft=released_weft(FOURTH)))
-
-
-if __name__ == "__main__":
-    unittest.main()

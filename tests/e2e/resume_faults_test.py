@@ -3,12 +3,12 @@
 import gzip
 import os
 import subprocess
-import unittest
 
 from support.cluster import ClusterTest, wait_until
 from support.files import FAST, lines_in
+from support.machine import needs
 from support.programs import DONE, NO, Program, Stories, joined
-from support.released import THIRD, has_commit, released_weft
+from support.released import THIRD, released_weft
 
 LONG = b"x" * (2 << 20)  # exceeds the limit of the nodes below
 
@@ -80,7 +80,7 @@ class LongLines(Import):
         self.expect(DONE, [text + b'{"k":3}\n'], "--json", "k", "--skip-long")
         self.assertEqual(lines_in(self.out), [b'{"k":%d}' % n for n in (1, 2, 3)])
 
-    @unittest.skipUnless(has_commit(THIRD), "needs the history")
+    @needs("releases")
     def test_a_long_line_is_not_counted_before_the_limit_is_known(self):
         """Release 0.3 stores no position, so the next command resumes by count."""
         text = b"a\n" + LONG + b"\nb\n"
@@ -128,7 +128,3 @@ class Endings(Import):
                 with open(f"{proc}/fdinfo/{fd}", encoding="ascii") as info:
                     return int(info.readline().split()[1])
         return 0
-
-
-if __name__ == "__main__":
-    unittest.main()

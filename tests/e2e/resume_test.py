@@ -1,7 +1,6 @@
 """`weft send --name` verifies the committed part of its input before it skips it."""
 
 import gzip
-import unittest
 
 import weft
 from support.cluster import REPEAT, ClusterTest, seeded, wait_until
@@ -106,7 +105,3 @@ class Resume(ClusterTest, Stories):
             ids = [line.split(b",")[0] for line in lines_in(self.out)
                    if line.startswith(b"%d-" % attempt)]
             self.assertEqual(ids, [row.split(b",")[0] for row in rows])
-
-
-if __name__ == "__main__":
-    unittest.main()

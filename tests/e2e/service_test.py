@@ -5,9 +5,9 @@ import shutil
 import signal
 import socket
 import subprocess
-import unittest
 
 from support.cluster import WEFT, ClusterTest, wait_until
+from support.machine import needs
 
 OK, NO, NO_NODE, CONFIG = 0, 1, 3, 78
 OWNER, FRIEND, FAKE_PEER = 45671, 45672, 45673  # users without names
@@ -130,7 +130,7 @@ def user(number, *groups):
     return ["setpriv", "--reuid", str(number), "--regid", str(number), *groups]
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can become another user")
+@needs("users")
 class OtherUsers(ClusterTest):
     def setUp(self):
         super().setUp()
@@ -174,6 +174,7 @@ class OtherUsers(ClusterTest):
         self.assertEqual(node.stop(), OK)
         self.expect(self.start("", GROUP).start(), NO_NODE)
 
+    @needs("mounts")
     def test_a_configuration_that_cannot_be_read_is_no_default(self):
         script = 'mount -t tmpfs etc /etc && mkdir -m "$0" /etc/weft && exec "$@"'
         for mode, code in (("755", OK), ("700", CONFIG)):
@@ -198,7 +199,3 @@ class OtherUsers(ClusterTest):
             self.assertEqual(node.start(wait=False).process.wait(30), NO)
             self.assertIn("node.socket_group", node.log())
             self.assertIn(words, node.log())
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

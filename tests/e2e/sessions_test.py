@@ -14,7 +14,6 @@ import subprocess
 import sys
 import threading
 import time
-import unittest
 
 from support import PYTHON_LIBRARY, ROOT
 from support.cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
@@ -205,7 +204,3 @@ class Sessions(ClusterTest):
         self.assertGreater(batches, PARTITIONS, "nothing was committed between the kills")
         print(f"    {len(self.lines)} lines, {len(found)} sessions, {batches} batches, "
               f"{dict(done)}")
-
-
-if __name__ == "__main__":
-    unittest.main()

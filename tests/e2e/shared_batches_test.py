@@ -6,7 +6,6 @@ import sqlite3
 import subprocess
 import sys
 import time
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.batches import Pipe
@@ -130,7 +129,3 @@ class SharedBatches(Piped):
         self.end_well(*pipes, sink)
         self.assertEqual(sorted(line[1:] for line in self.lines()), sorted(part(0)))
         self.assertEqual({line[:1] for line in self.lines()}, {b"a", b"b"})
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -4,12 +4,12 @@ import json
 import os
 import subprocess
 import sys
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, agree, freeze, wait_until
+from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
-from support.released import FIRST, SECOND, has_commit, released_weft
+from support.released import FIRST, SECOND, released_weft
 
 HEADER = b"number,city"
 ROWS = [b'%d,"city %d"' % (i, i % 200) if i % 2 else b"%d,city %d" % (i, i % 199)
@@ -171,7 +171,7 @@ class PlainSinks(Shared, Shares):
         self.attached(self.nodes[1], 2)
 
 
-@unittest.skipUnless(has_commit(FIRST), "this checkout has no history")
+@needs("releases")
 class BesideEarlierReleases(ClusterTest, Shares):
     def setUp(self):
         super().setUp()
@@ -206,7 +206,3 @@ class BesideEarlierReleases(ClusterTest, Shares):
         self.attached(self.new, 2)
         self.assertEqual(self.send(self.new, joined([HEADER, *ROWS]), *CSV).returncode, DONE)
         self.assertEqual(self.check_rows(sinks), 2)
-
-
-if __name__ == "__main__":
-    unittest.main()

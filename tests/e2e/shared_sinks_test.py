@@ -2,12 +2,12 @@
 
 import os
 import re
-import unittest
 
 from support.cluster import WEFT, agree, wait_until
 from support.files import Files, final_names
+from support.machine import needs
 from support.programs import NO
-from support.released import SECOND, has_commit, released_weft
+from support.released import SECOND, released_weft
 
 
 class Shared(Files):
@@ -94,7 +94,7 @@ class RandomEndsInOneDirectory(RandomEndsOfSharedSinks):
         self.own_dirs = [self.dirs[0]] * 4
 
 
-@unittest.skipUnless(has_commit(SECOND), "this checkout has no history")
+@needs("releases")
 class BesideEarlierNodes(Shared):
     """Nodes 1 and 3 are of version 0.2."""
 
@@ -137,7 +137,3 @@ class BesideEarlierNodes(Shared):
         self.commits(self.dirs[0])
         self.ends(flow, sinks)
         self.check(flow, self.dirs[:1])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,7 +5,6 @@ import re
 import secrets
 import signal
 import socket
-import unittest
 
 from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.frames import addr_of
@@ -102,7 +101,3 @@ class Strangers(ClusterTest):
         self.assertNotIn("refused", b.log())
         info = a.run("info").stdout.decode()
         self.assertEqual(info.count(f"{STRANGERS} unknown_key"), 2, info)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

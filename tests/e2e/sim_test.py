@@ -210,7 +210,3 @@ class SimTest(unittest.TestCase):
         )
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("until all nodes know of a death", done.stdout)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -171,9 +171,3 @@ class SlowClients(ClusterTest):
         time.sleep(FIRST_FRAME_SECONDS + 0.1)
         node.thaw()
         self.assertIn(b'"generation"', client.recv(1 << 16))
-
-
-if __name__ == "__main__":
-    import unittest
-
-    unittest.main()

@@ -3,16 +3,15 @@
 import os
 import re
 import subprocess
-import unittest
 
 from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
 from support.disks import slow_syncs
 from support.files import lines_in
+from support.machine import needs
 from support.programs import Stories
 from support.voters import Voters
 
-NEEDS = ["strace"]
 TIMEOUT_S = 180
 
 
@@ -24,6 +23,7 @@ class SlowDisks(ClusterTest, Stories, Voters):
         self.addCleanup(sink.wait)
         self.addCleanup(sink.kill)
 
+    @needs("strace")
     def test_slow_leader_and_slow_sink_commit_and_are_reported(self):
         # The sink needs longer for a commit than align_timeout allows.
         settings = served(self.cluster, **{"checkpoint.align_timeout": "2s"})
@@ -49,7 +49,3 @@ class SlowDisks(ClusterTest, Stories, Voters):
         self.assertEqual(metrics["slow"], "1")
         self.assertGreater(float(metrics["sync_duration_seconds_sum"]),
                            float(metrics["sync_duration_seconds_count"]))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, agree, wait_until
@@ -107,7 +106,3 @@ class SourceStatesTest(ClusterTest):
         pipe.terminate()
         wait_until("the state of the pipe's source",
                    lambda: list(self.rows("state", "error").values()) == [("stopped", None)])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -7,14 +7,13 @@ import re
 import shutil
 import subprocess
 import time
-import unittest
 
 from support import released
 from support.cluster import REPEAT, WEFT, seeded, wait_until
 from support.files import Files, lines_in
+from support.machine import needs
 from support.programs import DONE, NO, Program, joined, lines_of
 
-NEEDS = ["strace"]
 KILLS = 6 * REPEAT
 LINES = 50000  # of each file
 
@@ -198,9 +197,6 @@ class Spool(Files):
 
     def traced(self, options, *args):
         """Runs `send --from` under strace, and returns the result and the traced calls."""
-        if shutil.which("strace") is None or subprocess.run(
-                ["strace", "-o", os.devnull, "true"], check=False).returncode != 0:
-            self.skipTest("strace does not work here")
         trace = os.path.join(self.cluster.dir, "trace")
         result = subprocess.run(
             ["strace", "-o", trace, *options, WEFT, "send", self.stage(), "--from", self.spool,
@@ -226,6 +222,7 @@ class Spool(Files):
         self.assertEqual(source.said().count("has a temporary name"), 4)
         self.assertEqual(lines_in(self.dirs[1]), [b"o.csv", b"o.tmp", b"p.csv", b"~$o"])
 
+    @needs("strace")
     def test_many_files_share_listings_syncs_and_messages(self):
         self.sink(2, None, "--follow")
         lines = [b"%04d" % n for n in range(600)]
@@ -241,6 +238,7 @@ class Spool(Files):
         self.assertEqual(result.stderr.count(".part"), 6)
         self.assertIn("595 more files with temporary names", result.stderr)
 
+    @needs("strace")
     def test_rename_that_a_power_failure_undid_is_repeated_from_the_plan(self):
         self.sink(2, None, "--follow")
         lines = [b"%02d" % n for n in range(20)]
@@ -259,6 +257,7 @@ class Spool(Files):
         self.arrives([*lines[:13], b"new", *lines[13:]])
         self.assertEqual(self.left(), [])
 
+    @needs("strace")
     def test_files_settle_together_where_leases_fail(self):
         self.sink(2, None, "--follow")
         for number, skew in enumerate((-86400, 0, 86400)):
@@ -284,6 +283,7 @@ class Spool(Files):
         self.assertEqual(sorted(self.left()), ["empty", "growing"])
         self.arrives([b"0", b"1", b"2"])
 
+    @needs("strace")
     def test_file_that_cannot_be_read_or_renamed_is_reported(self):
         self.sink(2, None, "--follow")
         for name in "abc":
@@ -340,6 +340,7 @@ class Spool(Files):
             (kept,) = self.left()
             os.rename(os.path.join(self.spool, kept), self.path(f"kept{number}"))
 
+    @needs("strace")
     def test_file_that_is_opened_just_before_its_rename_is_left_to_its_writer(self):
         self.sink(2, None, "--follow")
         self.put("a", [b"1"])
@@ -424,7 +425,7 @@ class Spool(Files):
         self.end_well(self.send_from(1))
         self.arrives([*lines, b"last"])
 
-    @unittest.skipUnless(released.has_commit(released.THIRD), "needs the repository's history")
+    @needs("releases")
     def test_directory_left_by_the_third_release_is_resumed(self):
         self.put("a", [b"1"])
         self.put("b", [b"2"])
@@ -446,7 +447,3 @@ class Spool(Files):
         self.assertEqual(second.wait(), NO)
         self.assertIn("another command is already sending the files", second.said())
         self.assertIsNone(first.process.poll())
-
-
-if __name__ == "__main__":
-    unittest.main()

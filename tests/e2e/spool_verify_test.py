@@ -6,12 +6,12 @@ import os
 import pathlib
 import re
 import subprocess
-import unittest
 import zlib
 
 from support import released
 from support.cluster import ClusterTest, wait_until
 from support.files import lines_in
+from support.machine import needs
 from support.programs import DONE, FAST, NO, Program, Stories, joined
 
 ROWS = [b"order %d of customer %d" % (n, n * 7919 % 9973) for n in range(60_000)]
@@ -200,7 +200,7 @@ class Resuming(Spooling):
         self.run_spool(DONE, *JSON)
         self.arrives(OBJECTS[:9])
 
-    @unittest.skipUnless(released.has_commit(released.FOURTH), "needs the repository's history")
+    @needs("releases")
     def test_file_of_the_fourth_release_is_resumed_by_count(self):
         self.sink("--follow")
         self.put("day", joined([*OBJECTS[:3], b"oops"]))
@@ -237,7 +237,3 @@ class Resuming(Spooling):
         self.run_spool(DONE, "--name", "n")
         self.arrives([b"1", b"2", b"3", b"4", b"5"])
         self.assertEqual(os.listdir(self.spool), [])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import unittest
 
 import weft
 from support.c_programs import CLIENT
@@ -51,7 +50,3 @@ class Names(ClusterTest):
                 name, = os.listdir(directory)
                 with open(os.path.join(directory, name), "rb") as file:
                     self.assertEqual(file.read(), b"one\n")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -7,13 +7,13 @@ import re
 import subprocess
 import sys
 import threading
-import unittest
 import urllib.error
 import urllib.request
 
 from support import PYTHON_LIBRARY
 from support.cluster import WEFT, ClusterTest, agree, wait_until
-from support.released import THIRD, has_commit, released_weft
+from support.machine import needs
+from support.released import THIRD, released_weft
 
 SLOW_WORKER = """
 import sys, time, weft
@@ -94,6 +94,7 @@ class StagesTest(ClusterTest):
 
 
 class Faults(StagesTest):
+    @needs("namespaces")
     def test_one_run_names_the_stage_the_node_and_the_cause_of_each_fault(self):
         one, two, three, four = self.start_nodes(4)
         self.slow_worker(two, "slow")
@@ -199,7 +200,7 @@ class Healthy(StagesTest):
         self.assertRegex(text, r"(?m)^s .* \? +-$")
 
 
-@unittest.skipUnless(has_commit(THIRD), "the history of release 0.3 is not here")
+@needs("releases")
 class Released(StagesTest):
     def test_a_node_or_client_of_release_0_3_has_an_unknown_backlog(self):
         earlier = released_weft(THIRD)
@@ -221,7 +222,3 @@ class Released(StagesTest):
             [(name, "exactly-once", 1, 200, name != "new", None)
              for name in ("new", "old-client", "old-node")])
         self.assertRegex(self.text(new), r"(?m)^old-node .* \? +-$")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -11,12 +11,12 @@ import re
 import signal
 import subprocess
 import sys
-import unittest
 
 from support import PYTHON_LIBRARY, ROOT
 from support.admin import ask, port_of
 from support.browser import Browser
 from support.cluster import ClusterTest, agree, wait_until
+from support.machine import needs
 from support.metrics import promtool
 from support.programs import Program, Stories
 
@@ -156,6 +156,7 @@ class Situations(ClusterTest, Stories):
         return lambda: self.path("fast", "")
 
 
+@needs("browser", "prometheus")
 class AllViews(Situations):
     usual_seconds = 70
 
@@ -247,7 +248,3 @@ class AllViews(Situations):
         self.page.open(f"http://127.0.0.1:{port_of(self.two)}/")
         for row in faults:  # An operator who arrives later still learns of each fault.
             self.page.wait_for(row.stage, "#changes")
-
-
-if __name__ == "__main__":
-    unittest.main()

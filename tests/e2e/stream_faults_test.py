@@ -6,7 +6,6 @@ exact counts on both ends.
 
 import threading
 import time
-import unittest
 
 from support.cluster import ClusterTest, agree, wait_until
 from support.programs import DONE, FAST, NO, TIMED_OUT, Stories, words
@@ -263,7 +262,3 @@ class EndsOfNodes(ClusterTest, Stories):
         stopper.join()
         self.assertLess(time.monotonic() - start, 4)
         self.assertEqual(b.process.returncode, DONE)
-
-
-if __name__ == "__main__":
-    unittest.main()

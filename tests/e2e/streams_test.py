@@ -17,7 +17,6 @@ import struct
 import subprocess
 import threading
 import time
-import unittest
 
 from support.cluster import REPEAT, ClusterTest, freeze, memory_kib, seeded, wait_until
 from support.frames import frame
@@ -781,7 +780,3 @@ class Crosswise(ClusterTest, Stories):
             self.assertEqual(program.wait(90), DONE, program.said())
         self.assertEqual(ends["b"].lines(), lines["a"])
         self.assertEqual(ends["d"].lines(), lines["c"])
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

@@ -8,13 +8,13 @@ import shutil
 import signal
 import subprocess
 import sys
-import unittest
 
 import weft
 from support import PYTHON_LIBRARY
 from support.c_programs import CLIENT
 from support.cluster import ClusterTest, agree, freeze, wait_until
-from support.released import FOURTH, has_commit, released_weft
+from support.machine import needs
+from support.released import FOURTH, released_weft
 
 # The same program as `client worker`.
 WORKER = """
@@ -211,7 +211,7 @@ class PythonWorkers(Workers):
             worker.finish()
             worker.expect(*"abcd"[:count])
 
-    @unittest.skipUnless(has_commit(FOURTH), "needs the repository's history")
+    @needs("releases")
     def test_detached_worker_of_a_released_node_gets_its_batches(self):
         self.test_detached_worker_gets_its_batches(weft=released_weft(FOURTH), **{"admin.bind": ""})
 
@@ -282,7 +282,3 @@ class Pipes(Workers):
 
 class CWorkers(PythonWorkers):
     program = [CLIENT, "worker"]
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -11,9 +11,9 @@ import select
 import signal
 import subprocess
 import time
-import unittest
 
 from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.machine import needs
 
 
 class Terminal:
@@ -225,12 +225,11 @@ class OnTerminal(ClusterTest):
         self.assertIn(b"try \xe2\x80\xa6 | xz -dc | weft send words", result.stderr)
         self.assertEqual(sink.communicate(timeout=30)[0], b"")
 
+    @needs("namespaces")
     def test_each_command_ends_as_the_first_process(self):
         """Such a process has no default action for signals."""
         node = self.cluster.node(1).start()
         inside = ["unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child"]
-        if subprocess.run([*inside, "true"], check=False).returncode != 0:
-            self.skipTest("this system makes no namespaces")
         for args in (["recv", "words", "--follow"], ["kv", "watch"], ["members", "--wait", "2"],
                      ["send", "nosink"]):
             for number in (signal.SIGTERM, signal.SIGINT):
@@ -244,7 +243,3 @@ class OnTerminal(ClusterTest):
                     pid = wait_until("it catches the signal", lambda o=outer: caught(o), quiet=True)
                     os.kill(pid, number)
                     self.assertEqual(outer.wait(10), 128 + number)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

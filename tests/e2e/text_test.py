@@ -4,7 +4,6 @@ the commands. What reads them differs between the versions of json-c and inih.""
 import json
 import os
 import subprocess
-import unittest
 
 from support.cluster import WEFT, ClusterTest, wait_until
 
@@ -77,7 +76,3 @@ class Text(ClusterTest):
             if code == 0:
                 self.assertIn(NAME, result.stdout.decode())
                 self.assertIn("/a", result.stdout.decode())
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

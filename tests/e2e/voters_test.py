@@ -3,11 +3,11 @@
 import os
 import re
 import shutil
-import unittest
 
 from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
 from support.files import Files, final_names, lines_in
+from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Stories
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
@@ -230,6 +230,7 @@ class LostCommits(VotersTest):
 
 
 class Faults(VotersTest):
+    @needs("namespaces")
     def test_full_data_dir_is_reported_until_there_is_room(self):
         data_dir = self.data_dir(1)
         os.mkdir(data_dir)
@@ -311,7 +312,3 @@ class DefaultCluster(Files):
         for node in self.nodes[1:]:
             self.assertIn("the voters are now nodes 1, 2, 3", node.log())
             self.assertNotIn("cannot commit", node.log())
-
-
-if __name__ == "__main__":
-    unittest.main()

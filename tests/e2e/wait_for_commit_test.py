@@ -4,7 +4,6 @@ import asyncio
 import signal
 import threading
 import time
-import unittest
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
@@ -224,7 +223,3 @@ class CWait(WaitTest):
         self.assertRegex(self.step(program, "wait 30000"), f"^-1 0 {AT_MOST_ONCE}")
         self.step(program, "send")
         self.assertEqual(self.step(program, "finish"), "0 1")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -9,7 +9,6 @@ import sqlite3
 import subprocess
 import sys
 import time
-import unittest
 
 from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE
@@ -103,7 +102,3 @@ class WholeWay(Files):
         wait_until("all orders have counted",
                    lambda: sum(self.totals().values()) >= expected.total())
         self.assertEqual(self.totals(), dict(expected))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -6,7 +6,6 @@ chance comes from one seed, printed first; WEFT_SEED repeats it.
 """
 
 import time
-import unittest
 
 from support.checkpoints import FAST
 from support.cluster import ClusterTest, agree, seeded, wait_until
@@ -165,7 +164,3 @@ class Datagrams(Wires):
     def test_that_suffer_all_of_it(self):
         self.assertGreater(self.carries(
             loss=0.2, doubles=0.2, overtaken=0.2, delay=INTERVAL_S / 4, jitter=INTERVAL_S / 2), 0)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=0)

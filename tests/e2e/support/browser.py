@@ -8,8 +8,6 @@ import subprocess
 
 from support.cluster import wait_until
 
-NEEDS = ["chromium-driver"]
-
 
 class Browser:
     def __init__(self, width=1600, height=1200, dark=False):

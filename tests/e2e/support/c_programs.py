@@ -4,12 +4,12 @@ import os
 import re
 import subprocess
 
-from support import ROOT
+from support import BUILD, ROOT
+from support.cluster import is_sanitized
 
-CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
+CLIENT = os.path.join(BUILD, "tests/client")
+TOTALS = os.path.join(BUILD, "tests/totals")
 HEADER = os.path.join(ROOT, "clients", "c", "weft.h")
-LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(CLIENT)))  # its folder
-FLAGS = os.environ.get("CLIENT_FLAGS", "").split()  # which libweft.so was built with
 
 
 def build_example(directory, path, number=0):
@@ -23,9 +23,10 @@ def build_example(directory, path, number=0):
 def build(program, code):
     with open(f"{program}.c", "w", encoding="utf-8") as f:
         f.write(re.sub("^    ", "", code, flags=re.MULTILINE))
+    flags = ["-fsanitize=address,undefined", "-static-libasan"] if is_sanitized(CLIENT) else []
     subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", f"{program}.c", "-o", program,
-                    "-I", os.path.dirname(HEADER), "-L", LIBRARY, "-lweft",
-                    f"-Wl,-rpath,{LIBRARY}", *FLAGS], check=True)
+                    "-I", os.path.dirname(HEADER), "-L", BUILD, "-lweft",
+                    f"-Wl,-rpath,{BUILD}", *flags], check=True)
     return program
 
 

@@ -23,7 +23,9 @@ import tempfile
 import time
 import unittest
 
-WEFT = os.environ.get("WEFT", "build/release/weft")
+from support import BUILD
+
+WEFT = os.environ.get("WEFT", f"{BUILD}/weft")
 INTERVAL_MS = 100
 CALL = 0x40  # the tag of its frame: docs/internals/local.md
 # These are for the tests: a node warns about unknown WEFT_ variables, or refuses to start.
@@ -270,6 +272,11 @@ class Cluster:
 
 def live(members):
     return sorted(int(i) for i, m in members.items() if m["live"] and m["state"] == "active")
+
+
+def is_sanitized(program=WEFT):
+    with open(program, "rb") as f:
+        return b"__asan_init" in f.read()
 
 
 def memory_kib(process):

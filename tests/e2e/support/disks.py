@@ -1,34 +1,18 @@
 """Disks that are small, that are slow, or that lose what was not synced, as in a power cut."""
 
 import contextlib
-import ctypes
 import fcntl
 import functools
 import os
 import struct
 import subprocess
-import unittest
 
 from support.cluster import wait_until
+from support.machine import isolate_mounts
 
-NEEDS = ["e2fsprogs"]
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSHING = 0x8004587D, struct.pack("I", 2)
-CLONE_NEWNS = 0x20000
 # The journal is committed only for a sync, and a rename does not write the file's data.
 OPTIONS = "commit=600,noauto_da_alloc"
-
-needs_root = unittest.skipUnless(os.geteuid() == 0, "only root can mount a file system")
-
-
-@functools.cache
-def hide_mounts():
-    """Moves the test into a mount namespace of its own, and returns whether that is permitted. A
-    namespace that another test creates would otherwise copy our mounts, and keep a file system
-    alive after its power was cut."""
-    if ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
-        return False
-    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
-    return True
 
 
 @functools.cache
@@ -57,20 +41,20 @@ class Disk:
         subprocess.run(["mkfs.ext4", "-q", "-b", "4096", f"{path}.img", "64M"], check=True,
                        capture_output=True)
         reserve_loop_devices()
-        if not hide_mounts() or not self.mount():
-            test.skipTest("loop devices are unavailable")
+        # A namespace that another test creates would otherwise copy this mount, and keep the file
+        # system alive after its power was cut.
+        isolate_mounts()
+        self.mount()
         test.addCleanup(self.unmount)
 
     def mount(self):
         command = ["losetup", "--find", "--show", "--sector-size", str(self.sector_bytes)]
-        device = subprocess.run([*command, f"{self.path}.img"], stdout=subprocess.PIPE, text=True,
-                                check=False).stdout.strip()
-        if not device:
-            return False
-        result = subprocess.run(["mount", "-o", OPTIONS, device, self.path], check=False)
-        # The kernel defers this until the file system is unmounted.
-        subprocess.run(["losetup", "--detach", device], check=True)
-        return result.returncode == 0
+        device = subprocess.check_output([*command, f"{self.path}.img"], text=True).strip()
+        try:
+            subprocess.run(["mount", "-o", OPTIONS, device, self.path], check=True)
+        finally:
+            # The kernel defers this until the file system is unmounted.
+            subprocess.run(["losetup", "--detach", device], check=True)
 
     def unmount(self):
         """The children of a killed program may keep their files open a little longer."""
@@ -83,8 +67,7 @@ class Disk:
         fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, WITHOUT_FLUSHING)
         os.close(fd)
         self.unmount()
-        if not self.mount():
-            raise AssertionError(f"cannot mount {self.path} again")
+        self.mount()
 
 
 def on_small_disk(path, size):

@@ -3,20 +3,16 @@ that are dropped, addresses that change.
 
 Each host is a network namespace with one address; a hub, a namespace too, joins
 them by a bridge. Nothing of this is seen outside, and all of it goes with the
-namespaces. That takes root, iproute2 and nftables; elsewhere `main` skips the
-file and says so.
+namespaces. That takes root, iproute2 and nftables.
 """
 
 import os
-import shutil
 import subprocess
-import sys
-import unittest
 
 from support.cluster import ClusterTest, agree
+from support.machine import needs
 
 NAME = f"weft{os.getpid()}"
-SKIPPED = 77
 GOSSIP_PORT, SHUFFLE_PORT = 7741, 7742
 
 
@@ -30,16 +26,6 @@ def ip_batch(where, *commands):
     text = "\n".join(commands).encode()
     subprocess.run(["ip", "-n", where, "-batch", "-"], input=text, check=True,
                    capture_output=True, timeout=20)
-
-
-def may_make_hosts():
-    if os.geteuid() != 0 or shutil.which("ip") is None or shutil.which("nft") is None:
-        return False
-    probe = f"{NAME}-probe"
-    if subprocess.run(["ip", "netns", "add", probe], capture_output=True, check=False).returncode:
-        return False
-    ip("netns", "del", probe)
-    return True
 
 
 class Hosts:
@@ -184,6 +170,7 @@ class Hosts:
             ip("netns", "del", name)
 
 
+@needs("hosts")
 class HostsTest(ClusterTest):
     """Three nodes on three hosts; each finds out by itself where others reach
     it."""
@@ -211,10 +198,3 @@ class HostsTest(ClusterTest):
                 **settings,
             },
         ).start(wait=wait)
-
-
-def main():
-    if not may_make_hosts():
-        print("skipped: needs root, iproute2 and nftables to make network namespaces")
-        sys.exit(SKIPPED)
-    unittest.main(module="__main__", verbosity=0)

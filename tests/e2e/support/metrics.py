@@ -1,9 +1,7 @@
 """Prometheus for end-to-end tests: its own programs, from Debian's package."""
 
-import glob
 import json
 import os
-import shutil
 import socket
 import subprocess
 import urllib.error
@@ -11,17 +9,7 @@ import urllib.parse
 import urllib.request
 
 from support import ROOT
-
-NEEDS = ["prometheus"]
-
-
-def program(name):
-    """The path of a program from a package that `./dev test` unpacks."""
-    unpacked = glob.glob(os.path.join(ROOT, "build", "*", "usr", "*bin", name))
-    found = unpacked[0] if unpacked else shutil.which(name)
-    if found is None:
-        raise AssertionError(f"there is no {name}: ./dev test fetches it")
-    return found
+from support.machine import program
 
 
 def promtool(*args, text=None):

@@ -4,10 +4,9 @@ import os
 import subprocess
 
 from support.cluster import wait_until
-from support.metrics import program
+from support.machine import program
 from support.proxy import free_port
 
-NEEDS = ["nginx"]
 CONFIG = """\
 daemon off;
 master_process off; # root's workers would have another user

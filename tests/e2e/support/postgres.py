@@ -2,7 +2,6 @@
 
 psycopg is imported only when it is used, because CMake lists the tests before it is fetched."""
 
-import glob
 import os
 import signal
 import subprocess
@@ -11,25 +10,20 @@ import tempfile
 import time
 
 from support import PYTHON_LIBRARY, ROOT
+from support.machine import program
 from support.proxy import free_port
 
-NEEDS = ["postgresql"]
 PYTHONPATH = [PYTHON_LIBRARY, os.path.join(ROOT, "build/psycopg")]
 USER, PASSWORD, DATABASE = "weft", "s3cret-word", "shop"
 START_S = 60
-# Both servers refuse to run as root. In a user namespace, root has another id but keeps its files.
-NOT_AS_ROOT = ["unshare", "--map-user=65534", "--map-group=65534"] if os.geteuid() == 0 else []
+# Both servers refuse to run as root. They get another user id, but keep root's access to files,
+# because the source tree and the test's directory may be closed to other users.
+NOBODY = 65534
+NOT_AS_ROOT = [] if os.geteuid() != 0 else [
+    "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups",
+    "--securebits=+no_setuid_fixup", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
 
 sys.path[:0] = PYTHONPATH
-
-
-def program(name):
-    """Returns the path of a program from the unpacked packages."""
-    found = (glob.glob(os.path.join(ROOT, "build/postgresql-*/usr/lib/postgresql/*/bin", name))
-             + glob.glob(os.path.join(ROOT, "build/pgbouncer/usr/sbin", name)))
-    if not found:
-        raise AssertionError(f"there is no {name}: ./dev test fetches it")
-    return found[0]
 
 
 class Server:
@@ -106,6 +100,8 @@ class Postgres(Server):
             with open(os.path.join(self.data, "pg_hba.conf"), "w", encoding="ascii") as rules:
                 rules.write("local all all trust\nlocal replication all trust\n"
                             "host all all all scram-sha-256\n")
+        elif NOT_AS_ROOT:  # The test may have copied the directory.
+            os.chown(self.data, NOBODY, NOBODY)
         self._start(program("postgres"), "-D", self.data,
                     *(f"--{name}={value}" for name, value in self.settings.items()))
         if is_new:

@@ -9,9 +9,9 @@ import textwrap
 import urllib.request
 
 from support.cluster import Cluster, ClusterTest, agree, wait_until
+from support.machine import needs
 from support.postgres import PYTHONPATH, Postgres
 
-NEEDS = ["postgresql"]
 STAGE = "lines"
 # A worker's program is this text, the test's own code, and a call of process(). The default
 # function stores each record in the table `lines`, whose ids show the order of processing.
@@ -71,6 +71,7 @@ class Worker:
         self.process.wait(60)
 
 
+@needs("postgresql")
 class PostgresTest(ClusterTest):
     """Starts a server with the table `lines`, and `nodes_count` nodes with data directories."""
 

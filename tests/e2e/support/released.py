@@ -9,11 +9,11 @@ import tempfile
 
 from support import ROOT
 
-NEEDS = ["releases"]
 FIRST = "46fdcfd"  # 0.1
 SECOND = "1c6a257"  # 0.2, with committed files
 THIRD = "2b00565"  # 0.3, with batches, pipes and named sources
 FOURTH = "88889e7b"  # 0.4, with voters and partitions
+RELEASES = (FIRST, SECOND, THIRD, FOURTH)
 FOLDER = os.path.join(ROOT, "build", "released")
 SETTINGS = ["-DWEFT_TESTS=OFF", "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_C_FLAGS_DEBUG=-O0"]
 
@@ -63,6 +63,6 @@ def released_weft(commit: str = FIRST) -> str:
 
 
 if __name__ == "__main__":
-    for release in (FIRST, SECOND, THIRD, FOURTH):
+    for release in RELEASES:
         if has_commit(release):
             released_weft(release)
