@@ -1,5 +1,5 @@
 /* Address selection on an arbitrary machine: only what holds for any addresses and
- * routes. tests/e2e/hosts_test.py uses hosts with known ones. */
+ * routes. tests/e2e/network/hosts_test.py uses hosts with known ones. */
 #include "base/macros.h"
 #include "node/daemon/advertise_posix.h"
 #include "tests/cmocka.h"

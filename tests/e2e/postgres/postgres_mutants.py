@@ -1,6 +1,6 @@
 """Shows that postgres_exact_test.py finds a wrong result if a rule of the library is broken.
 
-    tests/e2e/run.py postgres_mutants[.Mutants.test_NAME]
+    tests/e2e/run.py postgres.postgres_mutants[.Mutants.test_NAME]
 
 Each test runs workers with one mutation of support/postgres_mutations.py, and repeats the faults
 that expose it until the database contains a wrong result. A worker that crashes is replaced, so a
@@ -8,7 +8,7 @@ crash does not count. The whole run takes a few minutes, and is therefore not a 
 
 import time
 
-import postgres_exact_test
+from postgres import postgres_exact_test
 from support.clicks import WrongResult
 from support.postgres_mutations import MUTATIONS
 
