@@ -341,3 +341,16 @@ class SqliteExample(ClusterTest):
         disk.cut_power()
         with contextlib.closing(sqlite3.connect(f"{disk.path}/totals.db")) as db:
             self.assertEqual(db.execute("SELECT * FROM totals").fetchall(), [("ada", 7)])
+
+
+@needs("disks")
+class Guard(ClusterTest):
+    def test_power_of_another_file_system_is_never_cut(self):
+        """The disk lies on a second disk of this test, so a broken guard could harm only that."""
+        outer = Disk(self, self.path("outer"))
+        inner = Disk(self, f"{outer.path}/inner")
+        inner.unmount()
+        self.addCleanup(inner.mount)
+        with self.assertRaisesRegex(AssertionError, "not on the test's own loop device"):
+            inner.cut_power()
+        self.path("outer/written", "The outer disk still works.")

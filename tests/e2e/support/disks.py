@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import functools
 import os
+import pathlib
 import struct
 import subprocess
 
@@ -23,6 +24,13 @@ def reserve_loop_devices():
         if not any(line.split()[1:3] == ["/dev", "devtmpfs"] for line in mounts):
             with contextlib.suppress(OSError):
                 fcntl.flock(os.open("/dev/loop-control", os.O_RDONLY), fcntl.LOCK_EX)
+
+
+def image_of(fd):
+    """Returns the image of the loop device that holds the open file, or None for other devices."""
+    device = os.fstat(fd).st_dev
+    path = pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file")
+    return path.read_text(encoding="utf-8").rstrip("\n") if path.exists() else None
 
 
 class Disk:
@@ -64,8 +72,13 @@ class Disk:
     def cut_power(self):
         """Discards what was not synced, and mounts the rest. Kill the disk's programs first."""
         fd = os.open(self.path, os.O_RDONLY)
-        fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, WITHOUT_FLUSHING)
-        os.close(fd)
+        try:
+            # If the disk is not mounted, this directory belongs to the machine's own file system.
+            if image_of(fd) != os.path.realpath(f"{self.path}.img"):
+                raise AssertionError(f"{self.path} is not on the test's own loop device")
+            fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, WITHOUT_FLUSHING)
+        finally:
+            os.close(fd)
         self.unmount()
         self.mount()
 
