@@ -9,7 +9,7 @@ from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.files import Files, final_names, lines_in
 from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import FIRST, FOURTH, SECOND, THIRD, released_weft
+from support.released import FIFTH, FIRST, FOURTH, SECOND, THIRD, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
@@ -91,6 +91,10 @@ class RollingUpgradeFromFourth(RollingUpgrade):
         self.assertEqual(commits_of(self.nodes[0])["history"], history)
 
 
+class RollingUpgradeFromFifth(RollingUpgradeFromFourth):
+    release = FIFTH
+
+
 class RollingUpgradeFromSecond(RollingUpgrade):
     release = SECOND
 
@@ -159,7 +163,8 @@ class StoredState(Releases):
         nodes = self.start_all(WEFT)
         voters_are(nodes, 1, 2, 3)
         # An epoch introduces the voters, unless the release had them already.
-        self.assertGreaterEqual(int(commits_of(nodes[1])["epoch"]), epoch + (release != FOURTH))
+        added = 1 if release in (SECOND, THIRD) else 0
+        self.assertGreaterEqual(int(commits_of(nodes[1])["epoch"]), epoch + added)
         return nodes
 
     def test_state_of_the_second_release_keeps_its_epochs(self):
@@ -167,15 +172,19 @@ class StoredState(Releases):
         self.run_job(nodes[1], words(20)[10:])
         self.assertCountEqual(lines_in(self.files), words(20))
 
-    def test_state_of_the_third_release_keeps_its_named_sources(self):
-        nodes = self.upgrade_after_job(THIRD, "--name", "import")
+    def resume_named_source_of(self, release):
+        nodes = self.upgrade_after_job(release, "--name", "import")
         self.run_job(nodes[1], words(20), "--name", "import")
         self.assertCountEqual(lines_in(self.files), words(20))
 
+    def test_state_of_the_third_release_keeps_its_named_sources(self):
+        self.resume_named_source_of(THIRD)
+
     def test_state_of_the_fourth_release_keeps_its_named_sources(self):
-        nodes = self.upgrade_after_job(FOURTH, "--name", "import")
-        self.run_job(nodes[1], words(20), "--name", "import")
-        self.assertCountEqual(lines_in(self.files), words(20))
+        self.resume_named_source_of(FOURTH)
+
+    def test_state_of_the_fifth_release_keeps_its_named_sources(self):
+        self.resume_named_source_of(FIFTH)
 
 
 class RoundTrip(Releases):

@@ -11,10 +11,8 @@ from support.cluster import WEFT, wait_until
 from support.machine import needs
 from support.partitions import PartitionTest
 from support.released import (
-    FIRST,
     FOURTH,
-    SECOND,
-    THIRD,
+    RELEASES,
     released_python,
     released_weft,
 )
@@ -59,10 +57,10 @@ class ReasonCodes(PartitionTest):
         node = self.start_node(1)
         record = self.path("input", "record\n")
         sources = {}
-        for release in (FIRST, SECOND, THIRD, FOURTH):
+        for release in RELEASES:
             sources[f"c-{release}"] = self.launch(
                 released_weft(release), "-S", node.socket, "send", f"c-{release}", record)
-        for release in (SECOND, THIRD, FOURTH):
+        for release in RELEASES[1:]:  # The first release had no Python library.
             sources[f"python-{release}"] = self.launch(
                 sys.executable, "-c", PYTHON_SOURCE, node.socket, f"python-{release}",
                 env={"PYTHONPATH": released_python(release, self.path(release))})

@@ -3,6 +3,7 @@ clusters in which old and new nodes work together."""
 
 import fcntl
 import os
+import platform
 import shutil
 import subprocess
 import tempfile
@@ -13,12 +14,15 @@ FIRST = "46fdcfd"  # 0.1
 SECOND = "1c6a257"  # 0.2, with committed files
 THIRD = "2b00565"  # 0.3, with batches, pipes and named sources
 FOURTH = "88889e7b"  # 0.4, with voters and partitions
-RELEASES = (FIRST, SECOND, THIRD, FOURTH)
-FOLDER = os.path.join(ROOT, "build", "released")
+FIFTH = "a700c1ff"  # 0.5, with PostgreSQL workers, the follower and the journal
+RELEASES = (FIRST, SECOND, THIRD, FOURTH, FIFTH)
+# All clones share the programs. Machines with other system libraries may share the home directory.
+FOLDER = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "weft",
+                      "-".join(["released", platform.machine(), *platform.libc_ver()]))
 SETTINGS = ["-DWEFT_TESTS=OFF", "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_C_FLAGS_DEBUG=-O0"]
 
 
-def has_commit(commit: str = FIRST) -> bool:
+def has_commit(commit: str) -> bool:
     """False for a tarball, a checkout without history, or a machine without git."""
     command = ["git", "-C", ROOT, "cat-file", "-e", commit]
     return (shutil.which("git") is not None and
@@ -37,7 +41,7 @@ def build(program: str, commit: str) -> None:
             ["cmake", "--build", made, "--target", "weft"],
         ):
             subprocess.run(command, check=True, capture_output=True)
-        os.replace(os.path.join(made, "weft"), f"{program}.new")
+        shutil.copy(os.path.join(made, "weft"), f"{program}.new")
     os.replace(f"{program}.new", program)
 
 
