@@ -19,7 +19,7 @@ from support import ROOT
 from support.admin import ask
 from support.cluster import WEFT, ClusterTest, agree, allow_files, wait_until
 from support.machine import needs
-from support.proxy import free_port
+from support.ports import free_port
 from support.sources import read_source
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78

@@ -10,7 +10,8 @@ import time
 from support.checkpoints import FAST
 from support.cluster import ClusterTest, agree, seeded, wait_until
 from support.healing import INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
-from support.proxy import TcpProxy, UdpProxy, free_port
+from support.ports import free_port
+from support.proxy import TcpProxy, UdpProxy
 
 RUNS = 3  # of what is repeated
 

@@ -15,8 +15,8 @@ import time
 
 from support.cluster import REPEAT, seeded, wait_until
 from support.machine import needs, program
+from support.ports import free_port
 from support.postgres_workers import STAGE, PostgresTest
-from support.proxy import free_port
 
 SECONDS = float(os.environ.pop("WEFT_SECONDS", 15 * REPEAT))
 USERS = 7

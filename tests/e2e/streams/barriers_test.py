@@ -27,8 +27,9 @@ from support.flow import (
     committed,
     marks,
 )
+from support.ports import free_port
 from support.programs import Shared as AnyShared
-from support.proxy import TcpProxy, free_port
+from support.proxy import TcpProxy
 
 STORM_S = 5 * REPEAT  # of each of the two
 

@@ -18,8 +18,9 @@ from support.checkpoints import FAST
 from support.cluster import ClusterTest, agree, is_sanitized, wait_until
 from support.flow import Flow
 from support.healing import Healing
+from support.ports import free_port
 from support.programs import DONE, joined, words
-from support.proxy import TcpProxy, free_port
+from support.proxy import TcpProxy
 
 ROUNDS = int(os.environ.pop("WEFT_LEAK_ROUNDS", "4"))
 GROWTH_KIB = 512  # in all of them: two windows

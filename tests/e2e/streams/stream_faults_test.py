@@ -8,8 +8,9 @@ import threading
 import time
 
 from support.cluster import ClusterTest, agree, wait_until
+from support.ports import free_port
 from support.programs import DONE, FAST, NO, TIMED_OUT, Stories, words
-from support.proxy import TcpProxy, free_port
+from support.proxy import TcpProxy
 
 
 class FirstContact(ClusterTest, Stories):

@@ -1,6 +1,6 @@
 """Real nodes for end-to-end tests: started, asked, hurt, and ended.
 
-Every node runs on loopback with ports that the system picks, in a directory of
+Every node runs on loopback with new ports at each start, in a directory of
 its own. Tests wait for a state, up to ten times what the design promises, and
 print how long it took; only the simulator asserts durations. A wait that times out
 prints the state of each node and the signals that it has received.
@@ -24,6 +24,7 @@ import time
 import unittest
 
 from support import BUILD
+from support.ports import free_port
 
 WEFT = os.environ.get("WEFT", f"{BUILD}/weft")
 INTERVAL_MS = 100
@@ -67,6 +68,8 @@ class Node:
         # Most tests need no wait before the first commit. Earlier releases lack the setting.
         defaults = {"cluster.new": "yes"} if self.weft == WEFT else {}
         for key, value in {**defaults, **self.settings}.items():
+            if key in ("gossip.bind", "shuffle.bind") and value == "127.0.0.1:0":
+                value = f"127.0.0.1:{free_port()}"
             args += ["-s", f"{key}={value}"]
         for seed in self.seeds:
             args += ["-s", f"cluster.seed={seed}"]

@@ -2,7 +2,6 @@
 
 import json
 import os
-import socket
 import subprocess
 import urllib.error
 import urllib.parse
@@ -10,6 +9,7 @@ import urllib.request
 
 from support import ROOT
 from support.machine import program
+from support.ports import free_port
 
 
 def promtool(*args, text=None):
@@ -34,9 +34,7 @@ class Prometheus:
                     "authorization": {"credentials_file": token_file},
                     "static_configs": [{"targets": targets}],
                 }]}, f)
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            self.port = free.getsockname()[1]
+        self.port = free_port()
         with open(os.path.join(directory, "prometheus.log"), "wb") as log:
             self.process = subprocess.Popen(
                 [program("prometheus"), f"--config.file={config}",

@@ -5,7 +5,7 @@ import subprocess
 
 from support.cluster import wait_until
 from support.machine import program
-from support.proxy import free_port
+from support.ports import free_port
 
 CONFIG = """\
 daemon off;

@@ -11,7 +11,7 @@ import time
 
 from support import PYTHON_LIBRARY, ROOT
 from support.machine import program
-from support.proxy import free_port
+from support.ports import free_port
 
 PYTHONPATH = [PYTHON_LIBRARY, os.path.join(ROOT, "build/psycopg")]
 USER, PASSWORD, DATABASE = "weft", "s3cret-word", "shop"

@@ -36,19 +36,6 @@ SLOW_STEPS = 20  # in which a slow way reads, each second
 SLOW_BUFFER = 16384  # what the system may keep of it unread
 UNDERWAY_PIECES = 256  # of one connection and direction
 OVERTAKEN_S = 0.05
-PORTS = range(20000, 32768)  # Linux gives none of these to sockets that name no port
-
-
-def free_port():
-    """A port that was free a moment ago, for TCP and for UDP. Tests that run at the same
-    time hardly choose the same."""
-    for port in random.sample(PORTS, 100):
-        with (contextlib.suppress(OSError), socket.socket() as tcp,
-              socket.socket(type=socket.SOCK_DGRAM) as udp):
-            tcp.bind(("127.0.0.1", port))
-            udp.bind(("127.0.0.1", port))
-            return port
-    raise AssertionError("no port is free")
 
 
 class Way:
