@@ -150,6 +150,9 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
         }
     }
     if (shuffle_source_is_established(source)) {
+        if (source->mode->is_exactly_once && source->cut.first_epoch == 0) {
+            source->cut.first_epoch = source->mode->cut(st)->epoch;
+        }
         hold_source(st, source,
                 source->mode->cut_includes_spill ? shuffle_route_end(source)
                                                  : source->spill.routed_bytes);

@@ -132,7 +132,7 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
 
 static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    in->opened_epoch = cut(st)->epoch;
+    in->first_epoch = cut(st)->epoch + 1;
 }
 
 /* A new stream needs no implicit mark, because its source marks it. */

@@ -30,8 +30,8 @@ static bool is_older(const struct shuffle_instream *a, const struct shuffle_inst
     if (a->source.node == b->source.node) {
         return shuffle_source_serial(&a->source) < shuffle_source_serial(&b->source);
     }
-    return a->opened_epoch != b->opened_epoch ? a->opened_epoch < b->opened_epoch
-                                              : a->source.node < b->source.node;
+    return a->first_epoch != b->first_epoch ? a->first_epoch < b->first_epoch
+                                            : a->source.node < b->source.node;
 }
 
 static void stop_source(struct shuffle_streams *st, struct shuffle_instream *newer,

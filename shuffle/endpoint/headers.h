@@ -9,9 +9,10 @@
  * the newer source is stopped, with a message that names both headers. It is then a lost source
  * like any other (shuffle/cut/commit_cut.h): if the sink has received its records, it rolls back.
  *
- * Each sink decides alone. It compares the epochs in which the streams were opened, and then the
- * ids of the sources, so that all sinks choose the same source. They can disagree only if both
- * streams were opened at almost the same time, in which case both sources are stopped. */
+ * Each sink decides alone. It compares the epochs of the sources' first cuts, and then their ids,
+ * so that all sinks choose the same source. A source announces that epoch on each later stream,
+ * because a new sink sees the streams of all running sources open at once. Sinks can disagree only
+ * if both sources started at almost the same time, in which case both are stopped. */
 #pragma once
 
 #include "shuffle/flow/sink_state.h"

@@ -58,7 +58,9 @@ struct shuffle_instream {
     uint8_t *header; /* the CSV header of its records, or NULL */
     size_t header_bytes;
     uint64_t header_hash; /* 0 without a header */
-    uint64_t opened_epoch; /* the epoch of the node's latest cut when the stream was opened */
+    /* The epoch of the source's first cut, as announced by the source. Without an announcement, it
+     * is the epoch that was next when the stream was opened. */
+    uint64_t first_epoch;
     bool has_other_columns; /* The source was stopped because of its header. */
     bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
     bool is_published; /* the client has published the stream's last records */

@@ -667,9 +667,11 @@ void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_ou
 {
     const struct shuffle_source *source = out->source;
 
-    if (source->input.header != NULL && shuffle_compat_accepts_header(st, out->sink.node)) {
+    if ((source->input.header != NULL || source->cut.first_epoch != 0) &&
+            shuffle_compat_accepts_header(st, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
+                        .cut_id = source->cut.first_epoch,
                         .flags = SHUFFLE_FLAG_COMMIT,
                         .header = bytes_of(source->input.header, source->input.header_bytes)});
     }

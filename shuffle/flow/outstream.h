@@ -169,8 +169,8 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
  * link. */
 void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the CSV header of the source, if it has one, ahead of the next records. The sink must
- * have accepted the stream on its present link. */
+/* Sends the source's CSV header and first epoch, if it has either, ahead of the next records. The
+ * sink must have accepted the stream on its present link. */
 void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the announced cut's MARK, with `records_before_cut`, once on each link. */

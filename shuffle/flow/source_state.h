@@ -94,6 +94,7 @@ struct shuffle_source_name {
 
 /* The source's part in checkpoints and epochs. */
 struct shuffle_source_cut {
+    uint64_t first_epoch; /* the first epoch that cut an exactly-once source, or 0 */
     uint64_t records; /* the number of records before the latest cut */
     bool is_final; /* the input has ended, and all of it is before the latest cut */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */

@@ -144,6 +144,9 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
 {
     if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0 && mark->epoch == 0) {
         shuffle_instream_set_header(in, mark->header);
+        if (mark->cut_id != 0) {
+            in->first_epoch = mark->cut_id;
+        }
         return true;
     }
     if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0) {

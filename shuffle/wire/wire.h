@@ -273,6 +273,8 @@ struct shuffle_wire_need {
     uint64_t limit;
 };
 
+/* A mark with SHUFFLE_FLAG_COMMIT and epoch 0 belongs to no cut, but introduces the source. It has
+ * the source's header, and its `cut_id` is the epoch of the source's first cut, or 0. */
 struct shuffle_wire_mark {
     uint32_t stream;
     uint64_t records_before; /* number of records before the mark */

@@ -218,10 +218,10 @@ class TwoNodes(Columns):
             self.commit_to(self.nodes[at], "--partition", f"{index}/3", directory=str(index))
             for index, at in enumerate((0, 0, 1))])
 
-    def test_rows_that_are_resent_to_a_new_sink_are_kept_apart(self):
+    def replace_the_sink(self, older_node, newer_node):
         sink = self.commit_to(self.nodes[0])
-        east = self.start_source(self.nodes[1], EAST)
-        west = self.start_source(self.nodes[1], WEST)
+        east = self.start_source(older_node, EAST)
+        west = self.start_source(newer_node, WEST)
         sink.process.kill()
         sink.wait()
         east.write(rows(EAST, [1]))
@@ -233,6 +233,24 @@ class TwoNodes(Columns):
         found = self.committed()
         self.assertEqual(found[EAST], sorted(rows(EAST, [1, *range(count)])))
         self.assertLessEqual(set(found[WEST]), set(rows(WEST, range(count))))
+
+    def test_rows_that_are_resent_to_a_new_sink_are_kept_apart(self):
+        self.replace_the_sink(self.nodes[1], self.nodes[1])
+
+    def test_new_sink_stops_the_newer_source_although_its_node_has_the_lower_id(self):
+        self.replace_the_sink(self.nodes[1], self.nodes[0])
+
+    def test_new_sink_keeps_an_older_source_that_has_no_header(self):
+        sink = self.commit_to(self.nodes[0])
+        bare = self.source(self.nodes[1])
+        bare.write([b"first"])
+        wait_until("the first line is committed", self.committed)
+        west = self.start_source(self.nodes[0], WEST)
+        sink.end()
+        self.commit_to(self.nodes[0])
+        self.write_until_one_stops((bare, EAST), (west, WEST))
+        self.assertEqual(west.wait(), NO)
+        self.finish(bare)
 
 
 @needs("releases")
