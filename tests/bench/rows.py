@@ -39,7 +39,7 @@ def run(benches):
 
     e2e.VERBOSE = False
     for bench in benches:
-        with contextlib.closing(e2e.Cluster()) as cluster:
+        with contextlib.closing(e2e.Cluster(e2e.DEFAULT_PHI)) as cluster:
             bench(cluster)
 
 

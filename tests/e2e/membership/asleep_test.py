@@ -16,7 +16,7 @@ import threading
 import time
 
 from support import BUILD
-from support.cluster import INTERVAL_MS, ClusterTest, agree, wait_until
+from support.cluster import DEFAULT_PHI, INTERVAL_MS, ClusterTest, agree, wait_until
 from support.programs import DONE, FAST, NO, Stories, joined, number
 
 SUSPEND = os.path.join(BUILD, "tests/libsuspended.so")
@@ -95,6 +95,7 @@ class Flowing:
 
 
 class Asleep(ClusterTest, Stories):
+    phi = DEFAULT_PHI
     usual_seconds = 45
 
     def flowing(self, **settings):

@@ -5,10 +5,12 @@ import pathlib
 import signal
 import socket
 
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import DEFAULT_PHI, ClusterTest, agree, wait_until
 
 
 class Members(ClusterTest):
+    phi = DEFAULT_PHI
+
     def test_three_nodes_find_each_other(self):
         a, b, c = self.cluster.start(3)
         for node in (a, b, c):

@@ -20,7 +20,7 @@ import unittest
 
 from support import ROOT
 from support.admin import ask, served
-from support.cluster import CALL, ClusterTest, agree, freeze, wait_until
+from support.cluster import CALL, DEFAULT_PHI, ClusterTest, agree, freeze, wait_until
 from support.disks import slow_syncs
 from support.machine import needs
 from support.metrics import promtool
@@ -205,6 +205,7 @@ class Alerts(ClusterTest, Stories):
 
 
 class AlertsOfNodes(Alerts):
+    phi = DEFAULT_PHI
     usual_seconds = 35
 
     def test_dead_member_is_reported_until_it_returns(self):

@@ -11,7 +11,7 @@ import urllib.error
 import urllib.request
 
 from support import PYTHON_LIBRARY
-from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.cluster import DEFAULT_PHI, WEFT, ClusterTest, agree, wait_until
 from support.machine import needs
 from support.released import THIRD, released_weft
 
@@ -144,6 +144,8 @@ class Faults(StagesTest):
 
 
 class Healthy(StagesTest):
+    phi = DEFAULT_PHI
+
     def test_busy_idle_and_finished_pipelines_show_no_fault(self):
         one, two = self.start_nodes(2)
         self.assertEqual(one.json("stages")["stages"], [])

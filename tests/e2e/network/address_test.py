@@ -4,7 +4,7 @@ import os
 import subprocess
 import time
 
-from support.cluster import agree, wait_until
+from support.cluster import DEFAULT_PHI, agree, wait_until
 from support.flow import Flow, check_done
 from support.healing import Healing
 from support.hosts import HostsTest
@@ -14,6 +14,8 @@ from support.released import released_weft
 
 
 class Moving(HostsTest, Healing):
+    phi = DEFAULT_PHI
+
     def node(self, i, wait=True, **settings):
         data_dir = os.path.join(self.cluster.dir, f"data-{i}")
         return super().node(i, wait, **{"node.data_dir": data_dir, **settings})

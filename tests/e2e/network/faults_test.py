@@ -9,7 +9,7 @@ import collections
 import time
 
 from support.checkpoints import FAST
-from support.cluster import REPEAT, agree, seeded, wait_until
+from support.cluster import DEFAULT_PHI, REPEAT, agree, seeded, wait_until
 from support.healing import CONVERGENCE_S, DETECTION_S, INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest
 
@@ -19,6 +19,7 @@ PEER_TIMEOUT_S = 30  # a connection without progress for so long is lost
 ADDRESSES = set(range(101, 250))
 
 class Faults(HostsTest, Healing):
+    phi = DEFAULT_PHI
     settings = {**FAST, **HostsTest.settings}
 
     def setUp(self):

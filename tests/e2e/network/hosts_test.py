@@ -7,7 +7,7 @@ import sys
 import time
 
 from support.admin import TOKEN, token_file
-from support.cluster import agree, wait_until
+from support.cluster import DEFAULT_PHI, agree, wait_until
 from support.hosts import HostsTest
 
 COUNTS = re.compile(r"(\d+) of (\d+) records not confirmed")
@@ -167,6 +167,7 @@ class Seeds(HostsTest):
 
 
 class Cables(HostsTest):
+    phi = DEFAULT_PHI
     settings = {**HostsTest.settings, "checkpoint.align_timeout": "2s"}
 
     def test_a_cut_cable_divides_and_a_mended_one_heals(self):
@@ -240,6 +241,7 @@ class VanishedClients(HostsTest):
 class Outages(HostsTest):
     """The cable of a sink's node is cut, while records are sent to it."""
 
+    phi = DEFAULT_PHI
     settings = {**HostsTest.settings, "shuffle.connect_timeout": "3s"}
 
     def all_confirmed(self, node, records):

@@ -8,7 +8,7 @@ chance comes from one seed, printed first; WEFT_SEED repeats it.
 import time
 
 from support.checkpoints import FAST
-from support.cluster import ClusterTest, agree, seeded, wait_until
+from support.cluster import DEFAULT_PHI, ClusterTest, agree, seeded, wait_until
 from support.healing import INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
 from support.ports import free_port
 from support.proxy import TcpProxy, UdpProxy
@@ -17,6 +17,7 @@ RUNS = 3  # of what is repeated
 
 
 class Wires(ClusterTest, Healing):
+    phi = DEFAULT_PHI
     settings = FAST
 
     def setUp(self):

@@ -18,7 +18,7 @@ import time
 import unittest
 
 from support import clicks
-from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
+from support.cluster import DEFAULT_PHI, REPEAT, ClusterTest, agree, freeze, seeded, wait_until
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, Hosts
 from support.machine import needs
 from support.postgres import PgBouncer, Postgres
@@ -47,6 +47,7 @@ FAULTS = ["kill_worker", "kill_worker_in_batch", "kill_worker_in_cut", "pause_wo
 
 @needs("hosts", "postgresql")
 class Exactness(ClusterTest):
+    phi = DEFAULT_PHI
     usual_seconds = 80
     faults = FAULTS
     seconds = SECONDS

@@ -4,7 +4,7 @@ import itertools
 import time
 
 from support import hosts
-from support.cluster import wait_until
+from support.cluster import DEFAULT_PHI, wait_until
 from support.machine import needs
 from support.postgres import PgBouncer, Postgres
 from support.postgres_workers import PROLOGUE, Worker
@@ -25,6 +25,8 @@ def function(batch, db):
 
 @needs("postgresql")
 class VanishedMachine(hosts.HostsTest):
+    phi = DEFAULT_PHI
+
     def node(self, i, wait=True, **settings):
         return super().node(i, wait, **{"node.data_dir": self.path(f"data{i}"),
                                         "checkpoint.expect": 3, **settings})

@@ -16,7 +16,16 @@ import threading
 import time
 
 from support.checkpoints import ABORTED, ALIGN_S, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
-from support.cluster import REPEAT, ClusterTest, agree, everything, freeze, seeded, wait_until
+from support.cluster import (
+    DEFAULT_PHI,
+    REPEAT,
+    ClusterTest,
+    agree,
+    everything,
+    freeze,
+    seeded,
+    wait_until,
+)
 from support.flow import (
     Flow,
     check_cut,
@@ -609,6 +618,7 @@ class Storm(ClusterTest, Barriers):
     """Checkpoints every 250 ms, streams that come and go, and nodes that are
     killed, stopped, told to leave, and started again."""
 
+    phi = DEFAULT_PHI
     SETTINGS = {**FAST, "checkpoint.interval": "250ms", "shuffle.peer_timeout": "5s"}
 
     def setUp(self):

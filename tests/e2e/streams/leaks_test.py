@@ -15,7 +15,7 @@ import os
 import time
 
 from support.checkpoints import FAST
-from support.cluster import ClusterTest, agree, is_sanitized, wait_until
+from support.cluster import DEFAULT_PHI, ClusterTest, agree, is_sanitized, wait_until
 from support.flow import Flow
 from support.healing import Healing
 from support.ports import free_port
@@ -126,6 +126,8 @@ class OfPrograms(Leaks):
 
 
 class OfSleepers(Leaks):
+    phi = DEFAULT_PHI
+
     def test_a_peer_that_sleeps_until_it_is_missed(self):
         a, b = self.start_watched(2)
 

@@ -18,7 +18,7 @@ import subprocess
 import threading
 import time
 
-from support.cluster import REPEAT, ClusterTest, freeze, memory_kib, seeded, wait_until
+from support.cluster import DEFAULT_PHI, REPEAT, ClusterTest, freeze, memory_kib, seeded, wait_until
 from support.frames import frame
 from support.programs import (
     DONE,
@@ -539,6 +539,8 @@ class EndsOfPrograms(Shared):
 
 class UnderLoad(ClusterTest, Stories):
     """The same ends while records are flowing."""
+
+    phi = DEFAULT_PHI
 
     def setUp(self):
         super().setUp()

@@ -28,6 +28,9 @@ from support.ports import free_port
 
 WEFT = os.environ.get("WEFT", f"{BUILD}/weft")
 INTERVAL_MS = 100
+# A node is declared dead after this many intervals of silence. A busy machine can pause a process
+# for longer than Weft's default allows, so only tests of silent nodes use that default.
+DEFAULT_PHI, TOLERANT_PHI = 8, 60
 CALL = 0x40  # the tag of its frame: docs/internals/local.md
 # These are for the tests: a node warns about unknown WEFT_ variables, or refuses to start.
 SEED = os.environ.pop("WEFT_SEED", None)
@@ -51,6 +54,7 @@ class Node:
             "node.socket": self.socket,
             "gossip.bind": "127.0.0.1:0",
             "gossip.interval": f"{INTERVAL_MS}ms",
+            "gossip.phi": cluster.phi,
             "shuffle.bind": "127.0.0.1:0",
             "log.format": "text",
         }
@@ -239,7 +243,8 @@ class Node:
 class Cluster:
     here = []  # all that are not closed, for the report of a wait that times out
 
-    def __init__(self):
+    def __init__(self, phi=TOLERANT_PHI):
+        self.phi = phi
         self.dir = tempfile.mkdtemp(prefix="weft-")
         self.nodes = []
         self.delivered = collections.Counter()  # signals that have done their work
@@ -359,9 +364,11 @@ def agree(nodes, ids, timeout=60.0):
 class ClusterTest(unittest.TestCase):
     """A test with a cluster of its own that always ends."""
 
+    phi = TOLERANT_PHI
+
     def setUp(self):
         print(f"\n  {self.id().split('.')[-1]}", flush=True)
-        self.cluster = Cluster()
+        self.cluster = Cluster(self.phi)
         self.addCleanup(self.cluster.close)
 
     def path(self, name, text=None, mode=0o600):
