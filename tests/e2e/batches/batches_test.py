@@ -22,7 +22,7 @@ import weft.aio
 from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE
 from support.c_programs import CLIENT, TOTALS
-from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
+from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, freeze, seeded, wait_until
 from support.machine import needs
 
 FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s",
@@ -123,7 +123,7 @@ class RandomKills(Batches):
 
     def kill(self, program):
         program.kill()
-        self.assertEqual(program.wait(10), -signal.SIGKILL, "it has ended before")
+        self.assertEqual(program.wait(LIMIT_S), -signal.SIGKILL, "it has ended before")
 
     def test_each_order_is_counted_once(self):
         chance = seeded()
@@ -482,7 +482,7 @@ class Failures(Batches):
             source.send(large)
             source.flush()
             self.assertRegex(reader.stdout.read(), error)
-            self.assertEqual(reader.wait(10), 1)
+            self.assertEqual(reader.wait(LIMIT_S), 1)
             batches = self.batches()
             self.assertEqual(list(next(batches)), [large])
         self.assertEqual(list(batches), [])

@@ -17,7 +17,7 @@ import zipfile
 
 from support import ROOT
 from support.admin import ask
-from support.cluster import WEFT, ClusterTest, agree, allow_files, wait_until
+from support.cluster import LIMIT_S, WEFT, ClusterTest, agree, allow_files, wait_until
 from support.machine import needs
 from support.ports import free_port
 from support.sources import read_source
@@ -450,7 +450,7 @@ class Commands(Advice):
                 self.assertEqual(weft("health", *flags, "--timeout", "20s")[0], DONE)
             finally:
                 node.terminate()
-                node.wait(20)
+                node.wait(LIMIT_S)
         node = subprocess.Popen([WEFT, "run", "-c", configuration], stderr=subprocess.DEVNULL)
         self.addCleanup(node.wait)
         self.addCleanup(node.terminate)

@@ -17,11 +17,10 @@ import tempfile
 import unittest
 
 from support import PYTHON_LIBRARY, machine
-from support.cluster import WEFT, wait_until
+from support.cluster import LIMIT_S, WEFT, wait_until
 from support.machine import needs
 
 PROGRAM = os.path.abspath(WEFT)
-LIMIT_S = 60
 # An ordinary user for a user namespace. Its /tmp/weft-UID is unique to this process.
 UID = 1_000_000 + os.getpid()
 AS_USER = ["unshare", f"--map-user={UID}", f"--map-group={UID}"]

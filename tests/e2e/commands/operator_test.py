@@ -9,7 +9,7 @@ import socket
 import subprocess
 import time
 
-from support.cluster import WEFT, ClusterTest, wait_until
+from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until
 
 OK, NO, USAGE, NO_NODE, TIMED_OUT, CONFIG = 0, 1, 2, 3, 5, 78
 
@@ -98,7 +98,7 @@ class MixedUpOperator(ClusterTest):
         taken.listen()
         addr = f"127.0.0.1:{taken.getsockname()[1]}"
         node = self.cluster.node(1, **{"shuffle.bind": addr}).start(wait=False)
-        self.assertEqual(node.process.wait(20), NO)
+        self.assertEqual(node.process.wait(LIMIT_S), NO)
         self.assertIn(f"shuffle.bind: cannot listen on TCP {addr}", node.log())
         self.assertIn("in use", node.log())
 
@@ -107,7 +107,7 @@ class MixedUpOperator(ClusterTest):
         with open(path, "w", encoding="ascii"):
             pass
         node = self.cluster.node(1, **{"node.socket": path}).start(wait=False)
-        self.assertEqual(node.process.wait(20), NO)
+        self.assertEqual(node.process.wait(LIMIT_S), NO)
         self.assertIn("exists and is not a socket", node.log())
         self.assertTrue(os.path.exists(path))
 
@@ -133,7 +133,7 @@ class MixedUpOperator(ClusterTest):
     def test_a_socket_that_another_node_has(self):
         first = self.cluster.node(1).start()
         second = self.cluster.node(2, **{"node.socket": first.socket}).start(wait=False)
-        self.assertEqual(second.process.wait(20), NO)
+        self.assertEqual(second.process.wait(LIMIT_S), NO)
         self.assertIn(first.socket, second.log())
         self.assertEqual(first.run("info").returncode, OK)
 
@@ -146,7 +146,7 @@ class MixedUpOperator(ClusterTest):
                 with socket.socket(socket.AF_UNIX) as program:
                     program.setblocking(False)
                     program.connect(first.socket)
-        self.assertEqual(second.start(wait=False).process.wait(20), NO)
+        self.assertEqual(second.start(wait=False).process.wait(LIMIT_S), NO)
         self.assertIn(first.socket, second.log())
         first.thaw()
         wait_until("it answers", lambda: first.run("health").returncode == OK)
@@ -208,7 +208,7 @@ class MixedUpOperator(ClusterTest):
         self.addCleanup(source.kill)
         wait_until("it waits for a sink", lambda: node.info()["stages"])
         source.terminate()
-        self.assertEqual(source.wait(10), -signal.SIGTERM)
+        self.assertEqual(source.wait(LIMIT_S), -signal.SIGTERM)
 
     def test_a_directory_has_no_lines(self):
         node = self.cluster.node(1).start()
@@ -261,7 +261,7 @@ class MixedUpOperator(ClusterTest):
         kept = os.path.join(self.cluster.dir, "kept")
         first = self.cluster.node(1, **{"node.data_dir": kept}).start()
         second = self.cluster.node(2, **{"node.data_dir": kept}).start(wait=False)
-        self.assertEqual(second.process.wait(20), NO)
+        self.assertEqual(second.process.wait(LIMIT_S), NO)
         self.assertIn("data_dir", second.log())
         first.stop()
 

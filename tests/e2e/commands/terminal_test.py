@@ -12,7 +12,7 @@ import signal
 import subprocess
 import time
 
-from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, WEFT, ClusterTest, agree, wait_until
 from support.machine import needs
 
 
@@ -164,7 +164,7 @@ class OnTerminal(ClusterTest):
         self.addCleanup(sim.kill)
         runs = wait_until("it runs", lambda: children(sim.pid))
         sim.terminate()
-        self.assertEqual(sim.wait(10), -signal.SIGTERM)
+        self.assertEqual(sim.wait(LIMIT_S), -signal.SIGTERM)
         wait_until("its runs end", lambda: not any(is_running(pid) for pid in runs))
 
     def test_the_end_says_how_much_was_sent(self):
@@ -242,4 +242,4 @@ class OnTerminal(ClusterTest):
                     self.addCleanup(outer.kill)
                     pid = wait_until("it catches the signal", lambda o=outer: caught(o), quiet=True)
                     os.kill(pid, number)
-                    self.assertEqual(outer.wait(10), 128 + number)
+                    self.assertEqual(outer.wait(LIMIT_S), 128 + number)

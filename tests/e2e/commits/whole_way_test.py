@@ -12,7 +12,7 @@ import time
 
 from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE
-from support.cluster import REPEAT, agree, seeded, wait_until
+from support.cluster import LIMIT_S, REPEAT, agree, seeded, wait_until
 from support.files import Files
 from support.programs import Program
 
@@ -63,7 +63,7 @@ class WholeWay(Files):
         """The program, or a filter by its number."""
         if what == "program":
             self.program.kill()
-            self.assertEqual(self.program.wait(10), -signal.SIGKILL, "it has ended before")
+            self.assertEqual(self.program.wait(LIMIT_S), -signal.SIGKILL, "it has ended before")
             self.program = self.start_program()
         else:
             self.filters[what].process.kill()

@@ -10,13 +10,13 @@ import textwrap
 import time
 
 from support import PYTHON_LIBRARY, ROOT
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.hosts import Hosts
 from support.machine import needs
 
 PODS = (1, 2, 3)
 IPV4, IPV6 = "10.77.0.%d", "2001:db8::%d"
-PROBE = "import sys, urllib.request; urllib.request.urlopen(sys.argv[1], timeout=5)"
+PROBE = "import sys, urllib.request; urllib.request.urlopen(sys.argv[1], timeout=60)"
 
 
 def manifest():
@@ -68,7 +68,7 @@ class Pods(ClusterTest):
                 for path in ("livez", "readyz"):
                     wait_until(f"{url}{path} succeeds", lambda at=url + path: not subprocess.run(
                         [*self.hosts.launcher(node.number), sys.executable, "-c", PROBE, at],
-                        capture_output=True, timeout=20, check=False).returncode)
+                        capture_output=True, timeout=LIMIT_S, check=False).returncode)
 
     def test_one_with_another_key_harms_no_other(self):
         """It has two addresses among the seeds, as many as there are others."""

@@ -10,7 +10,7 @@ import time
 import weft
 import weft.aio
 from support import PYTHON_LIBRARY
-from support.cluster import ClusterTest, SharedClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, ClusterTest, SharedClusterTest, agree, wait_until
 
 
 class Reader(threading.Thread):
@@ -140,7 +140,7 @@ class PythonClient(SharedClusterTest):
         self.assertEqual(source.acknowledged, sent)
 
     def test_rare_record_is_sent_at_once(self):
-        sink = self.node.sink("rare", timeout=5)
+        sink = self.node.sink("rare", timeout=LIMIT_S)
         source = self.node.source("rare", timeout=30)
         source.send("one")
         self.assertEqual(next(sink), b"one")

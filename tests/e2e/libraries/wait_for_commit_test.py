@@ -3,7 +3,6 @@
 import asyncio
 import signal
 import threading
-import time
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
@@ -11,7 +10,7 @@ from unittest import mock
 import weft
 import weft.aio
 from support.c_programs import Program
-from support.cluster import ClusterTest, freeze, wait_until
+from support.cluster import LIMIT_S, ClusterTest, freeze, wait_until
 
 THREADS, ROUNDS = 8, 5
 MAY_STILL = "1 of 2 records are known to be committed, and the others may still be committed"
@@ -49,12 +48,11 @@ class BlockingWait(WaitTest):
                 self.assertGreater(source.acknowledged, before)
 
         # A waiting thread must be woken, and must not depend on its periodic check.
-        with (mock.patch("weft._client._CHECK_WITH_READER_S", 60),
+        with (mock.patch("weft._client._CHECK_WITH_READER_S", 2 * LIMIT_S),
               self.source(on_mark=lambda mark: commits.add(mark.records)) as source,
               ThreadPoolExecutor(THREADS) as pool):
-            began = time.monotonic()
-            list(pool.map(send, range(THREADS)))
-            self.assertLess(time.monotonic() - began, 25)
+            source.timeout = 2 * LIMIT_S
+            list(pool.map(send, range(THREADS), timeout=LIMIT_S))
             self.assertEqual(source.acknowledged, THREADS * ROUNDS)
         self.assertLess(len(commits), THREADS * ROUNDS / 2)
 

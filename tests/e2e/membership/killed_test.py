@@ -1,19 +1,15 @@
-"""Killed processes, with the default settings: their systems close their ports, and the
-others declare them dead long before the failure detector would.
+"""The system closes the ports of a killed process, so the other nodes need no failure detector.
 
-Times are compared with the gossip interval and with the detector's threshold, which a
-crash took before.
+The detector would need hours here, so it cannot make these tests pass. tests/sim/node/killed_test.c
+and tests/sim/commits/voters_test.c check the times.
 """
 
 import os
-import time
 
 from support.checkpoints import COMMITTED, Barriers
 from support.cluster import ClusterTest, agree, wait_until
 
-INTERVAL_S = 0.5
-THRESHOLD_S = 8 * INTERVAL_S
-SETTINGS = {"gossip.interval": "500ms"}
+SETTINGS = {"gossip.interval": "500ms", "gossip.min_mean": "1h"}
 
 
 class Killed(ClusterTest, Barriers):
@@ -27,22 +23,13 @@ class Killed(ClusterTest, Barriers):
         self.barrier(nodes[0])
         return nodes
 
-    def check_intervals(self, what, start):
-        """Sooner than the failure detector can be."""
-        intervals = (time.monotonic() - start) / INTERVAL_S
-        print(f"    {what}: {intervals:.1f} intervals", flush=True)
-        self.assertLess(intervals, THRESHOLD_S / INTERVAL_S - 1)
-
     def next_commit(self, victim):
         nodes = self.start(3)
         others = [n for n in nodes if n.number != victim]
         nodes[victim - 1].kill()
-        start = time.monotonic()
         wait_until("a checkpoint commits", lambda: others[0].call("barrier")[0] == COMMITTED,
                    every=0.02)
-        self.check_intervals("the next commit", start)
         agree(others, [n.number for n in others])
-        self.check_intervals("all know", start)
 
     def test_the_next_commit_after_the_leader_is_killed(self):
         self.next_commit(1)
@@ -70,7 +57,5 @@ class Killed(ClusterTest, Barriers):
         source.write(b"%d" % n for n in range(1000))
         wait_until("the first lines are in files", lambda: len(lines()) == 1000)
         nodes[1].kill()
-        start = time.monotonic()
         source.write(b"%d" % n for n in range(1000, 2000))
         wait_until("all lines are in files", lambda: len(lines()) == 2000, every=0.02)
-        self.check_intervals("all lines are in files", start)

@@ -5,7 +5,7 @@ import pathlib
 import signal
 import socket
 
-from support.cluster import DEFAULT_PHI, ClusterTest, agree, wait_until
+from support.cluster import DEFAULT_PHI, LIMIT_S, ClusterTest, agree, wait_until
 
 
 class Members(ClusterTest):
@@ -94,7 +94,7 @@ class Members(ClusterTest):
         self.assertIn(b'"y"', watch.stdout.readline())
         a.run("kv", "del", "w/2")
         self.assertIn(b"null", watch.stdout.readline())
-        self.assertEqual(watch.wait(10), 0)
+        self.assertEqual(watch.wait(LIMIT_S), 0)
         watch.stdout.close()
         watch.stderr.close()
 
@@ -118,7 +118,7 @@ class Members(ClusterTest):
     def test_a_node_leaves_with_a_word(self):
         a, b, c = self.cluster.start(3)
         self.assertEqual(c.run("leave").returncode, 0)
-        self.assertEqual(c.process.wait(10), 0)
+        self.assertEqual(c.process.wait(LIMIT_S), 0)
         wait_until("its word arrived", lambda: a.members()["3"]["state"] == "left")
         agree([a, b], [1, 2])
         self.assertEqual(b.stop(), 0)

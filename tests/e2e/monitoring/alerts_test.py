@@ -20,7 +20,7 @@ import unittest
 
 from support import ROOT
 from support.admin import ask, served
-from support.cluster import CALL, DEFAULT_PHI, ClusterTest, agree, freeze, wait_until
+from support.cluster import CALL, DEFAULT_PHI, LIMIT_S, ClusterTest, agree, freeze, wait_until
 from support.disks import slow_syncs
 from support.machine import needs
 from support.metrics import promtool
@@ -288,7 +288,7 @@ class AlertsOfPrograms(Alerts):
     def reporter(self, node):
         client = socket.socket(socket.AF_UNIX)
         self.addCleanup(client.close)
-        client.settimeout(10)
+        client.settimeout(LIMIT_S)
         client.connect(node.socket)
 
         def report(**fields):

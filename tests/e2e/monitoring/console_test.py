@@ -7,7 +7,7 @@ import subprocess
 
 from support.admin import TOKEN, port_of, served
 from support.browser import Browser
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.machine import needs
 from support.nginx import Nginx
 from support.programs import Program, Stories
@@ -138,7 +138,7 @@ class Pipelines(ConsoleTest):
              'mount -t tmpfs -o size=16k none "$0" && exec "$@"', directory,
              *node.command("recv", stage, "--follow", "--commit-to", directory)],
             stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        self.addCleanup(sink.wait, 10)
+        self.addCleanup(sink.wait, LIMIT_S)
         self.addCleanup(sink.kill)
 
     def banner_matches(self, page, stage, *patterns):

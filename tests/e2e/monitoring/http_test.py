@@ -12,7 +12,16 @@ import urllib.parse
 
 from support import ROOT
 from support.admin import STREAMS, TOKEN, ask, ask_at, port_of, served, token_file
-from support.cluster import CALL, WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
+from support.cluster import (
+    CALL,
+    LIMIT_S,
+    WEFT,
+    Cluster,
+    ClusterTest,
+    SharedClusterTest,
+    agree,
+    wait_until,
+)
 from support.machine import needs
 from support.metrics import Prometheus, promtool
 from support.nginx import Nginx
@@ -220,7 +229,7 @@ class HttpOfChangingNodes(ClusterTest):
         wait_until("the node is ready", lambda: ask(node, "GET", "/readyz").status == 200)
         answer = ask(node, "POST", "/v1/leave", token=TOKEN)
         self.assertEqual((answer.status, answer.json()["state"]), (200, "left"))
-        self.assertEqual(node.process.wait(10), 0)
+        self.assertEqual(node.process.wait(LIMIT_S), 0)
 
     def test_node_is_alive_and_not_ready_while_it_joins(self):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:

@@ -6,7 +6,7 @@ import secrets
 import signal
 import socket
 
-from support.cluster import ClusterTest, agree, freeze, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, freeze, wait_until
 from support.frames import addr_of
 from support.programs import DONE
 
@@ -91,7 +91,7 @@ class Strangers(ClusterTest):
         for _ in range(STRANGERS):
             with socket.create_connection(addr_of(a.info()["shuffle"]["addr"])) as s:
                 s.sendall(b"WEFT\1" + bytes.fromhex(key) + bytes(100))
-                s.settimeout(10)
+                s.settimeout(LIMIT_S)
                 s.recv(1)
         wait_until("the connection, too", lambda: re.search(
             r"refused a connection from 127.0.0.1:\d+: it uses a cluster key that this node does "

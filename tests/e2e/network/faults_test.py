@@ -10,7 +10,7 @@ import time
 
 from support.checkpoints import FAST
 from support.cluster import DEFAULT_PHI, REPEAT, agree, seeded, wait_until
-from support.healing import CONVERGENCE_S, DETECTION_S, INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
+from support.healing import INTERVAL_S, Healing
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest
 
 STORM_S = 6 * REPEAT
@@ -29,7 +29,7 @@ class Faults(HostsTest, Healing):
     def missed(self, node):
         """The others find it dead."""
         others = [n for n in self.nodes if n is not node]
-        agree(others, [n.number for n in others], DETECTION_S)
+        agree(others, [n.number for n in others])
         return others
 
     def generations(self):
@@ -89,7 +89,7 @@ class OfLinks(Faults):
         there = self.streaming(self.a, self.nodes, "there")
         self.hosts.down(3)
         self.missed(self.c)
-        agree([self.c], [3], DETECTION_S)
+        agree([self.c], [3])
         there.check_told()
         self.hosts.up(3)
         self.all_is_right(self.nodes)
@@ -113,7 +113,7 @@ class OfPackets(Faults):
         there = self.streaming(self.a, self.nodes, "there")
         back = self.streaming(self.c, self.nodes, "back")
         self.hosts.deafen(3, [1, 2])
-        agree([self.c], [3], DETECTION_S)
+        agree([self.c], [3])
         self.hosts.calm()
         self.all_is_right(self.nodes)
         there.check()
@@ -138,7 +138,7 @@ class OfPackets(Faults):
         hurt = self.streaming(self.a, self.nodes)
         self.hosts.part(3, [1, 2])
         others = self.missed(self.c)
-        agree([self.c], [3], DETECTION_S)
+        agree([self.c], [3])
         self.c.run("kv", "set", "apart", "yes")
         self.b.run("kv", "set", "apart", "too")
         self.all_take_part(others)
@@ -160,7 +160,7 @@ class OfPackets(Faults):
         hurt.check_told()
         for node in self.nodes:
             self.assertEqual(node.live(), [1, 2, 3])
-        self.keys_arrive(self.nodes, 2 * CONVERGENCE_S)
+        self.keys_arrive(self.nodes)
         answer = self.aborted(self.b)
         print(f"    {answer['duration_us']} µs: {answer['reason']}", flush=True)
         self.assertRegex(answer["reason"], r"node [13]\b")
@@ -182,7 +182,7 @@ class OfChance(Faults):
         generations = self.generations()
         self.hosts.lose(percent)
         for _ in range(3):
-            self.keys_arrive(self.nodes, LOSSY_CONVERGENCE_S)
+            self.keys_arrive(self.nodes)
             epoch_ends(self.c, f"with {percent} % lost")
             there.goes_on_or_tells(PEER_TIMEOUT_S + 15)
             for node in self.nodes:

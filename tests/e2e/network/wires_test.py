@@ -9,7 +9,7 @@ import time
 
 from support.checkpoints import FAST
 from support.cluster import DEFAULT_PHI, ClusterTest, agree, seeded, wait_until
-from support.healing import INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
+from support.healing import INTERVAL_S, Healing
 from support.ports import free_port
 from support.proxy import TcpProxy, UdpProxy
 
@@ -55,7 +55,7 @@ class Wires(ClusterTest, Healing):
     def nobody_dies(self, rounds=RUNS):
         """Keys reach all nodes, and all nodes are live."""
         for _ in range(rounds):
-            self.keys_arrive(self.nodes, LOSSY_CONVERGENCE_S)
+            self.keys_arrive(self.nodes)
             for node in self.nodes:
                 self.assertEqual(node.live(), [1, 2, 3])
 

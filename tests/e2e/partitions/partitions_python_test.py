@@ -138,7 +138,7 @@ class Partitions(SharedClusterTest):
         holder, _ = self.commit_one_batch()
         for partition in ((0, 2), None):
             with self.assertRaisesRegex(weft.StreamError, "partition"):
-                next(self.open("b", partition, at=1, timeout=8, sources=1))
+                next(self.open("b", partition, at=1, timeout=60, sources=1))
             self.assertEqual(os.listdir(self.directory("b")), [])
         holder.close()
         self.forget("stage", self.stage)
@@ -279,7 +279,7 @@ class EarlierRelease(ClusterTest):
     def test_worker_asks_for_an_upgrade(self):
         node = self.cluster.node(1, weft=released_weft(THIRD),
                                  **{"node.data_dir": self.path("data")})
-        batches = weft.connect(node.start().socket).batches("s", self.path("b"), None, timeout=8,
+        batches = weft.connect(node.start().socket).batches("s", self.path("b"), None, timeout=60,
                                                             partition=(0, 1))
         with batches, self.assertRaisesRegex(weft.StreamError, "does not support partitions"):
             next(batches)

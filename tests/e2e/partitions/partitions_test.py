@@ -9,7 +9,7 @@ import shutil
 import subprocess
 
 from support.c_programs import CLIENT
-from support.cluster import WEFT, agree, wait_until
+from support.cluster import LIMIT_S, WEFT, agree, wait_until
 from support.machine import needs
 from support.partitions import KEY_FIELD, KEYS, PartitionTest
 from support.released import THIRD, released_weft
@@ -62,7 +62,7 @@ class KeysStay(PartitionTest):
         self.check_partitions(a, "p0", "p1", "p2")
         write()
         b.kill()
-        self.assertEqual(workers[1].wait(10), 1)
+        self.assertEqual(workers[1].wait(LIMIT_S), 1)
         write()
         self.worker(a, "1/3")
         self.end_input(source)

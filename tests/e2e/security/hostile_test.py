@@ -17,7 +17,7 @@ import subprocess
 import threading
 import time
 
-from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, seeded, wait_until
 from support.frames import (
     FAKE_PEER,
     HELLO,
@@ -131,7 +131,7 @@ class Hostile(ClusterTest):
         udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.addCleanup(udp.close)
         udp.bind(("127.0.0.1", 0))
-        udp.settimeout(10)
+        udp.settimeout(LIMIT_S)
         own = f"127.0.0.1:{udp.getsockname()[1]}"
         donor = self.cluster.node(DONOR, seeds=[own], **SETTINGS).start()
         for i in range(40):
@@ -181,7 +181,7 @@ class Hostile(ClusterTest):
             pass
 
     def connect(self):
-        s = socket.create_connection(self.shuffle, timeout=5)
+        s = socket.create_connection(self.shuffle, timeout=LIMIT_S)
         s.settimeout(0.5)
         return s
 
@@ -351,6 +351,6 @@ class Hostile(ClusterTest):
         self.b.signal(signal.SIGTERM)
         wait_until("the node leaves", lambda: "draining" in self.b.log())
         self.b.signal(signal.SIGTERM)
-        self.assertEqual(self.b.process.wait(10), 1, self.b.log())
+        self.assertEqual(self.b.process.wait(LIMIT_S), 1, self.b.log())
         self.assertIn("exiting on a second signal, without leaving the cluster "
                       "cleanly", self.b.log())

@@ -13,7 +13,7 @@ import struct
 import time
 
 from support.capture import Capture
-from support.cluster import CALL, REPEAT, ClusterTest, agree, freeze, wait_until
+from support.cluster import CALL, LIMIT_S, REPEAT, ClusterTest, agree, freeze, wait_until
 from support.flow import Flow, whole
 from support.frames import addr_of, frame, hello
 from support.machine import needs
@@ -85,14 +85,14 @@ class Outside(Keys):
         a, _ = self.start_keyed(2)
         with socket.create_connection(addr_of(a.info()["shuffle"]["addr"])) as s:
             s.sendall(hello(2) + frame(0x21, bytes(8)))
-            s.settimeout(10)
+            s.settimeout(LIMIT_S)
             self.assertEqual(s.recv(100), b"")
         self.assertEqual(self.dropped(a, "shuffle")["unencrypted"], 1)
 
     def test_a_datagram_that_comes_back_is_not_answered(self):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as mirror:
             mirror.bind(("127.0.0.1", 0))
-            mirror.settimeout(10)
+            mirror.settimeout(LIMIT_S)
             seed = "%s:%d" % mirror.getsockname()
             node = self.cluster.node(1, seeds=[seed], **self.keyed(1, self.key_file())).start()
             for _ in range(5):
@@ -330,7 +330,7 @@ class InMemory(Keys):
             wait_until(f"no part of a key is in the memory of node {node.number}",
                        lambda node=node: not any(
                            part in data for is_dumped, data in memory(node) if is_dumped
-                           for part in parts), timeout=2, quiet=True)
+                           for part in parts), quiet=True)
 
     def test_a_rotation_leaves_no_copy_of_a_key(self):
         for node in self.nodes:

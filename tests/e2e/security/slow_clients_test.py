@@ -11,7 +11,7 @@ import struct
 import time
 
 from support.admin import CONNECTIONS, READ_SECONDS, TOKEN, ask, port_of, served
-from support.cluster import CALL, ClusterTest, agree, allow_files, wait_until
+from support.cluster import CALL, LIMIT_S, ClusterTest, agree, allow_files, wait_until
 from support.frames import FAKE_PEER, addr_of, greet, hello
 
 LINKS = 128  # of one host: shuffle/link/pool.c
@@ -31,8 +31,8 @@ class SlowClients(ClusterTest):
         """A connection. The queue for them may be full for a moment."""
         s = socket.socket(socket.AF_UNIX if isinstance(address, str) else socket.AF_INET)
         self.addCleanup(s.close)
-        s.settimeout(10)
-        deadline = time.monotonic() + 10
+        s.settimeout(LIMIT_S)
+        deadline = time.monotonic() + LIMIT_S
         while True:
             try:
                 s.connect(address)
@@ -76,7 +76,7 @@ class SlowClients(ClusterTest):
 
     def wait_for_their_end(self, clients, seconds):
         wait_until(f"they end, which takes {seconds} s",
-                   lambda: all([self.is_over(s) for s in clients]), timeout=seconds * 3)
+                   lambda: all([self.is_over(s) for s in clients]), timeout=seconds + LIMIT_S)
 
     def test_http_port(self):
         node = self.cluster.node(1, **served(self.cluster)).start()
@@ -110,7 +110,7 @@ class SlowClients(ClusterTest):
             s = socket.socket()
             self.addCleanup(s.close)
             s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
-            s.settimeout(10)
+            s.settimeout(LIMIT_S)
             s.connect(("127.0.0.1", port_of(nodes[0])))
             self.send(s, request.encode())
             with contextlib.suppress(ConnectionError):
@@ -130,9 +130,9 @@ class SlowClients(ClusterTest):
             newest = self.cluster.node(len(self.cluster.nodes) + 1, **settings).start()
             sink = node.spawn("recv", "lines")
             wait_until("it knows the sink", lambda: newest.get("weft:sinks", 1), quiet=True)
-            sent = newest.run("send", "lines", input=b"madder\n", timeout=20)
+            sent = newest.run("send", "lines", input=b"madder\n", timeout=LIMIT_S)
             self.assertEqual((sent.returncode, sent.stderr), (0, b""))
-            self.assertEqual(sink.communicate(timeout=20), (b"madder\n", b""))
+            self.assertEqual(sink.communicate(timeout=LIMIT_S), (b"madder\n", b""))
             newest.end()
 
         whole = hello(FAKE_PEER) + greet(FAKE_PEER, 1)
@@ -151,12 +151,12 @@ class SlowClients(ClusterTest):
         wait_until("a sink is attached", lambda: node.info()["stages"])
 
         def serve():
-            self.assertEqual(node.run("info", timeout=10).returncode, 0)
+            self.assertEqual(node.run("info", timeout=LIMIT_S).returncode, 0)
 
         clients = self.besiege(node.socket, whole, LOCAL_CLIENTS, serve)
         self.wait_for_their_end(clients, FIRST_FRAME_SECONDS)
         node.set("colour", "madder")
-        self.assertIn(b"madder", idle[1].communicate(timeout=10)[0])
+        self.assertIn(b"madder", idle[1].communicate(timeout=LIMIT_S)[0])
         self.assertIsNone(idle[0].poll())
 
     def test_pause_of_the_node_does_not_count_against_a_new_client(self):

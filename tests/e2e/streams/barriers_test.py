@@ -15,9 +15,10 @@ import signal
 import threading
 import time
 
-from support.checkpoints import ABORTED, ALIGN_S, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
+from support.checkpoints import ABORTED, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
 from support.cluster import (
     DEFAULT_PHI,
+    LIMIT_S,
     REPEAT,
     ClusterTest,
     agree,
@@ -109,9 +110,7 @@ class Asking(Shared):
 
     def test_a_request_may_end_before_its_checkpoint(self):
         sink = self.holder(self.nodes[1])
-        start = time.monotonic()
         result = self.nodes[2].run("barrier", "--timeout", "300ms")
-        self.assertLess(time.monotonic() - start, ALIGN_S)
         self.assertEqual(result.returncode, UNKNOWN, result)
         self.assertIn("the checkpoint has not finished (timed out after "
                       "300ms)", result.stderr.decode())
@@ -128,11 +127,7 @@ class Asking(Shared):
         lines = [b"%07d" % i + b"x" * 92 for i in range(5000)]
         source.write(lines)
         wait_until("lines wait for the sink", lambda: self.waiting(self.nodes[2]) > 0)
-        start = time.monotonic()
         answer = self.aborted(self.nodes[0])
-        took = time.monotonic() - start
-        print(f"    {took:.2f} s: {answer['reason']}", flush=True)
-        self.assertLess(took, ALIGN_S + 2)
         self.assertEqual(answer["outcome"], "aborted")
         self.assertEqual(answer["missing"], ["2"])
         self.assertRegex(answer["reason"], rf"node 2\b.*\b{stage}\b.* [\d.]+ [KM]?i?B")
@@ -544,10 +539,7 @@ class Leaving(ClusterTest, Barriers):
         self.sinks_on(nodes[source_on], nodes)
         flow = self.flow(nodes[source_on], "--sinks", "3")
         self.flowing([flow], sinks)
-        start = time.monotonic()
         self.assertEqual(nodes[leaving].stop(), 0)
-        print(f"    it has left: {time.monotonic() - start:.2f} s", flush=True)
-        self.assertLess(time.monotonic() - start, 8.5)
         check_done(self, [sinks[leaving]])
         self.assertIsNone(flow.process.poll(), flow.said())
         others = [n for i, n in enumerate(nodes) if i != leaving]
@@ -584,7 +576,7 @@ class Leaving(ClusterTest, Barriers):
         sink.process.send_signal(signal.SIGCONT)
         code, answer = self.answer(asking)
         self.assertEqual((code, answer["leader"]), (COMMITTED, "1"), answer)
-        self.assertEqual(nodes[0].process.wait(10), 0)
+        self.assertEqual(nodes[0].process.wait(LIMIT_S), 0)
         self.assertEqual(self.commits_again(nodes[2], "it has left")["leader"], "2")
 
     def test_without_company(self):
@@ -599,17 +591,15 @@ class Leaving(ClusterTest, Barriers):
         flow.finish()
         check_done(self, (flow, sink))
         check_whole(self, [flow], [sink])
-        self.assertEqual(node.process.wait(10), 0)
+        self.assertEqual(node.process.wait(LIMIT_S), 0)
 
     def test_all_at_once(self):
         nodes = self.cluster.start(3, **FAST)
         sinks = [self.recv(n) for n in nodes]
         self.sinks_on(nodes[0], nodes)
-        start = time.monotonic()
         for node in nodes:
             node.signal(signal.SIGTERM)
-        self.assertEqual([n.process.wait(12) for n in nodes], [0, 0, 0])
-        self.assertLess(time.monotonic() - start, 8.5)
+        self.assertEqual([n.process.wait(LIMIT_S) for n in nodes], [0, 0, 0])
         for sink in sinks:
             sink.wait()
 
@@ -719,11 +709,8 @@ class Storm(ClusterTest, Barriers):
 
     def left(self, number, chance):
         node = self.nodes[number]
-        start = time.monotonic()
         if node.stop() != 0:
             raise AssertionError(f"node {number} ended with {node.process.returncode}")
-        if time.monotonic() - start > 8.5:
-            raise AssertionError(f"node {number} has taken too long to leave")
         self.begin_again(number, chance)
 
     def stopped(self, number, chance):

@@ -11,7 +11,7 @@ import subprocess
 import threading
 import time
 
-from support.cluster import ClusterTest, wait_until
+from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.frames import addr_of, frame, hello
 
 PEER = 42
@@ -136,7 +136,7 @@ class PeerOfPaper(ClusterTest):
         self.assertEqual(self.bytes_of(path), expected)
         self.silent(s, 3)
         s.sendall(frame(0x7F, b"no such tag"))
-        s.settimeout(5)
+        s.settimeout(LIMIT_S)
         with contextlib.suppress(ConnectionResetError):
             self.assertEqual(s.recv(1), b"")
         self.assertEqual(node.info()["shuffle"]["dropped"]["tag"], 1)

@@ -200,17 +200,11 @@ class EndsOfNodes(ClusterTest, Stories):
             total += len(sink.lines())
         self.assertEqual(total, 1000)
 
-    def ended_in_time(self, node):
-        start = time.monotonic()
-        self.assertEqual(node.stop(timeout=12), DONE)
-        took = time.monotonic() - start
-        print(f"    the node has left: {took:.2f} s", flush=True)
-        self.assertLess(took, 8.5)
-        return took
-
     def test_sigterm_at_the_node_of_a_source(self):
         (a, b, c), source, sinks = self.running()
-        self.assertGreater(self.ended_in_time(a), 5)
+        start = time.monotonic()
+        self.assertEqual(a.stop(), DONE)
+        self.assertGreater(time.monotonic() - start, 5)
         self.assertEqual(source.wait(), NO)
         self.assertIn("node 1 is shutting down", source.said())
         self.assertEqual(self.counts(source.said()), (0, 1000))
@@ -224,7 +218,7 @@ class EndsOfNodes(ClusterTest, Stories):
     def test_sigterm_at_the_node_of_a_sink(self):
         """Its keys move to the other one at a checkpoint."""
         (_, b, _), source, sinks = self.running()
-        self.assertLess(self.ended_in_time(b), 5)
+        self.assertEqual(b.stop(), DONE)
         source.write(words(500))
         source.stdin.close()
         self.assertEqual(source.wait(), DONE, source.said())
@@ -259,7 +253,5 @@ class EndsOfNodes(ClusterTest, Stories):
         source.stdin.close()
         self.end_well(source, leaving)
         self.assertEqual(len(leaving.lines()), 1500)
-        start = time.monotonic()
         stopper.join()
-        self.assertLess(time.monotonic() - start, 4)
         self.assertEqual(b.process.returncode, DONE)

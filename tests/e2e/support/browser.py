@@ -6,7 +6,7 @@ import http.client
 import json
 import subprocess
 
-from support.cluster import wait_until
+from support.cluster import LIMIT_S, wait_until
 
 
 class Browser:
@@ -35,7 +35,7 @@ class Browser:
                 if "successfully on port" in line:
                     self.port = int(line.rstrip(".\n").rsplit(" ", 1)[1])
                     return
-            self.driver.wait(10)
+            self.driver.wait(LIMIT_S)
         raise AssertionError("chromedriver does not start")
 
     def call(self, method, path, body=None):
@@ -70,5 +70,5 @@ class Browser:
         if self.session:
             self.call("DELETE", "")
         self.driver.terminate()
-        self.driver.wait(10)
+        self.driver.wait(LIMIT_S)
         self.driver.stdout.close()

@@ -1,7 +1,7 @@
 """Real nodes for end-to-end tests: started, asked, hurt, and ended.
 
 Every node runs on loopback with new ports at each start, in a directory of
-its own. Tests wait for a state, up to ten times what the design promises, and
+its own. Tests wait for a state, with a generous limit, and
 print how long it took; only the simulator asserts durations. A wait that times out
 prints the state of each node and the signals that it has received.
 Whatever a test starts, `Cluster` ends, also when the test fails.
@@ -27,6 +27,7 @@ from support import BUILD
 from support.ports import free_port
 
 WEFT = os.environ.get("WEFT", f"{BUILD}/weft")
+LIMIT_S = 60  # How long a test waits for something that should happen within seconds.
 INTERVAL_MS = 100
 # A node is declared dead after this many intervals of silence. A busy machine can pause a process
 # for longer than Weft's default allows, so only tests of silent nodes use that default.
@@ -192,7 +193,7 @@ class Node:
     def kill(self):
         """SIGKILL, of which it has died, and of nothing else."""
         self.signal(signal.SIGKILL)
-        code = self.process.wait(10)
+        code = self.process.wait(LIMIT_S)
         if code != -signal.SIGKILL:
             raise AssertionError(
                 f"node {self.number} ended with {code} before it was killed:\n{self.log()}")
@@ -206,7 +207,7 @@ class Node:
         self.signal(signal.SIGCONT)
         wait_until(f"node {self.number} goes on", lambda: self.state() != "T", quiet=True)
 
-    def stop(self, timeout=12):
+    def stop(self, timeout=LIMIT_S):
         """SIGTERM, and the exit code."""
         self.signal(signal.SIGTERM)
         code = self.process.wait(timeout)
@@ -217,7 +218,7 @@ class Node:
         if self.process is not None and self.process.poll() is None:
             self.process.send_signal(signal.SIGCONT)
             self.process.kill()
-            self.process.wait(10)
+            self.process.wait(LIMIT_S)
 
     def account(self):
         """What it says of itself and of checkpoints, and the end of its log."""
@@ -313,9 +314,9 @@ def freeze(process):
         os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
-def wait_until(what, condition, timeout=30.0, every=0.05, quiet=False):
-    """Waits for a state and prints the time it took; `timeout` is ten times what
-    is promised. A command that hangs is as good as a state that does not come."""
+def wait_until(what, condition, timeout=LIMIT_S, every=0.05, quiet=False):
+    """Waits until the condition holds, and prints how long that took. Fails after `timeout`, or if
+    a command of the condition hangs."""
     start = time.monotonic()
     while True:
         try:

@@ -13,6 +13,7 @@ import subprocess
 import threading
 import time
 
+from support.cluster import LIMIT_S
 from support.programs import DONE, Program, lines_of
 
 KEYS = 199
@@ -88,7 +89,7 @@ class Flow(Program):
         """The end of the input; the exit code."""
         self.enough.set()
         code = self.wait(timeout)
-        self.feeder.join(10)
+        self.feeder.join(LIMIT_S)
         return code
 
     def end(self):

@@ -1,24 +1,18 @@
 """What must be right when a fault is over, and what streams may say of it.
 
 A story begins streams, hurts the cluster, lets it heal, and asks: members, keys,
-streams, checkpoints. Each wait is for ten times what is promised, and its time is
-printed; so is how long it all took since the fault was over.
+streams, checkpoints. It prints the time of each wait, and the total since the end of the fault.
 """
 
 import re
 import time
 
-from support.checkpoints import FAILOVER_S, Barriers
-from support.cluster import INTERVAL_MS, agree, wait_until
+from support.checkpoints import Barriers
+from support.cluster import INTERVAL_MS, LIMIT_S, agree, wait_until
 from support.flow import Flow, check_done, check_owners, check_whole, whole
 from support.programs import DONE, NO, number
 
 INTERVAL_S = INTERVAL_MS / 1000
-# Ten times the promises: convergence without loss and with, detection, healing.
-CONVERGENCE_S = 10 * 3 * INTERVAL_S
-LOSSY_CONVERGENCE_S = 10 * 8 * INTERVAL_S
-DETECTION_S = 10 * 12 * INTERVAL_S
-HEALING_S = 10 * (10 * INTERVAL_S + 2)
 
 OF_ITSELF = re.compile(r"node \d+ [^:]*: its sink received ([\d,]+) records of \S+ and "
                        r"confirmed ([\d,]+)")
@@ -121,7 +115,7 @@ class Healing(Barriers):
     def streaming(self, source_on, sinks_on, name="hurt", **how):
         return Streaming(self, source_on, sinks_on, f"{name}-{self.stage()}"[:64], **how)
 
-    def all_is_right(self, nodes, within=HEALING_S):
+    def all_is_right(self, nodes, within=LIMIT_S):
         """From now on, as the fault is over."""
         start = time.monotonic()
         ids = [n.number for n in nodes]
@@ -142,7 +136,7 @@ class Healing(Barriers):
                        for n in nodes)
         wait_until("each knows the lives of all", settled, within)
 
-    def keys_arrive(self, nodes, within=CONVERGENCE_S):
+    def keys_arrive(self, nodes, within=LIMIT_S):
         """What each writes now, all read."""
         self.written = getattr(self, "written", 0) + 1
         for node in nodes:
@@ -151,7 +145,7 @@ class Healing(Barriers):
             reader.get(f"from-{n.number}", n.number) == str(self.written)
             for reader in nodes for n in nodes), within)
 
-    def all_take_part(self, nodes, within=FAILOVER_S):
+    def all_take_part(self, nodes, within=LIMIT_S):
         """A checkpoint commits on all of them; suspended nodes are probed first."""
         ids = sorted(str(n.number) for n in nodes)
 

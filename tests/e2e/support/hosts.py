@@ -9,7 +9,7 @@ namespaces. That takes root, iproute2 and nftables.
 import os
 import subprocess
 
-from support.cluster import ClusterTest, agree
+from support.cluster import LIMIT_S, ClusterTest, agree
 from support.machine import needs
 
 NAME = f"weft{os.getpid()}"
@@ -18,14 +18,14 @@ GOSSIP_PORT, SHUFFLE_PORT = 7741, 7742
 
 def ip(*args, where=None):
     command = ["ip", *(["-n", where] if where else []), *args]
-    subprocess.run(command, check=True, capture_output=True, timeout=20)
+    subprocess.run(command, check=True, capture_output=True, timeout=LIMIT_S)
 
 
 def ip_batch(where, *commands):
     """The same for many commands, in one process."""
     text = "\n".join(commands).encode()
     subprocess.run(["ip", "-n", where, "-batch", "-"], input=text, check=True,
-                   capture_output=True, timeout=20)
+                   capture_output=True, timeout=LIMIT_S)
 
 
 class Hosts:
@@ -134,7 +134,7 @@ class Hosts:
         text = "\n".join(["flush ruleset", "table inet fault {", "chain input {",
                           "type filter hook input priority 0", "iif lo accept", *rules, "}", "}"])
         subprocess.run([*self.launcher(i), "nft", "-f", "-"], input=text.encode(), check=True,
-                       capture_output=True, timeout=20)
+                       capture_output=True, timeout=LIMIT_S)
 
     def drop_fragments(self, i):
         """Datagrams that are larger than a packet never arrive, as behind many
@@ -143,7 +143,7 @@ class Hosts:
                           "type filter hook prerouting priority -450;",
                           "ip frag-off & 0x3fff != 0 drop", "}", "}"])
         subprocess.run([*self.launcher(i), "nft", "-f", "-"], input=text.encode(), check=True,
-                       capture_output=True, timeout=20)
+                       capture_output=True, timeout=LIMIT_S)
 
     def deafen(self, i, to):
         """Nothing from the hosts `to` arrives at host `i`; the other way is open."""

@@ -8,6 +8,7 @@ import urllib.parse
 import urllib.request
 
 from support import ROOT
+from support.cluster import LIMIT_S
 from support.machine import program
 from support.ports import free_port
 
@@ -62,4 +63,4 @@ class Prometheus:
 
     def close(self):
         self.process.kill()
-        self.process.wait(10)
+        self.process.wait(LIMIT_S)

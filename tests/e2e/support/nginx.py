@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from support.cluster import wait_until
+from support.cluster import LIMIT_S, wait_until
 from support.machine import program
 from support.ports import free_port
 
@@ -54,4 +54,4 @@ class Nginx:
 
     def close(self):
         self.process.terminate()
-        self.process.wait(10)
+        self.process.wait(LIMIT_S)

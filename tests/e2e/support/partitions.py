@@ -3,7 +3,7 @@
 import glob
 import os
 
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 
 KEYS = [f"key-{i}" for i in range(40)]
 KEY_FIELD = ("--key-field", "1")
@@ -43,7 +43,7 @@ class PartitionTest(ClusterTest):
     def kill(self, program):
         self.assertIsNone(program.poll(), program.said())
         program.kill()
-        program.wait(10)
+        program.wait(LIMIT_S)
 
     def succeeds(self, program):
         wait_until("the command exits", lambda: program.poll() is not None, quiet=True)

@@ -6,7 +6,7 @@ import os
 import re
 import subprocess
 
-from support.cluster import SharedClusterTest, everything, wait_until
+from support.cluster import LIMIT_S, SharedClusterTest, everything, wait_until
 
 DONE, NO, TIMED_OUT = 0, 1, 5
 FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s"}
@@ -73,7 +73,7 @@ class Program:
     def end(self):
         if self.process.poll() is None:
             self.process.kill()
-            self.process.wait(10)
+            self.process.wait(LIMIT_S)
         if self.stdin is not None:
             try:
                 self.stdin.close()

@@ -183,6 +183,17 @@ TEST(a_short_pause_loses_no_stream)
     }
 }
 
+TEST(a_sink_fails_soon_after_its_dead_node_resumes)
+{
+    struct flow f = flow_of(19);
+
+    world_apply(f.w, 2, WORLD_PAUSE);
+    expect_exit(f.w, f.source, WORLD_FAILED, 60000);
+    world_apply(f.w, 2, WORLD_RESUME);
+    expect_exit(f.w, f.sinks[0], WORLD_FAILED, 15000);
+    world_free(f.w);
+}
+
 /* --- stopping a node --- */
 
 TEST(a_stopping_member_loses_no_record)
@@ -191,13 +202,47 @@ TEST(a_stopping_member_loses_no_record)
         struct flow f = flow_of(20 + id);
 
         world_apply(f.w, id, WORLD_STOP);
-        assert_true(world_within(f.w, world_is_down, id, 8000));
+        /* Its keys move at a checkpoint, so it does not use up the time for draining. */
+        assert_true(world_within(f.w, world_is_down, id, 5000));
         assert_true(world_is_running(f.w, f.source));
         assert_int_equal(world_program(f.w, f.sinks[id - 2])->state, WORLD_DONE);
         world_run(f.w, 300);
         source_ends_well(&f);
         world_free(f.w);
     }
+}
+
+TEST(the_node_of_a_running_source_stops_within_eight_seconds)
+{
+    struct flow f = flow_of(24);
+
+    world_apply(f.w, 1, WORLD_STOP);
+    assert_true(world_within(f.w, world_is_down, 1, 8000));
+    world_free(f.w);
+}
+
+TEST(nodes_that_stop_together_exit_within_eight_seconds)
+{
+    struct flow f = flow_of(25);
+
+    for (uint64_t id = 1; id <= 3; id++) {
+        world_apply(f.w, id, WORLD_STOP);
+    }
+    world_run(f.w, 8000);
+    for (uint64_t id = 1; id <= 3; id++) {
+        assert_true(world_is_down(f.w, id));
+    }
+    world_free(f.w);
+}
+
+TEST(a_stopping_node_exits_soon_after_its_last_stream_ends)
+{
+    struct flow f = flow_of(26);
+
+    world_apply(f.w, 1, WORLD_STOP);
+    source_ends_well(&f);
+    assert_true(world_within(f.w, world_is_down, 1, 4000));
+    world_free(f.w);
 }
 
 /* The leader moves its own stages away first. */
