@@ -8,7 +8,14 @@ import unittest
 
 from support import BUILD, ROOT
 from support.c_programs import HEADER, Program, build, build_example
-from support.cluster import ClusterTest, SharedClusterTest, freeze, memory_kib, wait_until
+from support.cluster import (
+    ClusterTest,
+    SharedClusterTest,
+    check_growth,
+    freeze,
+    memory_kib,
+    wait_until,
+)
 
 MEMORY_KIB = 16 * 1024  # that a source may take while its sink is full
 
@@ -72,7 +79,7 @@ class CLibrary(SharedClusterTest):
         state, sent = source.lines()[0].split()
         self.assertEqual((state, source.lines()[1]),
                          ("full", "the sinks have not accepted the records yet"))
-        self.assertLess(memory_kib(source.process) - before_kib, MEMORY_KIB)
+        check_growth(memory_kib(source.process) - before_kib, MEMORY_KIB)
         sink.process.send_signal(signal.SIGCONT)
         self.assertEqual(source.wait()[-1], f"acknowledged {sent}")
         sink.wait()

@@ -17,7 +17,7 @@ import subprocess
 import threading
 import time
 
-from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, seeded, wait_until
+from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, check_growth, seeded, wait_until
 from support.frames import (
     FAKE_PEER,
     HELLO,
@@ -44,7 +44,7 @@ SETTINGS = {
     "shuffle.connect_timeout": "1s",
 }
 # What the settings allow: the budget, others' keys, and the 16 MiB in which
-# datagrams are decoded. A sanitizer's own memory comes on top.
+# datagrams are decoded.
 BOUND_KIB = (32 + 4 + 16 + 12) * 1024
 AGAIN_KIB = 8 * 1024  # a second storm of the same kind may add this much
 
@@ -270,7 +270,7 @@ class Hostile(ClusterTest):
         grown = self.b.memory_kib() - rss_before
         print(f"    memory: {rss_before} KiB, and {grown} KiB more", flush=True)
         self.assertIsNone(self.b.process.poll(), self.b.log())
-        self.assertLess(grown, bound_kib)
+        check_growth(grown, bound_kib)
         self.assertEqual(self.not_alive, [])
         self.assertEqual(self.b.run("health").returncode, 0)
         agree(self.nodes, [1, 2, 3])

@@ -13,7 +13,16 @@ import struct
 import time
 
 from support.capture import Capture
-from support.cluster import CALL, LIMIT_S, REPEAT, ClusterTest, agree, freeze, wait_until
+from support.cluster import (
+    CALL,
+    LIMIT_S,
+    REPEAT,
+    ClusterTest,
+    agree,
+    check_growth,
+    freeze,
+    wait_until,
+)
 from support.flow import Flow, whole
 from support.frames import addr_of, frame, hello
 from support.machine import needs
@@ -114,8 +123,6 @@ class Attacked(Keys):
 
     def setUp(self):
         super().setUp()
-        # A sanitizer keeps freed memory, which would look like a leak here.
-        os.environ.setdefault("ASAN_OPTIONS", "quarantine_size_mb=4")
         self.nodes = self.start_keyed(3)
         self.a = self.nodes[0]
         self.gossip = addr_of(self.a.gossip_addr())
@@ -125,7 +132,7 @@ class Attacked(Keys):
         agree(self.nodes, [1, 2, 3])
         for node in self.nodes:
             self.assertEqual(node.info()["gossip"]["deaths"], 0)
-        self.assertLess(self.a.memory_kib() - before_kib, GROWTH_KIB)
+        check_growth(self.a.memory_kib() - before_kib, GROWTH_KIB)
 
     def replay(self, datagrams):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:

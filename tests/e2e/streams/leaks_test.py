@@ -5,17 +5,15 @@ One node is watched while its peers, its connections and its programs come to
 harm. After some rounds it has all that such a round needs; as many more must
 leave its descriptors as they were, and its memory nearly.
 
-A sanitizer keeps what is freed for a while. It is told to keep little of it, and
-allowed more growth; but it tells by itself, when the node ends, what is leaked.
-The optimized build has the narrow bound: WEFT=build/release/weft runs this with
-it, and docker/twenty asks the same of it. WEFT_LEAK_ROUNDS says how many rounds.
+WEFT_LEAK_ROUNDS sets the number of rounds. In a build with sanitizers, the node itself reports
+leaked memory when it exits.
 """
 
 import os
 import time
 
 from support.checkpoints import FAST
-from support.cluster import DEFAULT_PHI, ClusterTest, agree, is_sanitized, wait_until
+from support.cluster import DEFAULT_PHI, ClusterTest, agree, check_growth, wait_until
 from support.flow import Flow
 from support.healing import Healing
 from support.ports import free_port
@@ -24,9 +22,6 @@ from support.proxy import TcpProxy
 
 ROUNDS = int(os.environ.pop("WEFT_LEAK_ROUNDS", "4"))
 GROWTH_KIB = 512  # in all of them: two windows
-SANITIZED_KIB = 4096
-os.environ["ASAN_OPTIONS"] = ":".join(
-    filter(None, [os.environ.get("ASAN_OPTIONS"), "quarantine_size_mb=1"]))
 
 
 class Leaks(ClusterTest, Healing):
@@ -49,7 +44,7 @@ class Leaks(ClusterTest, Healing):
         grown = after[1] - before[1]
         print(f"    {ROUNDS} rounds, {time.monotonic() - start:.1f} s: {before[0]} descriptors; "
               f"{before[1]} KiB, and {grown} KiB more", flush=True)
-        self.assertLess(grown, SANITIZED_KIB if is_sanitized() else GROWTH_KIB)
+        check_growth(grown, GROWTH_KIB)
         self.assertEqual(self.watched.stop(), DONE)
 
     def rounds(self, one_round, first):

@@ -5,7 +5,7 @@ import os
 import socket
 import struct
 
-from support.cluster import ClusterTest, allow_files, wait_until
+from support.cluster import ClusterTest, allow_files, check_growth, wait_until
 
 PROGRAMS = 1024  # node/local/local.h
 ATTACH, STATE, REASON = 0x42, 0x43, 0x48
@@ -50,8 +50,6 @@ class ManyPrograms(ClusterTest):
     def setUp(self):
         super().setUp()
         allow_files(self, 2 * PROGRAMS)
-        # A sanitizer keeps freed memory, so the measured size would grow with the elapsed time.
-        os.environ.setdefault("ASAN_OPTIONS", "quarantine_size_mb=1")
 
     def attach(self, node, role, count):
         programs = [Program(self, node, role, f"idle-{i}") for i in range(count)]
@@ -76,7 +74,7 @@ class ManyPrograms(ClusterTest):
         a, b = self.cluster.start(2)
         before_kib = a.memory_kib()
         programs = self.attach(a, SINK, PROGRAMS - 2)
-        self.assertLess(a.memory_kib() - before_kib, MEMORY_KIB)
+        check_growth(a.memory_kib() - before_kib, MEMORY_KIB)
         self.assertEqual(sum(s["sinks"] for s in a.info()["stages"]), PROGRAMS - 2)
         self.pass_lines(a, a, "busy")
 
@@ -99,6 +97,6 @@ class ManyPrograms(ClusterTest):
         node = self.cluster.node(1).start()
         before_kib = node.memory_kib()
         self.attach(node, SOURCE, PROGRAMS - 2)
-        self.assertLess(node.memory_kib() - before_kib, MEMORY_KIB)
+        check_growth(node.memory_kib() - before_kib, MEMORY_KIB)
         self.pass_lines(node, node, "busy")
         wait_until("the node answers others", lambda: node.run("health").returncode == 0)

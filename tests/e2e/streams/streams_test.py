@@ -22,6 +22,7 @@ from support.cluster import (
     DEFAULT_PHI,
     REPEAT,
     ClusterTest,
+    check_growth,
     freeze,
     memory_kib,
     seeded,
@@ -518,7 +519,7 @@ class EndsOfPrograms(Shared):
         }
         for name, kib in after.items():
             print(f"    {name}: {before[name]} KiB, then {kib} KiB", flush=True)
-            self.assertLess(kib - before[name], 16 * 1024, name)
+            check_growth(kib - before[name], 16 * 1024, name)
         self.assertIsNone(source.process.poll())
         self.end_well(source, receiver)
         self.assertEqual(slow.wait(30), 0)

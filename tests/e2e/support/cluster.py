@@ -294,6 +294,13 @@ def memory_kib(process):
         return next(int(line.split()[1]) for line in f if line.startswith("VmRSS:"))
 
 
+def check_growth(grown_kib, bound_kib, what="the process"):
+    """Bounds the growth of a process's memory. A sanitizer keeps freed memory for a while, so the
+    bound applies only to other builds; do not list such a test in basic.txt."""
+    if grown_kib >= bound_kib and not is_sanitized():
+        raise AssertionError(f"{what} has grown by {grown_kib} KiB, and {bound_kib} are too many")
+
+
 def everything():
     """What all nodes of all clusters say."""
     return "\n".join(cluster.account() for cluster in Cluster.here)
