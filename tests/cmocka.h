@@ -39,6 +39,15 @@ void tests_register(const char *file, int line, const struct CMUnitTest *test);
  * process; other files have no main(). Either function may be NULL. */
 int tests_run(CMFixtureFunction group_set_up, CMFixtureFunction group_tear_down);
 
+/* Skips a test that this machine cannot run. tests/summary.awk counts the printed lines. */
+#define skip_unless(condition, need)                                                               \
+    do {                                                                                           \
+        if (!(condition)) {                                                                        \
+            print_message("\nskipped because the test needs %s\n", need);                          \
+            skip();                                                                                \
+        }                                                                                          \
+    } while (0)
+
 /* Asserts that `text` has `part`, and else prints both. */
 #define assert_contains(text, part) assert_contains_at(text, part, __FILE__, __LINE__)
 

@@ -110,7 +110,7 @@ def can_run(names):
     """Returns whether all these needs are met. Otherwise reports a skipped test."""
     for name in sorted(names):
         if not has(name):
-            report_skip(f"it needs {NEEDS[name].what}")
+            report_skip(f"the test needs {NEEDS[name].what}")
             return False
     return True
 

@@ -180,10 +180,7 @@ TEST(in_tmp_only_the_users_own_directory_is_trusted)
 {
     int step = as_other_user(check_user_paths);
 
-    if (step < 0) {
-        print_message("  skipped: only root can become another user\n");
-        skip();
-    }
+    skip_unless(step >= 0, "root, to become another user");
     assert_int_equal(step, 0);
 }
 

@@ -385,9 +385,7 @@ UV_TEST(IPv6_datagram_is_delivered)
 {
     struct fixture *f = *state;
 
-    if (!has_ipv6()) {
-        skip();
-    }
+    skip_unless(has_ipv6(), "IPv6 on the loopback interface");
     open_node(&f->a, "[::1]:0");
     open_node(&f->b, "[::1]:0");
     send_text(&f->a, &f->b, "over six");
@@ -401,9 +399,7 @@ UV_TEST(wildcard_IPv6_socket_reports_IPv4_addresses)
     struct fixture *f = *state;
     struct addr any;
 
-    if (!has_ipv6()) {
-        skip();
-    }
+    skip_unless(has_ipv6(), "IPv6 on the loopback interface");
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "[::]:0");
     any = addr_ipv4(127, 0, 0, 1, gossip_udp_uv_bound(&f->b.uv)->port);

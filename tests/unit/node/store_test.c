@@ -469,13 +469,16 @@ FIXTURE_TEST(a_directory_that_may_not_be_written_refuses)
 {
     struct fixture *f = *state;
     struct checkpoint_decision decision = decision_of(1, true);
+    uid_t user = geteuid();
+    int code;
 
-    if (geteuid() == 0) {
-        skip(); /* which may write anywhere */
-    }
     open_store(f);
     assert_int_equal(chmod(f->dir, 0500), 0);
-    assert_int_equal(store_write_decision(&f->s, &decision, &f->err), ERR_IO);
+    /* Root may write anywhere, so it becomes the user nobody for this call. */
+    skip_unless(user != 0 || seteuid(65534) == 0, "a user other than root");
+    code = store_write_decision(&f->s, &decision, &f->err);
+    assert_int_equal(seteuid(user), 0);
+    assert_int_equal(code, ERR_IO);
     assert_contains(f->err.text, "ermission");
     assert_int_equal(chmod(f->dir, 0700), 0);
 }
