@@ -6,23 +6,41 @@
 # Test code is compiled without optimization, which takes a fifth of the time.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
-# `./dev test` runs five tests for each processor, because most end-to-end tests wait
+# Each test belongs to one of two sets, and has its name as a label. `./dev test` runs the set
+# `basic` with the programs of this build, which has sanitizers. `--all` adds the set `extended`,
+# which takes its programs from an optimized build if there is one.
+set(WEFT_OPTIMIZED "" CACHE PATH "The build directory whose programs the extended tests run")
+set(basic_build ${PROJECT_BINARY_DIR})
+set(extended_build ${PROJECT_BINARY_DIR})
+if(WEFT_OPTIMIZED)
+    set(extended_build ${WEFT_OPTIMIZED})
+endif()
+
+# `./dev test` reads these labels, so that it builds and fetches only what the selected tests use.
+function(label_test name set)
+    cmake_parse_arguments(ARG "" "" "TARGETS;TOOLS" ${ARGN})
+    if(${set}_build STREQUAL PROJECT_BINARY_DIR)
+        list(TRANSFORM ARG_TARGETS PREPEND target:)
+    else()
+        list(TRANSFORM ARG_TARGETS PREPEND optimized:)
+    endif()
+    list(TRANSFORM ARG_TOOLS PREPEND tool:)
+    set_property(TEST ${name} APPEND PROPERTY LABELS ${set} ${ARG_TARGETS} ${ARG_TOOLS})
+endfunction()
+
+# `./dev test` runs several tests for each processor, because most end-to-end tests wait
 # for time to pass. Beside them, one test for each processor computes all the time: tests
 # with the same lock run one after another, and a higher COST starts earlier.
 include(ProcessorCount)
 ProcessorCount(processors) # 0 if it is not known
 set_property(GLOBAL PROPERTY WEFT_COMPUTING_TESTS 0)
 
-# `./dev test` reads these labels, so that it builds and fetches only what the selected tests use.
-function(test_uses name)
-    cmake_parse_arguments(ARG "" "" "TARGETS;TOOLS" ${ARGN})
-    list(TRANSFORM ARG_TARGETS PREPEND target:)
-    list(TRANSFORM ARG_TOOLS PREPEND tool:)
-    set_property(TEST ${name} APPEND PROPERTY LABELS ${ARG_TARGETS} ${ARG_TOOLS})
-endfunction()
-
-function(computing_test name program cost)
-    test_uses(${name} TARGETS ${program})
+# computing_test(NAME SET COST PROGRAM ARGUMENT...)
+function(computing_test name set cost program)
+    add_test(NAME ${name}
+        COMMAND ${CMAKE_CROSSCOMPILING_EMULATOR} ${${set}_build}/tests/${program} ${ARGN}
+        WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+    label_test(${name} ${set} TARGETS ${program})
     get_property(count GLOBAL PROPERTY WEFT_COMPUTING_TESTS)
     math(EXPR count "${count} + 1")
     set_property(GLOBAL PROPERTY WEFT_COMPUTING_TESTS ${count})
@@ -35,7 +53,7 @@ function(computing_test name program cost)
 endfunction()
 
 # `./dev check` runs the tests with the label `quick`, which are the unit tests and simulations
-# except for these. Each of them needs more than a few seconds.
+# except for these. Each of them needs more than a few seconds, and is in the extended set.
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_intervals_test commits_memory_test commits_name_table_test
     commits_partitions_test commits_links_test commits_progress_test commits_random_test commits_shared_sinks_test
@@ -57,13 +75,13 @@ function(weft_tests program)
         set_source_files_properties(${source} PROPERTIES
             COMPILE_DEFINITIONS "main=${name};TEST_FILE=\"${name}\""
             COMPILE_OPTIONS "-Wno-missing-prototypes;-Wno-unused-parameter")
-        add_test(NAME ${name} COMMAND ${program} ${name}
-            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-        computing_test(${name} ${program} ${ARG_COST})
-        set_property(TEST ${name} APPEND PROPERTY LABELS ${ARG_FOLDER})
-        if(NOT name IN_LIST SLOW_TESTS)
+        if(name IN_LIST SLOW_TESTS)
+            computing_test(${name} extended ${ARG_COST} ${program} ${name})
+        else()
+            computing_test(${name} basic ${ARG_COST} ${program} ${name})
             set_property(TEST ${name} APPEND PROPERTY LABELS quick)
         endif()
+        set_property(TEST ${name} APPEND PROPERTY LABELS ${ARG_FOLDER})
     endforeach()
     file(CONFIGURE OUTPUT ${program}.inc CONTENT "${names}")
 
@@ -98,9 +116,7 @@ set_source_files_properties(${commits} PROPERTIES COMPILE_OPTIONS -O1)
 
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
-    add_test(NAME ${name}_encrypted COMMAND sim_tests ${name}
-        WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-    computing_test(${name}_encrypted sim_tests 4000)
+    computing_test(${name}_encrypted extended 4000 sim_tests ${name})
     set_tests_properties(${name}_encrypted PROPERTIES ENVIRONMENT WEFT_KEY=1)
 endforeach()
 
@@ -113,8 +129,7 @@ target_compile_definitions(weft-sim PRIVATE
 target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_clients)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
-add_test(NAME sim_experiments COMMAND weft-sim --small --seed 1)
-computing_test(sim_experiments weft-sim 5000)
+computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.
@@ -140,9 +155,11 @@ foreach(source ${fuzz_targets})
         set(all_of)
     endif()
     add_dependencies(fuzz ${name})
-    add_test(NAME ${name} COMMAND ${name} ${all_of}
-        ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${corpus})
-    computing_test(${name} ${name} 3000)
+    block()
+        set(extended_build ${PROJECT_BINARY_DIR}) # The saved inputs need sanitizers.
+        computing_test(${name} extended 3000 ${name} ${all_of}
+            ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${corpus})
+    endblock()
 endforeach()
 
 foreach(name node_checkpoint node_core shuffle_cluster)
@@ -229,5 +246,5 @@ find_program(MANDOC mandoc)
 if(MANDOC)
     add_test(NAME manual_lint
         COMMAND ${MANDOC} -T lint -W warning ${PROJECT_BINARY_DIR}/weft.1)
-    test_uses(manual_lint TARGETS manual)
+    label_test(manual_lint basic TARGETS manual)
 endif()

@@ -1,9 +1,11 @@
 """Lists the end-to-end tests for CMake, which runs each class as one ctest test.
 
-Each line of the output has these fields, separated by "|": the name for ctest, the cost, the labels
-and the arguments for run.py. The cost is the class's `usual_seconds`. Classes that take more than
-half a minute set it, so that they start first. A class that sets `is_release_check` is omitted,
-because .ci/release runs it.
+Each line of the output has these fields, separated by "|": the name for ctest, the set, the cost,
+the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, and
+all others the set `extended`. A class with tests in both sets becomes two ctest tests.
+
+The cost is the class's `usual_seconds`. Classes that take more than half a minute set it, so that
+they start first. A class that sets `is_release_check` is omitted, because .ci/release runs it.
 """
 
 import collections
@@ -14,6 +16,7 @@ import unittest
 from support import machine
 
 FOLDER = pathlib.Path(__file__).resolve().parents[1]
+TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", "releases"}
 
 
 def flatten(suite):
@@ -30,19 +33,31 @@ def load(names):
     return tests
 
 
+def basic_ids():
+    lines = (FOLDER / "basic.txt").read_text(encoding="utf-8").splitlines()
+    tests = load([line for line in lines if line and not line.startswith("#")])
+    for test in tests:
+        for name in machine.needs_of(test) & TOO_COSTLY_FOR_BASIC:
+            sys.exit(f"remove {test.id()} from basic.txt: it needs {machine.NEEDS[name].what}")
+    return {test.id() for test in tests}
+
+
 def main():
-    modules = [".".join(path.relative_to(FOLDER).with_suffix("").parts)
-               for path in sorted(FOLDER.rglob("*_test.py"))]
+    modules = [f"{path.parent.name}.{path.stem}" for path in sorted(FOLDER.glob("*/*_test.py"))]
+    for path in FOLDER.glob("*_test.py"):
+        sys.exit(f"move {path} into the folder of its subject")
+    basic = basic_ids()
     groups = collections.defaultdict(list)
     for test in load(modules):
         if not getattr(test, "is_release_check", False):
-            groups[type(test)].append(test)
-    for cls, tests in groups.items():
-        folder, _, file = cls.__module__.rpartition(".")
+            groups[type(test), "basic" if test.id() in basic else "extended"].append(test)
+    for (cls, test_set), tests in groups.items():
+        folder, file = cls.__module__.split(".")
+        suffix = "_basic" if test_set == "basic" and (cls, "extended") in groups else ""
         tools = {machine.NEEDS[name].tool for test in tests for name in machine.needs_of(test)}
-        labels = [folder, *(f"tool:{tool}" for tool in sorted(tools) if tool)]
-        print(f"e2e_{file}_{cls.__name__}", getattr(cls, "usual_seconds", 0), " ".join(labels),
-              " ".join(test.id() for test in tests), sep="|")
+        labels = [f"e2e/{folder}", *(f"tool:{tool}" for tool in sorted(tools) if tool)]
+        print(f"e2e_{file}_{cls.__name__}{suffix}", test_set, getattr(cls, "usual_seconds", 0),
+              " ".join(labels), " ".join(test.id() for test in tests), sep="|")
 
 
 if __name__ == "__main__":
