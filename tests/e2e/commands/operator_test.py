@@ -194,9 +194,8 @@ class MixedUpOperator(ClusterTest):
 
     def test_a_sink_without_a_standard_output(self):
         node = self.cluster.node(1).start()
-        result = self.shell(
-            node, "seq 10 | $weft send words --timeout 20s 2>/dev/null & $weft recv words >&-"
-        )
+        self.spawn(node, "send", "words", self.path("input", "a\n"))
+        result = self.shell(node, "$weft recv words >&-")
         self.assertEqual(result.returncode, NO, result)
         self.assertIn("cannot write to standard output", result.stderr.decode())
 

@@ -134,24 +134,21 @@ class Hostile(ClusterTest):
         udp.settimeout(LIMIT_S)
         own = f"127.0.0.1:{udp.getsockname()[1]}"
         donor = self.cluster.node(DONOR, seeds=[own], **SETTINGS).start()
-        for i in range(40):
-            donor.set(f"key-{i}", f"value {i} " * 8)
         target = addr_of(donor.gossip_addr())
-        messages = []
-        # Each message is sent back and answered by the next kind. Before the donor is
-        # announced, its answers have no keys and end the exchange; another Syn opens the next.
-        for _ in range(300):
+        messages = {}
+        # Each message is sent back, and answered by the next kind. An Ack is sent only if the donor
+        # has something that the returned digest lacks, so its entries keep changing.
+        for turn in range(300):
             message = udp.recv(65536)
-            if message[3] == 0:
-                messages = []
-            if message[3] == len(messages):
-                messages.append(message)
-                udp.sendto(message, target)
+            messages[message[3]] = message
             if len(messages) == 3:
                 break
+            for i in range(40):
+                donor.set(f"key-{i}", f"value {turn} " * 8)
+            udp.sendto(message, target)
         donor.end()
-        self.assertEqual([m[3] for m in messages], [0, 1, 2])
-        return messages
+        self.assertEqual(sorted(messages), [0, 1, 2])
+        return [messages[kind] for kind in range(3)]
 
     def storm(self, count, valid):
         """Datagrams, no faster than the node reads them."""
