@@ -164,7 +164,8 @@ class StoredState(Releases):
         voters_are(nodes, 1, 2, 3)
         # An epoch introduces the voters, unless the release had them already.
         added = 1 if release in (SECOND, THIRD) else 0
-        self.assertGreaterEqual(int(commits_of(nodes[1])["epoch"]), epoch + added)
+        wait_until("the latest epoch is recovered",
+                   lambda: int(commits_of(nodes[1])["epoch"]) >= epoch + added)
         return nodes
 
     def test_state_of_the_second_release_keeps_its_epochs(self):

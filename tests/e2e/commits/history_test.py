@@ -10,6 +10,7 @@ import sys
 import tarfile
 
 import weft
+import weft.aio
 from support import ROOT
 from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, agree, wait_until

@@ -20,7 +20,7 @@ import unittest
 
 from support import ROOT
 from support.admin import ask, served
-from support.cluster import CALL, DEFAULT_PHI, LIMIT_S, ClusterTest, agree, freeze, wait_until
+from support.cluster import CALL, LIMIT_S, ClusterTest, agree, freeze, wait_until
 from support.disks import slow_syncs
 from support.machine import needs
 from support.metrics import promtool
@@ -205,7 +205,6 @@ class Alerts(ClusterTest, Stories):
 
 
 class AlertsOfNodes(Alerts):
-    phi = DEFAULT_PHI
     usual_seconds = 35
 
     def test_dead_member_is_reported_until_it_returns(self):
@@ -229,6 +228,7 @@ class AlertsOfNodes(Alerts):
         recording = self.record(nodes)
         recording.expect(1)
         nodes[1].kill()
+        agree(nodes[:1], [1])
         recording.expect(8, "WeftNodeDown", "WeftMemberDead", "WeftNodeAlone")
         self.cluster.node(2, **served(self.cluster)).start()
         agree(nodes[:1], (1, 2))
@@ -446,6 +446,7 @@ class AlertsOfCheckpoints(Alerts):
         recording.expect(1)
         nodes[0].kill()
         nodes[2].kill()
+        agree(nodes[1:2], [2])
         source.write([b"weft"])
         recording.expect(9, "WeftNodeDown", "WeftMemberDead", "WeftNodeAlone", "WeftCommitsWait",
                          "WeftCommitTrouble")

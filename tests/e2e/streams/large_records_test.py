@@ -23,6 +23,8 @@ def lines_of_sizes(sizes, seed=1):
 
 
 class LargeRecords(ClusterTest, Stories):
+    usual_seconds = 25
+
     def carry(self, nodes, lines):
         sinks = [self.recv(node) for node in nodes[1:]]
         self.sinks_on(nodes[0], nodes[1:])

@@ -65,6 +65,8 @@ class Leaks(ClusterTest, Healing):
 
 
 class OfKilledPeers(Leaks):
+    usual_seconds = 25
+
     def test_peers_that_are_killed_and_come_back(self):
         a, b = self.start_watched(2)
 

@@ -52,6 +52,8 @@ class FirstContact(ClusterTest, Stories):
 class BrokenConnections(ClusterTest, Stories):
     """Node 2 is reached through a proxy that can hold and break."""
 
+    usual_seconds = 25
+
     def through_a_proxy(self, **settings):
         port = free_port()
         proxy = TcpProxy(port)
@@ -162,6 +164,8 @@ class BrokenConnections(ClusterTest, Stories):
 
 
 class EndsOfNodes(ClusterTest, Stories):
+    usual_seconds = 25
+
     def running(self, count=1000, at=(1, 2)):
         """Three nodes; a source on the first, sinks on those of the others."""
         nodes = self.cluster.start(3, **FAST)

@@ -549,6 +549,7 @@ class EndsOfPrograms(Shared):
 class UnderLoad(ClusterTest, Stories):
     """The same ends while records are flowing."""
 
+    usual_seconds = 25
     phi = DEFAULT_PHI
 
     def setUp(self):

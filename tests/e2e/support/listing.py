@@ -4,7 +4,7 @@ Each line of the output has these fields, separated by "|": the name for ctest, 
 the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, and
 all others the set `extended`. A class with tests in both sets becomes two ctest tests.
 
-The cost is the class's `usual_seconds`. Classes that take more than half a minute set it, so that
+The cost is the class's `usual_seconds`. Classes that take longer than most set it, so that
 they start first. A class that sets `is_release_check` is omitted, because .ci/release runs it.
 """
 
