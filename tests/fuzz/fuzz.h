@@ -6,7 +6,7 @@
  * state survives a run: the same input gives the same run.
  *
  * A target is a file NAME_fuzz.c, linked with the folder that the first word of
- * NAME gives. `./dev fuzz` builds it with libFuzzer and searches; `./dev test`
+ * NAME gives. `./dev fuzz` builds it with libFuzzer and searches; `./dev test --all`
  * builds it with replay.c and runs every file in corpus/NAME. */
 #pragma once
 
