@@ -141,6 +141,22 @@ TEST(commit_follows_within_a_second_of_killing_any_node)
     }
 }
 
+TEST(records_of_a_killed_sink_are_committed_before_the_failure_detector_reacts)
+{
+    struct cluster c;
+    size_t source;
+
+    start(&c, 3, 1, 1);
+    (void)world_recv(c.w, 2, "orders");
+    source = start_source(&c, 3, "orders", 0);
+    world_run(c.w, 3000);
+    world_apply(c.w, 2, WORLD_KILL);
+    world_run(c.w, 500);
+    world_end_source(c.w, source);
+    expect_exit(c.w, source, WORLD_DONE, FAILOVER_MS);
+    destroy(&c);
+}
+
 TEST(default_cluster_survives_replacing_each_machine_in_turn)
 {
     struct cluster c;
