@@ -39,6 +39,7 @@ struct settings {
     const char *scenario; /* NULL: all */
     size_t row; /* 0: all */
     size_t nodes; /* 0: as the rows say */
+    size_t nodes_max; /* 0: no limit */
     uint64_t seed; /* the first */
     unsigned seeds; /* 0: as the rows say */
     size_t jobs;
@@ -83,6 +84,7 @@ static void print_help(void)
          "  --nodes N        runs rows with N nodes only; with --scenario "
          "also\n"
          "                   without such a row, on the terms of the first\n"
+         "  --nodes-max N    skips rows with more than N nodes\n"
          "  --seed S         the first seed (a random one), or the only one\n"
          "  --seeds K        seeds for each row\n"
          "  --quick          skips rows that take minutes, and runs the first\n"
@@ -130,6 +132,7 @@ static void parse(struct settings *s, int argc, char **argv)
             {"scenario", required_argument, NULL, 's'},
             {"row", required_argument, NULL, 'r'},
             {"nodes", required_argument, NULL, 'n'},
+            {"nodes-max", required_argument, NULL, 'N'},
             {"seed", required_argument, NULL, 'S'},
             {"seeds", required_argument, NULL, 'k'},
             {"jobs", required_argument, NULL, 'j'},
@@ -160,6 +163,9 @@ static void parse(struct settings *s, int argc, char **argv)
             break;
         case 'n':
             s->nodes = (size_t)number(name, optarg, WORLD_NODES_MAX);
+            break;
+        case 'N':
+            s->nodes_max = (size_t)number(name, optarg, WORLD_NODES_MAX);
             break;
         case 'S':
             s->seed = number(name, optarg, UINT64_MAX);
@@ -238,6 +244,9 @@ static void add_other_size(struct run *r, const struct experiment *experiment)
 static bool is_wanted(const struct settings *s, const struct experiment_row *row)
 {
     if (s->nodes != 0 && s->nodes != row->nodes) {
+        return false;
+    }
+    if (s->nodes_max != 0 && row->nodes > s->nodes_max) {
         return false;
     }
     if (s->is_small && (row->nodes > SMALL_NODES || row->ms > SMALL_MS)) {
