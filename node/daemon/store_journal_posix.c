@@ -86,13 +86,16 @@ static bool write_entry(int fd, const struct commit_write *write)
     return ok;
 }
 
-/* An entry in a file that was deleted or replaced would not survive a restart. */
-static bool has_name(int fd)
+/* An entry in a file that was deleted, renamed or replaced would not survive a restart. The link
+ * count cannot show that, because some FUSE file systems do not even lower it for a deletion. */
+static bool has_name(int dir_fd, int fd)
 {
     struct stat file;
+    struct stat named;
 
     errno = ENOENT;
-    return fstat(fd, &file) == 0 && file.st_nlink > 0;
+    return fstat(fd, &file) == 0 && fstatat(dir_fd, STORE_COMMITS, &named, 0) == 0 &&
+           file.st_dev == named.st_dev && file.st_ino == named.st_ino;
 }
 
 bool store_journal_write(struct store_journal *j, int dir_fd, const struct commit_write *write)
@@ -101,8 +104,9 @@ bool store_journal_write(struct store_journal *j, int dir_fd, const struct commi
     int reason;
 
     assert(write->offset == 0 || j->is_open);
-    ok = write->offset == 0 ? begin_file(j, dir_fd, write)
-                            : write_entry(j->fd, write) && fdatasync(j->fd) == 0 && has_name(j->fd);
+    ok = write->offset == 0
+                 ? begin_file(j, dir_fd, write)
+                 : write_entry(j->fd, write) && fdatasync(j->fd) == 0 && has_name(dir_fd, j->fd);
     reason = errno;
     if (!ok) {
         store_journal_close(j);

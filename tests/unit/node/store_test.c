@@ -622,6 +622,19 @@ FIXTURE_TEST(an_entry_for_a_deleted_file_fails)
     write_commits(f, "next");
 }
 
+FIXTURE_TEST(an_entry_for_a_renamed_file_fails)
+{
+    static const uint8_t entry[512] = {1};
+    struct fixture *f = *state;
+
+    open_store(f);
+    assert_int_equal(begin_commits(f, "snapshot", 4096), 0);
+    assert_int_equal(renameat(f->s.dir_fd, STORE_COMMITS, f->s.dir_fd, "moved"), 0);
+    assert_int_equal(append_commits(f, bytes_of(entry, sizeof(entry)), 512), ERR_IO);
+    assert_int_equal(unlinkat(f->s.dir_fd, "moved", 0), 0);
+    write_commits(f, "next");
+}
+
 FIXTURE_TEST(a_hard_link_to_commits_keeps_its_content)
 {
     struct fixture *f = *state;
