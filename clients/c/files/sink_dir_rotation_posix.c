@@ -164,6 +164,10 @@ static bool locate_directory(int fd, char path[static OLD_PATH_BYTES])
     size = readlink(link, path, OLD_PATH_BYTES);
     if (size > 0 && size < OLD_PATH_BYTES) {
         path[size] = '\0';
+        /* Some FUSE file systems keep the link count of a removed directory. */
+        if (access(path, F_OK) != 0 && errno == ENOENT) {
+            return false;
+        }
     } else {
         (void)snprintf(path, OLD_PATH_BYTES, "the previous directory");
     }
