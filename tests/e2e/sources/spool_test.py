@@ -18,6 +18,7 @@ KILLS = 6 * REPEAT
 LINES = 50000  # of each file
 
 
+@needs("leases")
 class Spool(Files):
     usual_seconds = 55
 

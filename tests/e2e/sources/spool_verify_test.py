@@ -17,6 +17,7 @@ from support.programs import DONE, FAST, NO, Program, Stories, joined
 ROWS = [b"order %d of customer %d" % (n, n * 7919 % 9973) for n in range(60_000)]
 
 
+@needs("leases")
 class Spooling(ClusterTest, Stories):
     """One node, and a spool directory."""
 

@@ -54,6 +54,9 @@ NEEDS = {
     "xattrs": Need("extended attributes in the directory for temporary files",
                    f"{PYTHON} -c \"import os, tempfile; file = tempfile.TemporaryFile(); "
                    "os.setxattr(file.fileno(), 'user.probe', b'')\""),
+    "leases": Need("temporary files on a local file system, whose leases reveal all writers",
+                   "stat -f -c %T \"${TMPDIR:-/tmp}\" | "
+                   "grep -qE '^(ext|xfs|btrfs|zfs|f2fs|tmpfs|overlay)'"),
     "releases": Need("the git history, to build earlier releases",
                      " && ".join(f"git cat-file -e {commit}" for commit in RELEASES), "releases"),
     "strace": Need("strace, and permission to use it", "strace -o /dev/null true", "strace"),
