@@ -6,7 +6,7 @@
 # Test code is compiled without optimization, which takes a fifth of the time.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
-# Each test belongs to one of two sets, and has its name as a label. `./dev test` runs the set
+# Each test belongs to one of two sets, whose name is its label. `./dev test` runs the set
 # `basic` with the programs of this build, which has sanitizers. `--all` adds the set `extended`,
 # which takes its programs from an optimized build if there is one.
 set(WEFT_OPTIMIZED "" CACHE PATH "The build directory whose programs the extended tests run")
