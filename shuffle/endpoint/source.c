@@ -67,21 +67,7 @@ void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *sou
     free(source);
 }
 
-/* Frees the source, and updates the published placement of its stage. */
-static void detach_source(struct shuffle_streams *st, struct shuffle_source *source)
-{
-    struct shuffle_stage *stage = source->stage;
-    bool was_established = shuffle_source_is_established(source);
-
-    shuffle_source_close(st, source);
-    if (was_established) {
-        stage->established_count--;
-        shuffle_open_send_publish(st, stage);
-    }
-    st->must_recheck = true;
-}
-
-/* ---- failing ---- */
+/* ---- ending ---- */
 
 /* Returns the number of the stream's confirmed records. A record is confirmed when it is committed
  * or, in an at-most-once stage, acknowledged. */
@@ -131,37 +117,66 @@ static uint64_t total_confirmed_records(const struct shuffle_source *source)
     return acked;
 }
 
-/* Sends FAIL to every stream but `culprit`, and the summary and FAIL to the
- * client. Frees the source. */
-static void end_failed(struct shuffle_streams *st, struct shuffle_source *source,
-        const struct shuffle_outstream *culprit, enum shuffle_fail_code code, const char *text)
-{
-    enum shuffle_fail_code to_sinks = code == SHUFFLE_FAIL_DRAINING && culprit == NULL
-                                              ? SHUFFLE_FAIL_DRAINING
-                                              : SHUFFLE_FAIL_SOURCE_LOST;
+/* Why a source ends before all its records are confirmed. */
+struct failure {
+    enum shuffle_fail_code code;
+    const char *text;
+    const struct shuffle_outstream *culprit; /* The stream that caused the failure, or NULL. */
+};
 
-    source->mode->source_failed(st, source, culprit, text);
+/* Sends FAIL on every stream but the culprit's. */
+static void fail_streams(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct failure *failure)
+{
+    enum shuffle_fail_code code =
+            failure->culprit != NULL || failure->code == SHUFFLE_FAIL_NODE_LOST
+                    ? SHUFFLE_FAIL_SOURCE_LOST
+                    : failure->code;
+
+    source->mode->source_failed(st, source, failure->culprit, failure->text);
     for (size_t i = 0; i < source->streams_count; i++) {
-        if (culprit == NULL || source->streams[i] != culprit) {
-            shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
+        if (failure->culprit == NULL || source->streams[i] != failure->culprit) {
+            shuffle_outstream_fail(st, source->streams[i], code, failure->text);
         }
     }
-    /* A named source resumes after its committed records, so it sends the others again. */
-    if (!source->name.is_granted) {
-        source->stage->lost_records += source->input.records - total_confirmed_records(source);
-    }
-    notify_summary(st, source);
-    shuffle_notify_fail(st, source->program.client, total_confirmed_records(source), code, text);
-    shuffle_notify_close(st, source->program.client);
-    detach_source(st, source);
 }
 
-/* Sends the client its summary and DONE, and frees the source. */
-static void complete(struct shuffle_streams *st, struct shuffle_source *source)
+/* Every source ends here. Tells its sinks and its program, if it still has one, counts the lost
+ * records, and frees the source. `failure` is NULL if all records are confirmed. */
+static void end_source(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct failure *failure)
 {
+    struct shuffle_stage *stage = source->stage;
+    uint32_t client = source->program.client;
+    uint64_t confirmed = total_confirmed_records(source);
+    bool was_established = shuffle_source_is_established(source);
+
     notify_summary(st, source);
-    shuffle_notify_done(st, source->program.client, source->input.records);
-    detach_source(st, source);
+    if (failure == NULL) {
+        shuffle_notify_done(st, client, source->input.records);
+    } else {
+        fail_streams(st, source, failure);
+        /* A named source resumes after its committed records, so it sends the others again. */
+        stage->lost_records += source->name.is_granted ? 0 : source->input.records - confirmed;
+        shuffle_notify_fail(st, client, confirmed, failure->code, failure->text);
+        shuffle_notify_close(st, client);
+    }
+    shuffle_source_close(st, source);
+    if (was_established) {
+        stage->established_count--;
+        shuffle_open_send_publish(st, stage);
+    }
+    st->must_recheck = true;
+}
+
+/* Ends a source whose program has exited or failed before the end of its input. */
+static void end_abandoned(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *why)
+{
+    enum shuffle_fail_code code = shuffle_source_is_established(source) ? SHUFFLE_FAIL_SOURCE_LOST
+                                                                        : SHUFFLE_FAIL_NOT_STARTED;
+
+    end_source(st, source, &(struct failure){.code = code, .text = why});
 }
 
 /* Fails the source. `culprit` is the stream that caused the failure, or NULL. The message consists
@@ -178,13 +193,13 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
     if (shuffle_source_is_lingering(source)) {
-        complete(st, source);
+        end_source(st, source, NULL);
         return;
     }
     (void)snprintf(text, sizeof(text), "%s: %s of %s %s%s%s not confirmed", reason,
             shuffle_count_text(records - acked, lost), shuffle_count_text(records, all),
             shuffle_records_word(records), is_all ? " of " : "", is_all ? source->stage->name : "");
-    end_failed(st, source, culprit, code, text);
+    end_source(st, source, &(struct failure){code, text, culprit});
 }
 
 void shuffle_source_fail(
@@ -247,13 +262,6 @@ static void abandon_input(
     }
 }
 
-/* Separates the source from its program, which has exited. */
-static void detach_program(struct shuffle_streams *st, struct shuffle_source *source)
-{
-    shuffle_programs_remove_source(st, source);
-    shuffle_programs_add_source(st, source, 0);
-}
-
 static bool can_outlive_program(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
@@ -263,26 +271,21 @@ static bool can_outlive_program(
         count += s->program.client == 0 ? 1 : 0;
     }
     return source->mode->ends_with_commit && shuffle_source_is_established(source) &&
-           count < ORPHANS_MAX;
+           count <= ORPHANS_MAX;
 }
 
 void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *source)
 {
     static const char why[] = "its program exited";
-    enum shuffle_fail_code code = shuffle_source_is_established(source) ? SHUFFLE_FAIL_SOURCE_LOST
-                                                                        : SHUFFLE_FAIL_NOT_STARTED;
 
+    shuffle_programs_remove_source(st, source);
+    shuffle_programs_add_source(st, source, 0);
     if (can_outlive_program(st, source)) {
-        detach_program(st, source);
         st->must_recheck = true;
         abandon_input(st, source, why);
-        return;
+    } else {
+        end_abandoned(st, source, why);
     }
-    source->mode->source_failed(st, source, NULL, why);
-    for (size_t i = 0; i < source->streams_count; i++) {
-        shuffle_outstream_fail(st, source->streams[i], code, why);
-    }
-    detach_source(st, source);
 }
 
 void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *source)
@@ -294,7 +297,7 @@ void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *so
         return;
     }
     if (shuffle_source_is_established(source)) {
-        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, why);
+        end_abandoned(st, source, why);
         return;
     }
     shuffle_notify_close(st, source->program.client);
@@ -381,7 +384,7 @@ bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_out
     if (!has_ended(source)) {
         return false;
     }
-    complete(st, source);
+    end_source(st, source, NULL);
     return true;
 }
 
@@ -389,7 +392,7 @@ void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source 
 {
     assert(source->mode->ends_with_commit && source->cut.is_final);
     if (source->input.state == SHUFFLE_INPUT_ABANDONED) {
-        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->input.abandon_reason);
+        end_abandoned(st, source, source->input.abandon_reason);
         return;
     }
     shuffle_source_enter(source, SHUFFLE_SOURCE_DRAINING);
@@ -402,7 +405,7 @@ void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source 
         }
     }
     if (has_ended(source)) {
-        complete(st, source);
+        end_source(st, source, NULL);
     } else {
         shuffle_streams_arm(st, source->linger_until_ms);
     }
@@ -496,11 +499,11 @@ bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_sourc
 {
     if (shuffle_source_is_lingering(source) &&
             (has_ended(source) || st->now_ms >= source->linger_until_ms)) {
-        complete(st, source);
+        end_source(st, source, NULL);
         return true;
     }
     if (waits_in_vain(source)) {
-        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->input.abandon_reason);
+        end_abandoned(st, source, source->input.abandon_reason);
         return true;
     }
     if (source->input.too_large != NULL) {
