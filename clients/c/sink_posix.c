@@ -27,6 +27,7 @@ struct weft_sink {
     struct stream stream;
     enum weft_format format;
     bool is_committing;
+    bool is_left_out;
     uint32_t interval_ms; /* The commit interval that each GRANT states. */
     bool holds_records; /* The program is reading records in the receive buffer. */
     bool is_drained; /* The node has announced the end of the input. */
@@ -306,9 +307,9 @@ bool sink_is_standby(const struct weft_sink *s)
     return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_PARTITION_HELD;
 }
 
-bool sink_is_rejected(const struct weft_sink *s)
+enum lifecycle_loss sink_loss(const struct weft_sink *s)
 {
-    return shuffle_reason_is_permanent(s->stream.reason_code);
+    return lifecycle_loss_of(s->is_left_out, s->stream.reason_code);
 }
 
 const char *weft_sink_error(const struct weft_sink *s)
@@ -400,7 +401,8 @@ static void on_fail(struct weft_sink *s, struct bytes payload)
         (void)stream_notify(st, &(struct weft_event){.type = WEFT_SOURCE_LOST}, failed.text);
         return;
     }
-    if (!s->is_committing || failed.code != SHUFFLE_FAIL_NODE_LOST ||
+    s->is_left_out = s->is_committing && failed.code == SHUFFLE_FAIL_NODE_LOST;
+    if (!s->is_left_out ||
             stream_notify(st, &(struct weft_event){.type = WEFT_LEFT_OUT}, failed.text)) {
         (void)stream_fail(st, "%.*s", (int)failed.text.size, (const char *)failed.text.data);
     }

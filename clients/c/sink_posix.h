@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "clients/c/files/commit_files.h"
+#include "clients/c/lifecycle/lifecycle.h"
 #include "clients/c/weft.h"
 
 enum sink_kind {
@@ -46,5 +47,5 @@ void sink_set_interval(struct weft_sink *s, uint32_t interval_ms);
 /* True if the latest event WEFT_WAITING means that another worker holds the sink's partition. */
 bool sink_is_standby(const struct weft_sink *s);
 
-/* True if the node has refused the sink permanently, so that attaching again would not help. */
-bool sink_is_rejected(const struct weft_sink *s);
+/* Returns why a committing sink has failed. */
+enum lifecycle_loss sink_loss(const struct weft_sink *s);

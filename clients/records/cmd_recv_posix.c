@@ -124,13 +124,12 @@ static int attach(void *context)
     struct driver *d = context;
     struct committer *c = &d->committer;
     int result = connect_and_receive(d->cli, &d->options);
-    int code = result & ~(RECV_LEFT_OUT | RECV_INPUT_ENDED | RECV_CHECK_FAILED);
+    int code = result & ~(RECV_INPUT_ENDED | RECV_CHECK_FAILED);
 
-    if ((result & RECV_LEFT_OUT) != 0) {
+    if (c->lifecycle.step == LIFECYCLE_ASK_NODE) {
         commit_files_release(c->own_files);
         d->options.number = (uint32_t)c->own_files->files.marked.worker;
         begin_attempt(d, cmd_deadline_ms(d->cli));
-        lifecycle_detached(&c->lifecycle);
     } else if ((result & RECV_INPUT_ENDED) != 0) {
         lifecycle_input_ended(&c->lifecycle, client_now_ms(), code != CLI_EXIT_DONE);
     } else if ((result & RECV_CHECK_FAILED) != 0) {

@@ -334,7 +334,6 @@ static void on_left_out(struct recv *r, const char *text)
 {
     progress_clear(&r->progress);
     cmd_notice("%s; reattaching", text);
-    r->flags |= RECV_LEFT_OUT;
     r->state = ENDED;
 }
 
@@ -418,7 +417,7 @@ static void on_end_of_input(struct recv *r)
 
 static void on_sink_failed(struct recv *r)
 {
-    if (r->files != NULL && sink_is_rejected(r->sink)) {
+    if (r->files != NULL && sink_loss(r->sink) == LIFECYCLE_REJECTED) {
         status_report_refusal(r->options->committer->reporter, weft_sink_error(r->sink));
     }
     fail_after_output(r, bytes_text(weft_sink_error(r->sink)));
@@ -748,6 +747,9 @@ int recv_run(int fd, const struct recv_options *options)
     }
     free(r.header.data);
     free(r.previous.data);
+    if (r.files != NULL && r.flags == 0 && options->committer->lifecycle.step == LIFECYCLE_ATTACH) {
+        lifecycle_lost(&options->committer->lifecycle, client_now_ms(), sink_loss(r.sink), "");
+    }
     weft_sink_close(r.sink);
     output_close(&r.output);
     stdout_close(&r.out);

@@ -22,9 +22,8 @@ enum {
     RECV_MESSAGES_MAX = 64,
     RECV_STALLED_MS = 10000, /* how long the output may go unread before a message is printed */
     RECV_ROTATION_MS = 500, /* The time between two checks of the output directory's path. */
-    RECV_LEFT_OUT = 1 << 8, /* This and the next two are flags in the result of recv_run. */
-    RECV_INPUT_ENDED = 1 << 9,
-    RECV_CHECK_FAILED = 1 << 10,
+    RECV_INPUT_ENDED = 1 << 8, /* This and the next are flags in the result of recv_run. */
+    RECV_CHECK_FAILED = 1 << 9,
 };
 
 struct cli;
@@ -45,10 +44,9 @@ struct recv_options {
 
 /* Attaches a sink on a connected socket, writes all records, and closes the socket. Returns the
  * exit code, and has printed the reason if that is not 0. With `committer`, the result may include
- * one of three flags. RECV_INPUT_ENDED means that the input has ended. RECV_LEFT_OUT means that the
- * node sends the uncommitted records to other sinks, so this sink should settle its files and
- * attach again. RECV_CHECK_FAILED means that the partition check has disconnected the sink, and has
- * chosen the next step of the life cycle. */
+ * one of two flags. RECV_INPUT_ENDED means that the input has ended. RECV_CHECK_FAILED means that
+ * the partition check has disconnected the sink, and has chosen the next step of the life cycle.
+ * Without either flag, the life cycle has been told that the sink is lost. */
 int recv_run(int fd, const struct recv_options *options);
 
 /* The command `weft recv`. With --commit-to, it drives the life cycle of

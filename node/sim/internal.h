@@ -268,7 +268,6 @@ struct world_program {
     /* It was excluded from a checkpoint, after which an exactly-once sink attaches again. */
     bool is_excluded;
     struct shuffle_wire_reason reason; /* The code of the latest wait or refusal. */
-    bool is_refused; /* The node has refused its ATTACH. */
     struct world_handlers on;
     void *owner; /* The context for the handlers. */
     bool hangs;

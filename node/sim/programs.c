@@ -163,7 +163,6 @@ static void on_state(struct world *w, struct world_program *c, const union messa
         c->state = WORLD_RUNNING;
         c->next_us = w->now_us;
     } else if (state->code == SHUFFLE_STATE_REFUSED) {
-        c->is_refused = true;
         world_exit_program(w, c, WORLD_FAILED, state->text);
     }
 }
@@ -537,16 +536,21 @@ size_t world_sink(struct world *w, const struct world_sink_options *o)
 {
     struct world_program *c = world_add_program(w, WORLD_SINK, o->node, o->stage);
     uint8_t role = o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK;
+    const struct shuffle_sink_options options = {.has_workers = !o->commits && o->number != 0,
+            .workers = o->number,
+            .has_since = o->commits && o->sources != 0,
+            .number = o->commits && o->partitions == 0 ? o->number : 0,
+            .partition = o->partition,
+            .partitions = o->partitions};
+    char text[SHUFFLE_SINK_OPTIONS_BYTES];
+    struct bytes name;
 
     c->pace_us = o->pace_us;
     c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
     c->interval_ms = o->interval_ms;
-    if (o->partitions != 0) {
-        (void)snprintf(c->name, sizeof(c->name), "%u/%u:", o->partition, o->partitions);
-        role = SHUFFLE_ROLE_PARTITION;
-    } else if (o->number != 0) {
-        (void)snprintf(c->name, sizeof(c->name), "%u", o->number);
-    }
+    role = o->partitions != 0 ? SHUFFLE_ROLE_PARTITION : role;
+    name = shuffle_sink_options_format(role, &options, text);
+    (void)snprintf(c->name, sizeof(c->name), "%.*s", (int)name.size, (const char *)name.data);
     put_attach(w, c, role, o->sources);
     put_grant(w, c);
     return c->number;

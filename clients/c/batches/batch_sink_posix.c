@@ -360,7 +360,7 @@ static int on_no_room(struct batch_sink *s)
     s->was_detached = true;
     s->is_at_limit = false;
     s->files.is_full = false;
-    lifecycle_detached(&s->committer.lifecycle);
+    lifecycle_lost(&s->committer.lifecycle, client_now_ms(), LIFECYCLE_DETACHED, why.text);
     return rc;
 }
 
@@ -370,7 +370,7 @@ static int on_no_room(struct batch_sink *s)
 static int on_lost(struct batch_sink *s)
 {
     struct lifecycle *l = &s->committer.lifecycle;
-    bool is_rejected = sink_is_rejected(s->sink);
+    enum lifecycle_loss loss = sink_loss(s->sink);
     struct error why;
 
     if (s->is_at_limit || s->files.is_full) {
@@ -383,10 +383,8 @@ static int on_lost(struct batch_sink *s)
     (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
     detach_batch_sink(s);
     /* The partition check has already chosen the next step if it disconnected the sink. */
-    if (l->step == LIFECYCLE_ATTACH && is_rejected) {
-        lifecycle_rejected(l, why.text);
-    } else if (l->step == LIFECYCLE_ATTACH) {
-        lifecycle_refused(l, client_now_ms(), why.text);
+    if (l->step == LIFECYCLE_ATTACH) {
+        lifecycle_lost(l, client_now_ms(), loss, why.text);
     }
     return 0;
 }

@@ -17,6 +17,7 @@ struct lifecycle_options lifecycle_batch_options(uint32_t sources)
             .has_runs = sources > 0,
             .skips_complete_run = true,
             .outlives_input = sources == 0,
+            .outlives_node = true,
             .settles_after_error = true,
             .pause_ms = 100,
             .settle_last_ms = UINT64_MAX,
@@ -67,13 +68,6 @@ void lifecycle_node_absent(struct lifecycle *l, uint64_t now_ms, const char *rea
     forget_refusals(l);
     (void)error_set(&l->message, 0, "%s", reason);
     wait_for(l, now_ms, LIFECYCLE_WAIT_NODE);
-}
-
-void lifecycle_rejected(struct lifecycle *l, const char *reason)
-{
-    assert(l->step == LIFECYCLE_ATTACH);
-    (void)error_set(&l->message, 0, "%s", reason);
-    l->step = LIFECYCLE_FAILED;
 }
 
 /* The node may accept the sink later, when it has restarted or another program has exited. */
@@ -326,10 +320,26 @@ void lifecycle_settled(struct lifecycle *l, uint64_t now_ms)
     }
 }
 
-void lifecycle_detached(struct lifecycle *l)
+void lifecycle_lost(
+        struct lifecycle *l, uint64_t now_ms, enum lifecycle_loss loss, const char *reason)
 {
     assert(l->step == LIFECYCLE_ATTACH);
-    l->step = LIFECYCLE_ASK_NODE;
+    if (loss == LIFECYCLE_DETACHED) {
+        l->step = LIFECYCLE_ASK_NODE;
+    } else if (loss == LIFECYCLE_DROPPED && l->options.outlives_node) {
+        lifecycle_refused(l, now_ms, reason);
+    } else {
+        (void)error_set(&l->message, 0, "%s", reason);
+        l->step = LIFECYCLE_FAILED;
+    }
+}
+
+enum lifecycle_loss lifecycle_loss_of(bool is_left_out, unsigned reason_code)
+{
+    if (is_left_out) {
+        return LIFECYCLE_DETACHED;
+    }
+    return shuffle_reason_is_permanent(reason_code) ? LIFECYCLE_REJECTED : LIFECYCLE_DROPPED;
 }
 
 void lifecycle_input_ended(struct lifecycle *l, uint64_t now_ms, bool has_error)

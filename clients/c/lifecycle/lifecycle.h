@@ -38,6 +38,7 @@
 #pragma once
 
 #include "clients/c/lifecycle/settle.h"
+#include "shuffle/wire/reason.h"
 
 enum {
     LIFECYCLE_PROBES = 3,
@@ -60,8 +61,7 @@ enum lifecycle_step {
     /* Perform a pass of `settle`, and call lifecycle_settled. */
     LIFECYCLE_SETTLE,
     /* Attach the sink and write its records, with further passes whenever they are due. Then call
-     * lifecycle_input_ended, lifecycle_detached, lifecycle_node_absent, lifecycle_refused or
-     * lifecycle_rejected.
+     * lifecycle_input_ended, lifecycle_lost, lifecycle_node_absent or lifecycle_refused.
      * A sink with a partition calls lifecycle_granted when it receives the frame WORKER. */
     LIFECYCLE_ATTACH,
     /* While the sink stays attached and handles no frames, perform a pass of `settle`, read the
@@ -98,6 +98,13 @@ enum lifecycle_run {
     LIFECYCLE_RUN_COMPLETE, /* An earlier program has received the end of the input. */
 };
 
+/* Why a sink is no longer attached, although its input has not ended. */
+enum lifecycle_loss {
+    LIFECYCLE_DETACHED, /* The node has left the sink out, or the sink had no room. */
+    LIFECYCLE_DROPPED, /* The node has exited, or has failed or refused the sink. */
+    LIFECYCLE_REJECTED, /* The node has refused the sink, and only an operator can change that. */
+};
+
 /* The options in which `weft recv` and batches differ. */
 struct lifecycle_options {
     /* A single program reads all files, and stores the latest epoch that it has read (settle.h). */
@@ -109,6 +116,8 @@ struct lifecycle_options {
     /* The sink attaches again after the end of the input, which a node also announces when it
      * shuts down. */
     bool outlives_input;
+    /* The sink tries to attach again after its node has dropped it. */
+    bool outlives_node;
     /* The last files are settled even if the sink has reported an error, such as a lost source. */
     bool settles_after_error;
     /* The length of each LIFECYCLE_WAIT. */
@@ -173,11 +182,8 @@ void lifecycle_node_answered(struct lifecycle *l, const struct outcome_node *nod
 /* No node is listening. The sink waits for one without a limit. */
 void lifecycle_node_absent(struct lifecycle *l, uint64_t now_ms, const char *reason);
 
-/* The node did not answer, did not accept the sink, or has dropped it. */
+/* The node did not accept the connection, or did not answer. */
 void lifecycle_refused(struct lifecycle *l, uint64_t now_ms, const char *reason);
-
-/* The node has refused the sink permanently (see sink_is_rejected), which fails it at once. */
-void lifecycle_rejected(struct lifecycle *l, const char *reason);
 
 /* The attached sink has received an event, so earlier refusals no longer count. */
 void lifecycle_accepted(struct lifecycle *l);
@@ -198,8 +204,12 @@ void lifecycle_run_begun(struct lifecycle *l, uint64_t now_ms, enum lifecycle_ru
 void lifecycle_settled(struct lifecycle *l, uint64_t now_ms);
 void lifecycle_woken(struct lifecycle *l);
 
-/* The sink was left out, or has detached for lack of room, and may attach again at once. */
-void lifecycle_detached(struct lifecycle *l);
+/* Classifies a failed sink. `reason_code` is that of the latest frame REASON. */
+enum lifecycle_loss lifecycle_loss_of(bool is_left_out, unsigned reason_code);
+
+/* Decides whether the sink attaches again at once, retries after a pause, or fails. */
+void lifecycle_lost(
+        struct lifecycle *l, uint64_t now_ms, enum lifecycle_loss loss, const char *reason);
 
 /* The input has ended, and all records of the sink are committed. `has_error` is true if the sink
  * has reported an error nevertheless, such as a lost source. */

@@ -341,6 +341,7 @@ CLUSTER_TEST(wrong_worker_on_a_restarted_node_does_not_displace_the_right_one)
         rival = start(c, 3, "orders", 0, count);
         world_run(c->w, 3000);
         world_recv_start(c->w, c->workers[1], 3);
+        c->workers[1]->life.options.outlives_node = true; /* A batch worker retries a refusal. */
         world_run(c->w, 1000);
         world_restart(c->w, 1, true);
         world_restart(c->w, 2, true);

@@ -234,6 +234,7 @@ static void attach(struct world *w, struct world_recv *r)
 {
     r->sink = world_program(w, world_sink(w, &(struct world_sink_options){.node = r->node,
                                                      .stage = r->stage,
+                                                     .sources = r->sources,
                                                      .commits = true,
                                                      .number = r->number,
                                                      .partition = r->partition,
@@ -474,17 +475,15 @@ static bool perform_step(struct world *w, struct world_recv *r)
 static void on_sink_over(struct world *w, struct world_recv *r)
 {
     const struct world_program *sink = r->sink;
+    enum lifecycle_loss loss = lifecycle_loss_of(sink->is_excluded, sink->reason.code);
 
     r->sink = NULL;
-    if (sink->is_excluded) {
-        lifecycle_detached(&r->life);
-    } else if (sink->state == WORLD_DONE) {
+    if (sink->state == WORLD_DONE) {
         lifecycle_input_ended(&r->life, now_ms(w), false);
-    } else if (shuffle_reason_is_permanent(sink->reason.code)) {
-        lifecycle_rejected(&r->life, sink->text);
-    } else if (sink->is_refused && strstr(sink->text, "partition") != NULL) {
-        lifecycle_refused(&r->life, now_ms(w), sink->text);
-    } else {
+        return;
+    }
+    lifecycle_lost(&r->life, now_ms(w), loss, sink->text);
+    if (r->life.step == LIFECYCLE_FAILED && loss == LIFECYCLE_DROPPED) {
         end(w, r, sink->text);
     }
 }

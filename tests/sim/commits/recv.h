@@ -33,6 +33,7 @@ struct world_recv {
     /* The option --partition. The command has none if `partitions` is 0. */
     uint32_t partition;
     uint32_t partitions;
+    uint32_t sources; /* The option --sources, or 0 for --follow. The run begins at epoch 0. */
     uint32_t interval_ms; /* The option --commit-interval, or 0. It applies from the next attach. */
     /* Set by a test that will not use the directory again. It may keep unfinished files. */
     bool is_abandoned;

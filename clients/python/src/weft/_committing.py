@@ -325,19 +325,22 @@ class CommittingSink:
             self._reporter.stand_by()
 
     def _store_input(self, stream: EncodedSinkStream) -> bool:
-        """Returns True at the end of the input, and False after the sink has waited for room."""
+        """Returns True at the end of the input, and False if the sink may attach again at once."""
         self._committed_records = 0
         self._shared.steps = steps = _Steps(self._options.path, stream)
         self._shared.pause(0)  # Notices a call of close() that came too early to see `steps`.
         try:
             self._receive(steps, stream)
             return True
+        except LeftOutError:
+            self._disconnect()
+            return False
         except (StreamError, NoNodeError) as error:
             if self._shared.is_closing:
                 raise Closed from error
             if stream.is_rejected:
                 raise Rejected(str(error)) from error
-            if stream.is_attached or isinstance(error, LeftOutError):
+            if stream.is_attached:
                 self._refused_since = None
             raise _Refused(str(error)) from error
         except AtLimit as limit:

@@ -239,12 +239,11 @@ static bool attach(struct replay *r)
     }
     if (r->is_granted) {
         lifecycle_granted(&r->life, number_at(r->event, 1));
-    } else if (shuffle_reason_is_permanent(shuffle_released_refusal(bytes_text(r->event)))) {
-        lifecycle_rejected(&r->life, r->event);
     } else if (starts_with(r->event, "refused") || event_is(r, "dropped")) {
-        lifecycle_refused(&r->life, r->now_ms, r->event);
-    } else if (event_is(r, "detached")) {
-        lifecycle_detached(&r->life);
+        lifecycle_lost(&r->life, r->now_ms,
+                lifecycle_loss_of(false, shuffle_released_refusal(bytes_text(r->event))), r->event);
+    } else if (event_is(r, "detached") || event_is(r, "left out")) {
+        lifecycle_lost(&r->life, r->now_ms, LIFECYCLE_DETACHED, r->event);
     } else if (starts_with(r->event, "ended")) {
         lifecycle_input_ended(&r->life, r->now_ms, event_is(r, "ended with loss"));
     } else {

@@ -18,7 +18,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[3] / "clients/python/src"))
 
 from weft import _arguments, _batches, _committing, _directory, _files, _shared, _storage
-from weft._protocol import REFUSED, STATE, WORKER, LeftOutError, NoNodeError, WeftError, frame
+from weft._protocol import (REFUSED, STATE, WORKER, LeftOutError, NoNodeError, StreamError,
+                            WeftError, frame)
 
 SOURCES = {"batches": 1, "endless": 0, "partition": 0}  # by driver
 
@@ -96,8 +97,8 @@ def replace_node_and_clock(script, stack):
             stream.receive(frame(STATE, bytes([REFUSED]) + event.encode()))
             stream.take()
         elif event != "ended":
-            raise {"dropped": LeftOutError(event, 0), "detached": _storage.AtLimit(),
-                   "closed": _shared.Closed()}[event.split()[0]]
+            raise {"dropped": StreamError(event, 0), "left out": LeftOutError(event, 0),
+                   "detached": _storage.AtLimit(), "closed": _shared.Closed()}[event]
 
     stack.enter_context(mock.patch("time.monotonic", lambda: script.now_ms / 1000))
     stack.enter_context(mock.patch.object(_shared.Shared, "pause", pause))
