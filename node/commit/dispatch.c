@@ -52,6 +52,10 @@ static void on_blocked(
     } else {
         commit_waiting_on_report(c, now_ms, msg);
         commit_action_queue_push_members(c, msg);
+        if (msg->epoch > commit_log_head(&c->log)) {
+            /* A stage may be waiting because this node has missed its placement. */
+            commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
+        }
     }
 }
 

@@ -487,7 +487,7 @@ static void notify_clients(
     }
     for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
             s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
-        shuffle_cut_notify_sink(st, s, outcome, is_for_all);
+        (void)shuffle_cut_notify_sink(st, s, outcome, is_for_all);
     }
     for (size_t i = 0; i < laminar->sources_count; i++) {
         (void)shuffle_notify_outcome(

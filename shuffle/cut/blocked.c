@@ -31,21 +31,11 @@ void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage 
 
 /* ---- connections ---- */
 
-static bool takes_part(const struct shuffle_streams *st, uint64_t node)
-{
-    for (size_t i = 0; i < st->commit->members_count; i++) {
-        if (st->commit->members[i] == node) {
-            return true;
-        }
-    }
-    return node == st->options.id;
-}
-
 /* Blocks the stage if its stream to or from the node cannot carry a mark. */
 static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *stage, uint64_t node,
         bool is_connected)
 {
-    if (!takes_part(st, node)) {
+    if (!shuffle_commit_has_member(st, node)) {
         shuffle_blocked_add(st, stage, SHUFFLE_WAIT_NOT_COMMITTING, node);
     } else if (!is_connected) {
         shuffle_blocked_add(st, stage, SHUFFLE_WAIT_DISCONNECTED, node);
@@ -54,7 +44,7 @@ static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *s
 
 /* ---- sources ---- */
 
-/* Blocks the source's stage if a sink is lost or unreachable, or if records must be resent. */
+/* Blocks the source's stage if a sink is lost or has no open stream, or if records must be resent. */
 static void check_source(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -63,8 +53,7 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
         if (out->state == SHUFFLE_OUT_LOST) {
             shuffle_blocked_add(st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node);
         } else if (out->state != SHUFFLE_OUT_DONE && shuffle_commit_needs_mark(out)) {
-            check_peer(st, source->stage, out->sink.node,
-                    !out->was_open || out->state == SHUFFLE_OUT_OPEN);
+            check_peer(st, source->stage, out->sink.node, out->state == SHUFFLE_OUT_OPEN);
         }
     }
     if (source->spill.replay.head != NULL) {

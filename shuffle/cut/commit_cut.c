@@ -154,6 +154,16 @@ static void list_named_sources(struct shuffle_streams *st)
     }
 }
 
+bool shuffle_commit_has_member(const struct shuffle_streams *st, uint64_t node)
+{
+    for (size_t i = 0; i < st->commit->members_count; i++) {
+        if (st->commit->members[i] == node) {
+            return true;
+        }
+    }
+    return node == st->options.id;
+}
+
 /* Replaces the list of nodes that take part in cuts with a copy of `members`. */
 static void set_members(struct shuffle_commit *commit, const uint64_t *members, size_t count)
 {
@@ -289,14 +299,6 @@ void shuffle_commit_on_sink_left(struct shuffle_streams *st, const struct shuffl
 
 /* ---- the outcome ---- */
 
-/* Withdraws a stream that was opened after its source's final cut, and will never carry a
- * record. */
-static void withdraw_unused_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
-{
-    shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NOT_STARTED, "the source has ended");
-    shuffle_outstream_finish(st, out);
-}
-
 static void note_committed_records(
         const struct shuffle_streams *st, struct shuffle_stage *stage, uint64_t epoch)
 {
@@ -310,8 +312,6 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
         const struct shuffle_wire_outcome *outcome)
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
-    bool has_source_ended =
-            is_committed && source->cut.is_final && !shuffle_source_is_lingering(source);
 
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
@@ -321,8 +321,6 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
                 note_committed_records(st, source->stage, outcome->epoch);
             }
             shuffle_outstream_committed(st, out, out->records_before_cut);
-        } else if (has_source_ended && !out->is_leaving) {
-            withdraw_unused_stream(st, out);
         }
         if (out->is_done && !shuffle_commit_needs_mark(out)) {
             shuffle_outstream_finish(st, out);
@@ -335,6 +333,20 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
             source->cut.is_final) {
         shuffle_source_committed(st, source);
     }
+}
+
+/* True if the cut includes every node on which a source may be running. */
+static bool has_all_nodes(struct shuffle_streams *st)
+{
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member *node = &st->members.items[i].facts;
+
+        if (node->can_commit && node->active && !shuffle_commit_has_member(st, node->id) &&
+                !shuffle_streams_has_lost_node(st, node->id)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* If the epoch was committed, counts the sink's records before the cut as committed, and ends the
@@ -360,7 +372,10 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
             shuffle_instream_set_end(in, in->mark.records_before);
         }
     }
-    shuffle_cut_notify_sink(st, sink, outcome, false);
+    if (shuffle_cut_notify_sink(st, sink, outcome, false) && is_committed &&
+            sink->may_lack_sources) {
+        shuffle_sink_on_commit(st, sink, has_all_nodes(st));
+    }
 }
 
 /* Applies the outcome to all sources and sinks that the cut includes, and ends the cut. */

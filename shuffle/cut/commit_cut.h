@@ -149,6 +149,9 @@ void shuffle_streams_set_waiting_stages(
  * `align_timeout`. */
 uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st);
 
+/* True if the node takes part in cuts, according to the leader's latest list. */
+bool shuffle_commit_has_member(const struct shuffle_streams *st, uint64_t node);
+
 /* True unless the stream has left the placement and all its records are committed. */
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out);
 

@@ -141,9 +141,8 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
 static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
     source->cut.records = shuffle_route_cut(source);
-    source->cut.is_final = shuffle_source_has_read_all(source) &&
-                           source->cut.records == source->input.records &&
-                           !shuffle_source_awaits_partitions(source);
+    source->cut.is_final =
+            shuffle_source_has_read_all(source) && source->cut.records == source->input.records;
     for (size_t i = 0; i < source->streams_count; i++) {
         if (needs_mark(source->streams[i])) {
             mark_stream(st, source->streams[i]);
@@ -363,10 +362,10 @@ bool shuffle_cut_take_echo(struct shuffle_sink *sink, const struct shuffle_wire_
 
 /* ---- outcomes ---- */
 
-void shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+bool shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_outcome *outcome, bool is_for_all)
 {
-    (void)shuffle_notify_outcome(
+    return shuffle_notify_outcome(
             st, sink->program.client, &sink->cut.outcomes, outcome, is_for_all);
 }
 

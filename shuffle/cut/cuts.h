@@ -142,8 +142,8 @@ bool shuffle_cut_take_echo(struct shuffle_sink *sink, const struct shuffle_wire_
 /* --- outcomes --- */
 
 /* Sends the outcome to the sink's client if it was sent the cut's MARK, or if `is_for_all` is
- * set. */
-void shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+ * set. Returns true if it was sent the MARK. */
+bool shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_outcome *outcome, bool is_for_all);
 
 /* Sends the outcome to the source's client if it was sent the cut's MARK, or if `is_for_all` is

@@ -69,9 +69,6 @@ static enum need find_source_need(
          * epoch. Nodes learn what they have missed when the next epoch begins. */
         return source->opening.retry_ms == 0 ? NONE : SOON;
     }
-    if (shuffle_source_awaits_partitions(source)) {
-        return SOON; /* The holder's node may have missed the placement. */
-    }
     if (source->spill.is_held) {
         need = SOON; /* The leader of the cut that moves the stage may have been lost. */
     }
@@ -93,7 +90,7 @@ static enum need find_source_need(
 /* A sink with an open stream requests nothing, because the source's node does so. */
 static enum need find_sink_need(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (shuffle_sink_has_open_stream(sink) || shuffle_sink_is_fully_committed(sink) ||
+    if (!shuffle_sink_awaits_commit(sink) || shuffle_sink_has_open_stream(sink) ||
             is_blocked(st, sink->stage)) {
         return NONE;
     }
@@ -135,7 +132,7 @@ static uint32_t find_source_interval_ms(
     uint32_t longest_ms = 0;
 
     if (!st->commit->supports_intervals || st->drain_at_ms != 0 ||
-            !shuffle_source_is_established(source) || shuffle_source_awaits_partitions(source)) {
+            !shuffle_source_is_established(source)) {
         return SHUFFLE_DEFAULT_INTERVAL_MS;
     }
     for (size_t i = 0; i < source->streams_count; i++) {

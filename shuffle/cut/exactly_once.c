@@ -92,9 +92,15 @@ static void input_abandoned(struct shuffle_streams *st)
 }
 
 /* The stage may no longer be blocked, so the list of blocked stages is rebuilt at once. */
-static void replay_finished(struct shuffle_streams *st)
+static void review_blocked_stages(struct shuffle_streams *st)
 {
     st->commit->checked_ms = 0;
+}
+
+static void stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    shuffle_cut_on_stream_opened(st, out);
+    review_blocked_stages(st);
 }
 
 /* ---- sinks ---- */
@@ -182,13 +188,13 @@ const struct shuffle_mode shuffle_exactly_once = {
         .mark_sink = shuffle_cut_mark_sink,
         .before_sink_mark = shuffle_commit_subtract_sink_marks,
         .sink_echoed = sink_echoed,
-        .stream_opened = shuffle_cut_on_stream_opened,
+        .stream_opened = stream_opened,
         .source_established = shuffle_cut_hold_new_source,
         .done_received = done_received,
         .sink_lost = shuffle_commit_on_sink_lost,
         .source_failed = source_failed,
         .input_abandoned = input_abandoned,
-        .replay_finished = replay_finished,
+        .replay_finished = review_blocked_stages,
         .defers_open = defers_open,
         .defers_new_stream = defers_new_stream,
         .admit = admit,

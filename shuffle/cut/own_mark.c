@@ -42,7 +42,7 @@ bool shuffle_own_mark_on_echo(
         return false;
     }
     sink->own_mark = 0;
-    shuffle_cut_notify_sink(st, sink, &aborted, false);
+    (void)shuffle_cut_notify_sink(st, sink, &aborted, false);
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->is_end_marked) {
             in->is_published = true;

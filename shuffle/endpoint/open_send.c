@@ -335,7 +335,7 @@ void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_sourc
 
 void shuffle_open_send_arm_deadline(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    out->connect_deadline_ms = st->now_ms + 3 * st->options.connect_timeout_ms;
+    out->connect_deadline_ms = st->now_ms + shuffle_streams_reconnect_ms(st);
     shuffle_streams_arm(st, out->connect_deadline_ms);
 }
 

@@ -6,7 +6,9 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
+#include "shuffle/endpoint/places.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
@@ -93,18 +95,21 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
     shuffle_sink_repeat_reason(st, sink);
 }
 
-/* Returns how many sources had already ended in the run of a sink that attaches again after it was
- * evicted or detached. */
-static uint64_t ended_before(const struct shuffle_streams *st, struct shuffle_stage *stage,
-        const struct shuffle_wire_attach *attach)
+/* A sink that attaches again after it was evicted or detached continues its run, with the sources
+ * that had already ended. */
+static void continue_run(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t reported)
 {
-    bool is_same = shuffle_role_commits(attach->role) && stage->evicted_ms != 0 &&
-                   attach->want == stage->evicted_want &&
+    struct shuffle_stage *stage = sink->stage;
+    bool is_same = sink->mode->is_exactly_once && stage->evicted_ms != 0 &&
+                   sink->want == stage->evicted_want &&
                    st->now_ms < stage->evicted_ms + SHUFFLE_REATTACH_MS;
-    uint64_t reported = attach->options.ended;
 
     stage->evicted_ms = 0;
-    return is_same && stage->evicted_ended > reported ? stage->evicted_ended : reported;
+    shuffle_sink_count_ended(sink, is_same ? MAX(stage->evicted_ended, reported) : reported);
+    if (is_same && !stage->had_running_source && shuffle_sink_has_enough_sources(sink)) {
+        sink->may_lack_sources = false;
+    }
 }
 
 void shuffle_sink_attach(
@@ -133,8 +138,10 @@ void shuffle_sink_attach(
     sink->want = attach->want;
     sink->format = attach->format;
     sink->mode = commits ? st->exactly_once : st->at_most_once;
+    sink->attached_ms = st->now_ms;
+    sink->may_lack_sources = commits;
     if (attach->role != SHUFFLE_ROLE_PARTITION) {
-        shuffle_sink_count_ended(sink, ended_before(st, stage, attach));
+        continue_run(st, sink, attach->options.ended);
     }
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
@@ -231,6 +238,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
+    sink->stage->had_running_source = sink->may_lack_sources || shuffle_sink_has_open_stream(sink);
     while (sink->streams != NULL) {
         if (sink->streams->state == SHUFFLE_IN_LOST) {
             shuffle_instream_free(st, sink->streams);
@@ -350,6 +358,8 @@ static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
             shuffle_count_text(in->received_records, count),
             shuffle_records_word(in->received_records), why);
     if (!shuffle_source_has_name(&in->source)) { /* a named source can be resumed */
+        /* The run has failed, and must be able to end even if the cluster can no longer commit. */
+        sink->may_lack_sources = false;
         shuffle_notify_fail(
                 st, sink->program.client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
     }
@@ -430,14 +440,29 @@ bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
     return true;
 }
 
+void shuffle_sink_on_commit(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes)
+{
+    bool has_keys = sink->placement.packed != NULL || shuffle_claims_of(sink) != NULL;
+    bool may_be_resumed = sink->stage->had_running_source || !sink->status.had_source;
+    bool awaits_node = !has_all_nodes && may_be_resumed &&
+                       st->now_ms < sink->attached_ms + shuffle_streams_reconnect_ms(st);
+
+    if (has_keys && !awaits_node) {
+        sink->may_lack_sources = false;
+    }
+}
+
 bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
 {
-    bool is_enough = sink->want > 0 && sink->ended.count >= sink->want;
+    bool is_enough = shuffle_sink_has_enough_sources(sink) && !sink->may_lack_sources;
 
     return (is_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
 }
 
-/* Advances a sink whose run is over to ENDING, and sends it MARK DRAIN after its last record. The workers of fixed partitions leave one by one after that mark, so they must first have echoed all others. */
+/* Advances a sink whose run is over to ENDING, and sends it MARK DRAIN after its last record. The
+ * workers of fixed partitions leave one by one after that mark, so they must first have echoed all
+ * others. */
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&
@@ -456,8 +481,19 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
+/* A stage without a placement has no running source. If it lacks a partition, it is not cut either. */
+static bool holds_partition_of_unplaced_stage(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    return shuffle_claims_of(sink) != NULL && !shuffle_claims_are_pending(sink) &&
+           shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL;
+}
+
 void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
+    if (sink->may_lack_sources && holds_partition_of_unplaced_stage(st, sink)) {
+        sink->may_lack_sources = false;
+    }
     shuffle_shares_settle(st, sink);
     shuffle_sink_deliver(st, sink);
     settle_streams(st, sink);

@@ -34,6 +34,11 @@ void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is
     }
 }
 
+uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st)
+{
+    return 3 * st->options.connect_timeout_ms;
+}
+
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
@@ -42,7 +47,7 @@ bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
     if (entry != NULL && entry->is_member && entry->facts.live) {
         return false;
     }
-    at_ms = entry == NULL ? 0 : entry->received_ms + 3 * st->options.connect_timeout_ms;
+    at_ms = entry == NULL ? 0 : entry->received_ms + shuffle_streams_reconnect_ms(st);
     if (st->now_ms >= at_ms) {
         return true;
     }

@@ -129,8 +129,11 @@ void shuffle_streams_request_turn(struct shuffle_streams *st);
 /* Requests a tick no later than `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
 
-/* True if the node is dead and has been silent for three times `connect_timeout`, which is the time
- * allowed for replacing a connection. If that time is still running, requests a tick at its end. */
+/* Returns the time that a stream is allowed for replacing its connection. */
+uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st);
+
+/* True if the node is dead and has been silent for that time. If the time is still running,
+ * requests a tick at its end. */
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
 
 /* Tells the node that a stream has started or stopped using the link. Link 0 and the pseudo-links

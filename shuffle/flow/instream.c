@@ -371,7 +371,7 @@ void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instr
     if (in->state != SHUFFLE_IN_OPEN) {
         return;
     }
-    in->expires_ms = st->now_ms + 3 * st->options.connect_timeout_ms + 1000;
+    in->expires_ms = st->now_ms + shuffle_streams_reconnect_ms(st) + 1000;
     st->must_recheck = true;
     shuffle_streams_arm(st, in->expires_ms);
 }
@@ -380,7 +380,7 @@ void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instr
  * `peer_timeout` to notice that the connection has ended, and only then tries to reconnect. */
 static uint64_t remember_until(const struct shuffle_streams *st)
 {
-    return st->now_ms + st->options.peer_timeout_ms + 3 * st->options.connect_timeout_ms + 1000;
+    return st->now_ms + st->options.peer_timeout_ms + shuffle_streams_reconnect_ms(st) + 1000;
 }
 
 /* Removes the stream from its link and its sink. */

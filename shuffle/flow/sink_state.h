@@ -133,6 +133,10 @@ struct shuffle_sink {
     uint32_t want; /* how many sources the run has; 0 if it never ends (--follow) */
     uint8_t format;
     struct shuffle_sink_status status;
+    uint64_t attached_ms;
+    /* Sources may be running that have no stream to this exactly-once sink yet, so its run must
+     * not end (shuffle_sink_on_commit). */
+    bool may_lack_sources;
 
     /* Written by programs.c. */
     struct shuffle_program program;
@@ -181,6 +185,19 @@ static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *si
 {
     return !sink->mode->retains_records ||
            sink->commit.committed_records == sink->output.delivered_records;
+}
+
+/* True if as many sources have ended as the sink waits for. Others may still be running. */
+static inline bool shuffle_sink_has_enough_sources(const struct shuffle_sink *sink)
+{
+    return sink->want > 0 && sink->ended.count >= sink->want;
+}
+
+/* True if the sink needs a commit, for its records or in order to end its run. */
+static inline bool shuffle_sink_awaits_commit(const struct shuffle_sink *sink)
+{
+    return !shuffle_sink_is_fully_committed(sink) ||
+           (sink->may_lack_sources && shuffle_sink_has_enough_sources(sink));
 }
 
 /* Returns how many sources have ended, without those that the node counts by name. */

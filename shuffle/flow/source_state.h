@@ -175,13 +175,6 @@ static inline bool shuffle_source_is_lingering(const struct shuffle_source *sour
     return source->linger_until_ms != 0;
 }
 
-/* True if the source is still opening a stream to a new holder of fixed partitions. The source must
- * not end before that stream is open, or the holder's workers would never learn of its end. */
-static inline bool shuffle_source_awaits_partitions(const struct shuffle_source *source)
-{
-    return source->placement.has_partitions && source->opening.unanswered > 0;
-}
-
 /* Returns the source with that client number, or NULL. */
 struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
 

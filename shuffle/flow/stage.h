@@ -65,6 +65,7 @@ struct shuffle_stage {
     /* The number of marks for which the local sink and its predecessors have been slow since one
      * of them was last fast. Written by pace.c. */
     uint64_t slow_marks;
+    bool had_running_source; /* The previous sink left while a source may have been running. */
     /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
      * its count of ended sources and its `want`. */
     uint64_t evicted_ended;

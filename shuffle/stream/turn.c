@@ -78,7 +78,7 @@ static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuff
     }
     return !sink->mode->retains_records ||
            (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
-                   shuffle_sink_is_fully_committed(sink));
+                   !shuffle_sink_awaits_commit(sink));
 }
 
 /* True if the program has nothing to do until another frame or event arrives. */
