@@ -92,7 +92,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "reconnect_min", CONF_DURATION, AT(shuffle.reconnect_min_ms), 10, HOUR, "100ms", "",
      "The delay before the node retries a failed connection attempt. The delay doubles after each further failure."},
     {"shuffle", "reconnect_max", CONF_DURATION, AT(shuffle.reconnect_max_ms), 10, HOUR, "10s", "",
-     "The maximum delay between two connection attempts."},
+     "The maximum delay between two connection attempts. While records wait for the connection, the delay stops growing at one second."},
 
     {"checkpoint", "interval", CONF_INTERVAL, AT(checkpoint.interval_ms), 50, 24 * HOUR, "0", "",
      "The time from the start of one periodic checkpoint to the start of the next. Only the leader's value is used. With 0, a checkpoint is taken only when weft barrier requests one, or when a new sink needs its share of the keys. Exactly-once commits happen regardless of this setting."},

@@ -36,7 +36,7 @@ void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is
 
 uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st)
 {
-    return 3 * st->options.connect_timeout_ms;
+    return SHUFFLE_RECONNECT_TIMEOUTS * st->options.connect_timeout_ms;
 }
 
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)

@@ -5,7 +5,7 @@
  *     │
  *     └── FAIL, source node dead or restarted, timeout ──► LOST ──► FAILED
  *
- * If the link of an OPEN stream ends, the stream waits for three times `connect_timeout` plus
+ * If the link of an OPEN stream ends, the stream waits for four times `connect_timeout` plus
  * one second for the source to repeat its OPEN, and then resumes. DONE and FAILED streams are
  * remembered for that time plus `peer_timeout`, so that a source whose link broke at the wrong
  * moment can still learn the result. At most SHUFFLE_ENDED_MAX streams are remembered. */

@@ -1,5 +1,6 @@
 /* Connecting to peers: addresses, attempts, back-off, and the frames that wait
  * meanwhile. */
+#include "base/macros.h"
 #include "shuffle/link/internal.h"
 
 #include <assert.h>
@@ -316,6 +317,12 @@ static void end_failed_round(struct shuffle_pool *pool, struct shuffle_peer *pee
     shuffle_peer_set_state(peer, next);
 }
 
+/* A stream waits only for a limited time, so the back-off is short while its peer is wanted. */
+static uint64_t wanted_backoff_max_ms(const struct shuffle_pool *pool)
+{
+    return MAX(pool->options.reconnect_min_ms, SHUFFLE_RECONNECT_MS);
+}
+
 /* Returns the next back-off with a random jitter of up to 25% either way, and doubles the back-off
  * for the attempt after that. */
 static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_peer *peer)
@@ -323,6 +330,9 @@ static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_peer *
     uint64_t base_ms = peer->backoff_ms;
     uint64_t jittered_ms = base_ms - base_ms / 4 + prng_below(&pool->prng, base_ms / 2 + 1);
 
+    if (is_wanted(pool, peer) && base_ms > wanted_backoff_max_ms(pool)) {
+        return wanted_backoff_max_ms(pool);
+    }
     peer->backoff_ms = base_ms > pool->options.reconnect_max_ms / 2 ? pool->options.reconnect_max_ms
                                                                     : base_ms * 2;
     return jittered_ms;
@@ -502,8 +512,10 @@ void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
         (void)emit_unreachable(pool, peer, ERR_INVALID);
         return;
     }
-    peer->wanted_until_ms = now_ms + 3 * pool->options.connect_timeout_ms;
+    peer->wanted_until_ms = now_ms + SHUFFLE_RECONNECT_TIMEOUTS * pool->options.connect_timeout_ms;
     if (peer->state == SHUFFLE_PEER_IDLE) {
         shuffle_connect_start(pool, peer);
+    } else if (peer->state == SHUFFLE_PEER_BACKOFF) {
+        set_deadline(pool, peer, MIN(peer->deadline_ms, now_ms + wanted_backoff_max_ms(pool)));
     }
 }

@@ -76,6 +76,10 @@ void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
     if (link == NULL || link->state != SHUFFLE_LINK_CONNECTING) {
         return;
     }
+    if (link->scouted != 0) {
+        shuffle_scout_end(pool, link, true);
+        return;
+    }
     if (!encrypt(pool, link) ||
             shuffle_link_push_number(pool, link, SHUFFLE_TAG_HELLO, pool->options.id) != 0) {
         shuffle_link_end(pool, link, &shuffle_link_no_memory);
@@ -100,7 +104,9 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
     struct shuffle_ending ending = {SHUFFLE_CLOSE_LOST, SHUFFLE_DROP_CONNECT, why};
 
     pool->now_ms = now_ms;
-    if (link != NULL) {
+    if (link != NULL && link->scouted != 0) {
+        shuffle_scout_end(pool, link, false);
+    } else if (link != NULL) {
         shuffle_link_peer(pool, link)->is_port_closed = is_port_closed;
         shuffle_link_end(pool, link, &ending);
     }

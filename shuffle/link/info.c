@@ -100,7 +100,8 @@ uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link->peer == peer && link->received_ms > received_ms) {
+        if (link != NULL && link->peer == peer && link->count.bytes_in > 0 &&
+                link->received_ms > received_ms) {
             received_ms = link->received_ms;
         }
     }

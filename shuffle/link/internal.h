@@ -10,6 +10,7 @@
 enum {
     /* The time allowed for writing Close, and again for the peer to close its side. */
     SHUFFLE_CLOSE_MS = 1000,
+    SHUFFLE_RECONNECT_MS = 1000, /* The interval between attempts to reach a peer that is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
     /* An incomplete frame must make progress in each period of this length: at
      * least 16 KiB, and at least a 64th of a longer frame. */
@@ -169,6 +170,14 @@ bool shuffle_input_retry(struct shuffle_pool *pool);
 
 /* Checks all deadlines of the link, which may end it. */
 void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link);
+
+/* --- shuffle/link/scout.c --- */
+
+/* Opens a scout for the link if it is silent. */
+void shuffle_scout_tick(struct shuffle_pool *pool, struct shuffle_link *link);
+
+/* Frees the scout, and ends the link that it was opened for if an outage is over. */
+void shuffle_scout_end(struct shuffle_pool *pool, struct shuffle_link *scout, bool is_connected);
 
 /* --- shuffle/link/connect.c --- */
 

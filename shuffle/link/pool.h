@@ -12,8 +12,9 @@
  * report it with `shuffle_pool_peer`, within `connect_timeout`. CONNECT gives the
  * address to the adaptor, which reports `_connected` or `_connect_failed`. After a
  * failure a discovered address is removed and resolved again; if there is no
- * other, the pool reports UNREACHABLE. While the peer is wanted, it is tried again
- * after a back-off of `reconnect_min` to `reconnect_max`, doubling, with jitter. A
+ * other, the pool reports UNREACHABLE. The next attempt follows a back-off of
+ * `reconnect_min` to `reconnect_max`, doubling, with jitter. While the peer is wanted,
+ * the pool retries by itself, and the back-off stops growing at a second. A
  * new connection starts with:
  *
  *   laminar peer   Hello ►                        UP
@@ -170,7 +171,7 @@ int shuffle_pool_register(
 /* --- sending --- */
 
 /* Requests a link to the peer. Unless a link is already up, the pool reports UNREACHABLE for every
- * failed attempt and UP on success. It keeps trying for three times `connect_timeout`. Another call
+ * failed attempt and UP on success. It keeps trying for four times `connect_timeout`. Another call
  * extends that time, but does not shorten a back-off. */
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 

@@ -34,6 +34,10 @@ static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link
     uint64_t timeout_ms =
             shuffle_link_is_closing(link) ? SHUFFLE_CLOSE_MS : pool->options.connect_timeout_ms;
 
+    if (link->scouted != 0) {
+        shuffle_scout_end(pool, link, false);
+        return;
+    }
     if (link->state == SHUFFLE_LINK_CONNECTING) {
         /* The timeout has already delayed the next attempt, and the network may recover at any
          * time, so reset the back-off. */
@@ -171,8 +175,8 @@ static uint64_t silent_since_ms(const struct shuffle_link *link)
 /* Keepalive while a connection is in use. The connecting node sends PING after a silence
  * in either direction, since a source that has sent everything may wait for a slow
  * sink. The accepting node only checks that data arrives, unless it has paused
- * reading itself. */
-static void tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
+ * reading itself. Returns true if the link was ended. */
+static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
     uint64_t quiet_ms = MIN(link->received_ms, link->progress_ms);
@@ -180,11 +184,11 @@ static void tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 
     if (link->state != SHUFFLE_LINK_UP || !is_in_use(link) ||
             link->dialect != SHUFFLE_WEFT_DIALECT || (!link->outgoing && link->is_read_stopped)) {
-        return;
+        return false;
     }
     if (awaits && pool->now_ms - silent_since_ms(link) >= timeout_ms) {
         end_timed_out(pool, link, SHUFFLE_DROP_SILENT, "nothing was received", timeout_ms);
-        return;
+        return true;
     }
     if (link->outgoing && link->ping_ms == 0 && pool->now_ms - quiet_ms >= SHUFFLE_PING_AFTER_MS) {
         if (shuffle_link_push_number(pool, link, SHUFFLE_TAG_PING, pool->now_ms) == 0) {
@@ -194,6 +198,7 @@ static void tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
     }
     shuffle_pool_arm(pool, awaits ? silent_since_ms(link) + timeout_ms
                                   : quiet_ms + MIN(SHUFFLE_PING_AFTER_MS, timeout_ms));
+    return false;
 }
 
 /* Requests another write if the last one found no memory for encrypting the output. */
@@ -214,8 +219,9 @@ void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link 
     }
     shuffle_pool_arm(pool, link->deadline_ms);
     if (shuffle_link_is_closing(link) || tick_superseded(pool, link) || tick_stalled(pool, link) ||
-            tick_unfinished(pool, link) || tick_after_hello(pool, link)) {
+            tick_unfinished(pool, link) || tick_after_hello(pool, link) ||
+            tick_keepalive(pool, link)) {
         return;
     }
-    tick_keepalive(pool, link);
+    shuffle_scout_tick(pool, link);
 }

@@ -65,6 +65,9 @@ enum {
     SHUFFLE_POSITION_MAX = 64, /* the longest position of a source, in bytes */
     SHUFFLE_VERSION = 1, /* the protocol version that GREET announces */
     SHUFFLE_HASH_XXH3 = 1,
+    /* A stream survives an outage of three times `connect_timeout`. It is allowed this many times,
+     * because its link may have been idle before the outage, and has to be replaced after it. */
+    SHUFFLE_RECONNECT_TIMEOUTS = 4,
     SHUFFLE_DEFAULT_INTERVAL_MS = 1000, /* the commit interval of a sink that states none */
     SHUFFLE_COMMIT_MAX_MS = 3600000, /* the longest commit interval */
 

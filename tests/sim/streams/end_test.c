@@ -3,7 +3,7 @@
 
 enum {
     CONNECT_MS = 3000,
-    GIVE_UP_MS = 3 * CONNECT_MS,
+    GIVE_UP_MS = 4 * CONNECT_MS,
     KEEP_MS = GIVE_UP_MS + 1000,
     REMEMBER_MS = 30000 + KEEP_MS,
 };
@@ -391,7 +391,7 @@ static void expect_loss_after_silence(struct flow *f, uint64_t dead, const struc
     assert_int_equal(client->fails, 1);
 }
 
-CLUSTER_TEST(a_dead_node_is_lost_after_nine_silent_seconds, 2)
+CLUSTER_TEST(a_dead_node_is_lost_after_twelve_silent_seconds, 2)
 {
     struct flow f = cluster_flow(5000, 1, 200);
 

@@ -779,6 +779,7 @@ FIXTURE_TEST(a_worker_that_returns_after_its_peers_have_finished_finishes_too)
     assert_null(sink_of(f));
     attach(f, 2, "1/3:");
     grant(f, 1);
+    (void)run_epoch(f, SHUFFLE_OUTCOME_COMMITTED);
     finish(f, 2);
 }
 
@@ -791,7 +792,9 @@ FIXTURE_TEST(a_source_does_not_end_before_it_has_reached_a_new_holder)
     leave(f, 1);
     f->st.options.streams_max = 0; /* The new sink refuses the stream for now. */
     start_workers(f);
-    (void)run_epoch(f, SHUFFLE_OUTCOME_COMMITTED);
+    begin_cut(f);
+    assert_int_equal(f->st.commit->cut.phase, SHUFFLE_PHASE_FAILED);
+    decide(f, SHUFFLE_OUTCOME_ABORTED);
     f->st.options.streams_max = 1;
     f->now_ms += 200;
     shuffle_streams_tick(&f->st, f->now_ms);

@@ -855,7 +855,7 @@ FIXTURE_TEST(a_silent_dead_node_gets_fail)
     begin_out(f);
     know_peer(f, PEER_GENERATION, false);
     assert_false(f->closed);
-    f->now_ms += 9000;
+    f->now_ms += 12000;
     shuffle_streams_tick(&f->st, f->now_ms);
     turn(f);
     assert_true(f->closed);

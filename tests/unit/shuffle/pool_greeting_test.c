@@ -366,6 +366,34 @@ POOL_TEST(with_a_stream_the_connector_pings_and_times_out)
 }
 
 /* The answer to a CONTROL frame comes on another connection. */
+POOL_TEST(silent_link_is_replaced_within_a_second_of_the_end_of_an_outage)
+{
+    struct net *net = begin(1, true);
+    struct wire *wire = greet_stranger(net);
+
+    shuffle_pool_stream_open(pool_of(net, 0), net->now_ms, wire->link[0], true);
+    net->silent_address = net->fake_peer_address;
+    net_advance(net, 7000);
+    net_expect_log(net, 0, "");
+    net->silent_address = (struct addr){.family = ADDR_NONE};
+    net_advance(net, 1000);
+    net_expect_log(net, 0, "down:3>lost");
+}
+
+POOL_TEST(link_that_works_again_after_an_outage_is_kept)
+{
+    struct net *net = begin(1, true);
+    struct wire *wire = greet_stranger(net);
+
+    shuffle_pool_stream_open(pool_of(net, 0), net->now_ms, wire->link[0], true);
+    net->silent_address = net->fake_peer_address;
+    net_advance(net, 7000);
+    net->silent_address = (struct addr){.family = ADDR_NONE};
+    peer_writes(net, wire, "00000001 80");
+    net_advance(net, 10000);
+    net_expect_log(net, 0, "");
+}
+
 POOL_TEST(ping_after_a_long_silence_has_its_full_time)
 {
     struct net *net = begin(1, true);

@@ -50,7 +50,7 @@ POOL_TEST(a_registered_address_is_tried_first_and_never_forgotten)
     assert_true(addr_equal(&pool_of(net, 0)->peers.items[0]->registered_addr, &elsewhere));
 }
 
-POOL_TEST(while_wanted_a_peer_is_tried_again_with_growing_gaps)
+POOL_TEST(while_wanted_a_peer_is_tried_again_at_least_every_second)
 {
     struct net *net = begin(2, true);
     struct shuffle_pool *pool = pool_of(net, 0);
@@ -61,10 +61,10 @@ POOL_TEST(while_wanted_a_peer_is_tried_again_with_growing_gaps)
     net_advance(net, 50);
     attempts = drops(net, 0, SHUFFLE_DROP_CONNECT);
     assert_int_equal(attempts, 1);
-    net_advance(net, 8900);
+    net_advance(net, 11900);
     attempts = drops(net, 0, SHUFFLE_DROP_CONNECT);
-    /* 100, 200, 400 … 6400 ms, each a quarter more or less. */
-    assert_in_range(attempts, 6, 8);
+    /* 100, 200, 400 and 800 ms, each a quarter more or less, and then 1000 ms. */
+    assert_in_range(attempts, 14, 16);
     net_advance(net, 100000);
     assert_in_range(drops(net, 0, SHUFFLE_DROP_CONNECT), attempts, attempts + 1);
 }
