@@ -87,6 +87,7 @@ static const struct field EPOCHS_FIELDS[] = {
         {"history", DIGITS, M(history), 0, OPTIONAL},
         {"partitions_epoch", DIGITS, M(partitions_epoch), 0, OPTIONAL},
         {"can_probe", BOOLEAN, M(can_probe), 0, OPTIONAL},
+        {"can_isolate", BOOLEAN, M(can_isolate), 0, OPTIONAL},
         {"unreachable", ASCENDING_IDS, M(unreachable), M(unreachable_count), OPTIONAL},
         {"is_in_use", BOOLEAN, M(is_in_use), 0, OPTIONAL},
 };

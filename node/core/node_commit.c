@@ -263,8 +263,8 @@ bool node_perform_commit_action(
         install_placements(n, action->value);
         break;
     case COMMIT_MISSED:
-        shuffle_streams_on_missed_epochs(
-                &n->streams, n->now_ms, action->spared, action->spared_count);
+        shuffle_streams_on_missed_epochs(&n->streams, n->now_ms, action->spared,
+                action->spared_count, action->value->placements, action->value->placements_count);
         break;
     case COMMIT_DISCARDED:
         node_log(n, NODE_NOTICE,

@@ -170,6 +170,7 @@ static void set_members(struct shuffle_commit *commit, const uint64_t *members, 
     free(commit->members);
     commit->members = xcalloc(count + 1, sizeof(*commit->members));
     commit->members_count = count;
+    commit->must_check_rollback = true;
     for (size_t i = 0; i < count; i++) {
         commit->members[i] = members[i];
     }
@@ -181,6 +182,8 @@ void shuffle_streams_set_cut_members(
     shuffle_streams_enter(st, now_ms);
     if (st->commit->cut.phase == SHUFFLE_PHASE_NONE) {
         set_members(st->commit, members, count);
+        st->commit->checked_ms = 0;
+        shuffle_streams_request_turn(st);
     }
 }
 
@@ -332,6 +335,11 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
     if (shuffle_cut_notify_source(st, source, outcome, false) && is_committed &&
             source->cut.is_final) {
         shuffle_source_committed(st, source);
+    } else if (outcome->code == SHUFFLE_OUTCOME_UNKNOWN &&
+               source->cut.records > shuffle_source_confirmed_records(source)) {
+        shuffle_source_fail(st, source,
+                "the other nodes committed an epoch without this source, and the outcome of its "
+                "last commit is no longer known");
     }
 }
 
@@ -414,6 +422,7 @@ static void start_next_epoch(
      * date. */
     if (count > 0) {
         stage_reasons_clear(&st->commit->skipped_by_leader);
+        st->commit->checked_ms = 0;
     }
     for (size_t i = 0; i < count; i++) {
         shuffle_recovery_install_placement(st, &placements[i]);

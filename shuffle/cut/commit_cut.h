@@ -25,7 +25,8 @@
  *
  * Lost sources. Only the records before a cut are ever committed. When the node of a source is
  * lost, each sink that has received later records of that source is rolled back: its program
- * drops what is not committed and attaches again, and the other sources resend their part.
+ * drops what is not committed and attaches again, and the other sources resend their part. A sink
+ * that never ends does not wait until the node is lost (absence.h).
  *
  * End of input. A source has ended when its last record is committed. Its final mark tells the
  * sinks so.
@@ -74,7 +75,7 @@ struct shuffle_commit {
     /* The fixed partitions with records in the cut. A partition is added when its worker is sent
      * the MARK, because the cut can still commit if its sink echoes and then leaves. */
     struct shuffle_partitions written_partitions;
-    bool must_check_rollback; /* a sink may have to be rolled back because of a lost source */
+    bool must_check_rollback; /* a sink may have to be rolled back for a lost or absent source */
 };
 
 /* The parameters of an epoch's cut, as chosen by the leader. The streams copy everything that they
@@ -115,11 +116,12 @@ void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now
 void shuffle_streams_apply_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 
-/* Reports that epochs were decided without this node. Its exactly-once sources fail and its sinks
- * are evicted, except in the `spared` stages, which those epochs did not cut. A source that has no
- * record in any cut yet keeps running. */
+/* Reports that epochs were decided without this node. Except in the `spared` stages, which those
+ * epochs did not cut, its sinks are evicted, and its sources fail unless they can resend all their
+ * uncommitted records. `placements` are the current ones, which the node installs next. */
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
-        const struct bytes *spared, size_t spared_count);
+        const struct bytes *spared, size_t spared_count,
+        const struct shuffle_cut_placement *placements, size_t count);
 
 /* Reports that another node considers this sink lost. Evicts the sink if it is still attached
  * here. */

@@ -167,16 +167,15 @@ static struct demand demand_of(const struct shuffle_streams *st, const struct sh
     return d;
 }
 
-/* Asks the node to tell the leader that the stage has lost that sink. */
-static void push_lost_sink(
-        struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
+void shuffle_demand_report_lost_sink(struct shuffle_streams *st, const struct shuffle_stage *stage,
+        const struct shuffle_sink_id *lost)
 {
     uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(copied, sizeof(copied));
     const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_SINK_LOST, .stage = stage};
+            .type = SHUFFLE_STREAMS_SINK_LOST, .stage = bytes_text(stage->name)};
 
-    writer_put(&w, stage);
+    writer_put(&w, action.stage);
     shuffle_wire_put_sink(&w, lost);
     shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
 }
@@ -207,7 +206,7 @@ static void report_lost_sinks(struct shuffle_streams *st)
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
-                push_lost_sink(st, bytes_text(s->stage->name), &s->streams[i]->sink);
+                shuffle_demand_report_lost_sink(st, s->stage, &s->streams[i]->sink);
             }
         }
     }

@@ -23,3 +23,7 @@ void shuffle_demand_send_due_requests(struct shuffle_streams *st);
 /* Restarts the intervals of the stages in the current cut. Call this when the cut is committed,
  * before it ends. */
 void shuffle_demand_on_commit(struct shuffle_streams *st);
+
+/* Asks the node to tell the leader that the stage has lost that sink. */
+void shuffle_demand_report_lost_sink(struct shuffle_streams *st, const struct shuffle_stage *stage,
+        const struct shuffle_sink_id *lost);

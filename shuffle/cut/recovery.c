@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "shuffle/cut/absence.h"
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/modes.h"
@@ -79,6 +80,7 @@ void shuffle_recovery_roll_back_sinks(struct shuffle_streams *st)
             shuffle_sink_rollback(st, sink);
         }
     }
+    shuffle_absence_review(st);
 }
 
 /* ---- lost sinks ---- */
@@ -255,8 +257,39 @@ static bool may_have_missed_outcome(const struct shuffle_source *source)
            (source->cut.records > 0 || source->cut.is_final);
 }
 
+/* True if the source would continue a stream that it had before the missed cuts. */
+static bool keeps_old_stream(
+        const struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+        /* A node may learn the current placement before the cuts that followed it. */
+        bool is_new = out->committed_records == 0 && source->placement.epoch >= sinks->epoch;
+
+        if (out->was_open && out->state != SHUFFLE_OUT_DONE && !is_new &&
+                shuffle_wire_has_sink(sinks, &out->sink)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Rule: a source survives a missed cut only if all its sinks were replaced. That cut has committed
+ * none of its records, and it resends them by the current placement. */
+static bool can_resend_all(const struct shuffle_source *source,
+        const struct shuffle_cut_placement *placements, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal_text(placements[i].stage, source->stage->name)) {
+            return !keeps_old_stream(source, &placements[i].sinks);
+        }
+    }
+    return false;
+}
+
 void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_ms,
-        const struct bytes *spared, size_t spared_count)
+        const struct bytes *spared, size_t spared_count,
+        const struct shuffle_cut_placement *placements, size_t count)
 {
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
@@ -266,7 +299,8 @@ void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_m
             s != NULL; s = next_source) {
         next_source = shuffle_source_with_mode(s->next, &shuffle_exactly_once);
         if (may_have_missed_outcome(s) &&
-                !is_listed(bytes_text(s->stage->name), spared, spared_count)) {
+                !is_listed(bytes_text(s->stage->name), spared, spared_count) &&
+                !can_resend_all(s, placements, count)) {
             shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
         }
     }

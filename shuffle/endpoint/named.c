@@ -61,16 +61,6 @@ static struct shuffle_name name_of(
             .number = source->number};
 }
 
-static uint64_t committed_records(const struct shuffle_source *source)
-{
-    uint64_t records = 0;
-
-    for (size_t i = 0; i < source->streams_count; i++) {
-        records += source->streams[i]->committed_records;
-    }
-    return records;
-}
-
 bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
 {
     struct shuffle_wire_position position;
@@ -102,8 +92,8 @@ struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
     struct shuffle_name name = name_of(st, source);
 
     assert(source->name.is_granted);
-    name.records =
-            source->name.base_records + (is_cut ? source->cut.records : committed_records(source));
+    name.records = source->name.base_records +
+                   (is_cut ? source->cut.records : shuffle_source_confirmed_records(source));
     if (is_cut) {
         add_cut_position(source, &name);
     }

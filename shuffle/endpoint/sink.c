@@ -346,8 +346,7 @@ static const char *loss_reason(const struct shuffle_instream *in)
     return in->has_other_columns ? ", because it has different columns from an older source" : "";
 }
 
-/* Reports a lost source to the client, after that source's last record. `why` ends the sentence. */
-static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
+void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *why)
 {
     char count[SHUFFLE_COUNT_BYTES];
@@ -369,7 +368,7 @@ void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink
 {
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_LOST) {
-            notify_lost(st, sink, in, loss_reason(in));
+            shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
         }
     }
     shuffle_sink_evict(st, sink, "rolled back to the last commit, because a source was lost");
@@ -394,7 +393,7 @@ void shuffle_sink_fail_streams(
         }
         shuffle_window_drop(in);
         shuffle_instream_lose(st, in);
-        notify_lost(st, sink, in, ", because another sink on this node has exited");
+        shuffle_sink_notify_lost(st, sink, in, ", because another sink on this node has exited");
         shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
     }
 }
@@ -409,7 +408,7 @@ static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
         shuffle_instream_flush(st, in);
         if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
             if (sink->mode->is_loss_settled(in)) {
-                notify_lost(st, sink, in, loss_reason(in));
+                shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
         } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records) {

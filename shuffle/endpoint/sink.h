@@ -45,6 +45,10 @@ void shuffle_sink_set_placement(
  * its program attaches again. `why` completes the sentence "the sink of words on node 2 …". */
 void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
 
+/* Reports a lost source to the client, after that source's last record. `why` ends the sentence. */
+void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, const char *why);
+
 /* Rolls an exactly-once sink back to the last commit by evicting it, because it has uncommitted
  * records of a lost source. */
 void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink);

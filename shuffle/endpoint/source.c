@@ -107,7 +107,7 @@ static void notify_summary(struct shuffle_streams *st, const struct shuffle_sour
     shuffle_actions_push(&st->actions, &action, bytes_of(rows, action.rows_count * sizeof(*rows)));
 }
 
-static uint64_t total_confirmed_records(const struct shuffle_source *source)
+uint64_t shuffle_source_confirmed_records(const struct shuffle_source *source)
 {
     uint64_t acked = 0;
 
@@ -148,7 +148,7 @@ static void end_source(
 {
     struct shuffle_stage *stage = source->stage;
     uint32_t client = source->program.client;
-    uint64_t confirmed = total_confirmed_records(source);
+    uint64_t confirmed = shuffle_source_confirmed_records(source);
     bool was_established = shuffle_source_is_established(source);
 
     notify_summary(st, source);
@@ -187,7 +187,7 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
         uint64_t records)
 {
     bool is_all = culprit == NULL;
-    uint64_t acked = is_all ? total_confirmed_records(source) : confirmed_records(culprit);
+    uint64_t acked = is_all ? shuffle_source_confirmed_records(source) : confirmed_records(culprit);
     char lost[SHUFFLE_COUNT_BYTES];
     char all[SHUFFLE_COUNT_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
@@ -492,7 +492,7 @@ static bool waits_in_vain(const struct shuffle_source *source)
     for (size_t i = 0; i < source->streams_count; i++) {
         has_lost_sink |= source->streams[i]->state == SHUFFLE_OUT_LOST;
     }
-    return has_lost_sink && total_confirmed_records(source) == source->input.records;
+    return has_lost_sink && shuffle_source_confirmed_records(source) == source->input.records;
 }
 
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)

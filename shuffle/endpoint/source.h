@@ -35,6 +35,9 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
 bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_fail *fail);
 
+/* Returns how many records are committed or, in an at-most-once stage, acknowledged. */
+uint64_t shuffle_source_confirmed_records(const struct shuffle_source *source);
+
 /* Ends the stream. Returns true if it was the last one, in which case the source is freed. */
 bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out);
 

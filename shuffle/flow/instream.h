@@ -62,6 +62,7 @@ struct shuffle_instream {
      * is the epoch that was next when the stream was opened. */
     uint64_t first_epoch;
     bool has_other_columns; /* The source was stopped because of its header. */
+    bool is_source_absent; /* The sink was evicted because the source's node was absent. */
     bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
     bool is_published; /* the client has published the stream's last records */
 

@@ -46,6 +46,9 @@ struct shuffle_member_epochs {
     uint64_t partitions_epoch;
     /* The member replies to probes, which Weft 0.4 does not. */
     bool can_probe;
+    /* The member's sources survive cuts that are made without them, and it understands cuts that
+     * list the stages that they include. Neither is true of Weft 0.5. */
+    bool can_isolate;
     /* The nodes that the member reports as unreachable, in ascending order, and whether its
      * programs still need a leader (node/commit/state/links.h). */
     const uint64_t *unreachable;
@@ -69,6 +72,19 @@ struct shuffle_member {
     size_t placements_count;
 };
 
+/* Whether a member takes part in cuts. shuffle/cut/absence.h explains the states. */
+struct shuffle_absence {
+    enum {
+        SHUFFLE_NODE_UNSEEN, /* This generation has not taken part yet. */
+        SHUFFLE_NODE_PRESENT,
+        SHUFFLE_NODE_MISSING,
+        SHUFFLE_NODE_LEFT_OUT,
+    } state;
+    uint64_t generation;
+    uint64_t since_ms; /* When the member last went missing. */
+    uint64_t grace_ms;
+};
+
 struct shuffle_member_entry {
     struct shuffle_member facts; /* our own copy, whose arrays and strings are in `memory` */
     bool is_member;
@@ -78,6 +94,7 @@ struct shuffle_member_entry {
     uint64_t last_live_generation; /* the latest generation that was seen alive */
     uint64_t dead_generation; /* the latest generation that was declared dead */
     uint64_t received_ms; /* when data last arrived on any of its links */
+    struct shuffle_absence absence;
     uint8_t *memory; /* holds the arrays and texts of `facts` */
 };
 

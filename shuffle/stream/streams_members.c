@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "shuffle/cut/barriers.h"
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/laminar_cut.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_accept.h"
@@ -26,6 +27,7 @@ void shuffle_streams_recheck(struct shuffle_streams *st)
     struct shuffle_source *next_source;
 
     st->must_recheck = false;
+    st->commit->must_check_rollback = true;
     shuffle_programs_make_all_due(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;

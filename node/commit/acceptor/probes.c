@@ -13,9 +13,9 @@
 enum {
     /* The interval between rounds. Silence is counted in rounds and not in time, so that a node
      * that was paused does not blame the others. */
-    ROUND_MS = 500,
+    ROUND_MS = 250,
     /* The interval between probes to a node that replies. */
-    REPLYING_MS = 1000,
+    REPLYING_MS = 500,
     /* The number of candidates that a node probes in advance. Any other is probed when it leads. */
     CANDIDATES_MAX = 32,
 };

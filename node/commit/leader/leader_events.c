@@ -104,6 +104,7 @@ static bool is_gone(const struct commit *c, const struct commit_participant *par
 
 void commit_leader_events_on_members_changed(struct commit *c, uint64_t now_ms)
 {
+    c->blocked.must_announce_members = true;
     if (c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_keeper_is_vacant(c) &&
             commit_quorum_is_reached(c)) {
         /* Gossip shows that all other nodes know the new keeper. */

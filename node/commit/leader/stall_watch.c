@@ -94,6 +94,14 @@ void commit_stall_watch_tick(struct commit *c, uint64_t now_ms)
         c->blocked.review_ms = DEADLINE_NEVER;
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
+    if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
+        commit_blocked_mark_unreachable(c, now_ms);
+    }
+    if (c->blocked.must_announce_members && c->blocked.skipped_stages.count > 0 &&
+            c->lead.phase == COMMIT_PHASE_IDLE && !commit_term_is_new(c)) {
+        c->blocked.must_announce_members = false;
+        report_waiting(c);
+    }
     if (now_ms < c->blocked.next_check_ms) {
         return;
     }

@@ -99,8 +99,8 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
 /* Ends the local sources and sinks of each stage that was cut without this node after the epoch
  * `previous_head`. `own_cut_epoch` is the epoch of a later cut in which this node did take part, or
  * 0 if there is none. */
-static void end_streams_that_missed_a_cut(
-        struct commit *c, uint64_t previous_head, uint64_t own_cut_epoch)
+static void end_streams_that_missed_a_cut(struct commit *c, const struct epoch_value *current,
+        uint64_t previous_head, uint64_t own_cut_epoch)
 {
     struct bytes spared[COMMIT_STAGES_MAX];
     size_t count = 0;
@@ -112,8 +112,10 @@ static void end_streams_that_missed_a_cut(
             spared[count++] = bytes_text(placement->stage);
         }
     }
-    commit_action_queue_push(c,
-            (struct commit_action){.type = COMMIT_MISSED, .spared = spared, .spared_count = count});
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_MISSED,
+                                        .value = current,
+                                        .spared = spared,
+                                        .spared_count = count});
 }
 
 /* A state with the same latest epoch as this node proves that the placements are current. */
@@ -180,7 +182,7 @@ static void adopt_while_running(
         /* The old sinks must end before the new placements, which may name new sinks, take
          * effect. */
         commit_action_queue_push(c, action);
-        end_streams_that_missed_a_cut(c, previous_head, own_cut_epoch);
+        end_streams_that_missed_a_cut(c, &all, previous_head, own_cut_epoch);
         action = (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS};
     }
     action.value = &all;

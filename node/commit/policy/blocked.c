@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/deadline.h"
+#include "node/commit/state/links.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
@@ -66,6 +67,7 @@ void commit_blocked_clear_silent(struct commit *c)
 static void remove_silent(struct commit *c, size_t i)
 {
     c->blocked.silent[i] = c->blocked.silent[--c->blocked.silent_count];
+    c->blocked.must_announce_members = true;
 }
 
 /* Only an answer proves that the member can hear the leader, because each direction has its own
@@ -101,7 +103,18 @@ static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
                 array_grow(c->blocked.silent, c->blocked.silent_count, sizeof(*c->blocked.silent));
         c->blocked.silent[c->blocked.silent_count++] =
                 (struct commit_silent){.id = id, .since_ms = now_ms};
+        c->blocked.must_announce_members = true;
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
+    }
+}
+
+void commit_blocked_mark_unreachable(struct commit *c, uint64_t now_ms)
+{
+    for (size_t i = 0; c->roster.history != 0 && i < c->links.count; i++) {
+        if (commit_links_is_unreachable(c, c->links.items[i].id)) {
+            add_silent(c, now_ms, c->links.items[i].id);
+            commit_agenda_add(c, COMMIT_DUE_CUT);
+        }
     }
 }
 

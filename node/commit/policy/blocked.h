@@ -40,6 +40,10 @@ void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from)
  * marked only if `with_old_releases` is set. */
 bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old_releases);
 
+/* Marks the nodes as silent that have missed this node's probes, so that a new leader does not wait
+ * for them again. */
+void commit_blocked_mark_unreachable(struct commit *c, uint64_t now_ms);
+
 /* Forgets the silent members that have died or left, and declares the sinks of a member lost once
  * it has been silent for too long. */
 void commit_blocked_check_silent(struct commit *c, uint64_t now_ms);

@@ -295,6 +295,8 @@ struct commit_blocked {
     size_t slow_count;
     struct commit_silent *silent;
     size_t silent_count;
+    /* The members of the next cut may have changed, and a skipped stage may depend on that. */
+    bool must_announce_members;
     /* Most members are silent, so this node is probably isolated (commit_links_is_isolated). */
     bool is_isolated;
     /* When the reports and the silent members are checked again, or DEADLINE_NEVER. */
