@@ -130,6 +130,8 @@ static void members_changed(struct commit *c, uint64_t now_ms)
 {
     c->supports_intervals =
             commit_participants_find_without_feature(c, compat_knows_intervals) == 0;
+    c->supports_selection =
+            commit_participants_find_without_feature(c, compat_knows_selection) == 0;
     commit_links_on_members_changed(c);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     commit_agenda_add(c, COMMIT_DUE_ROSTER);

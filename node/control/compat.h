@@ -7,6 +7,7 @@
  *   0.2       agreed placements of at-most-once stages, and all of `weft:epochs`
  *   0.3       the removal of source names, voters, and partitions
  *   0.4       probes, and a choice of the leader that considers broken links and slow disks
+ *   0.5       sources that survive a missed cut, and cuts that list only their own stages
  *
  * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
  * 0.2 and 0.3. */
@@ -79,4 +80,11 @@ static inline bool compat_knows_voters(const struct shuffle_member *node)
 static inline bool compat_knows_probes(const struct shuffle_member *node)
 {
     return node->epochs.can_probe;
+}
+
+/* Returns whether the node understands a cut that lists the stages that it includes. Releases up to
+ * 0.5 need a list of all other stages instead. */
+static inline bool compat_knows_selection(const struct shuffle_member *node)
+{
+    return node->epochs.can_isolate;
 }

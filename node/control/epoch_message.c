@@ -71,6 +71,7 @@ static const struct field VALUE_FIELDS[] = {
         {"wait_ms", NUMBER, AT(msg.prepare_cut.sink_timeout_ms), 0, IN_PREPARE | OPTIONAL},
         {"without", REASONS, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
         {"codes", CODES, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
+        {"only", STAGES, V(only_stages), V(only_stages_count), OPTIONAL},
         {"names", NAMES, V(names), V(names_count), IN_ACCEPT_AND_DECIDED | OPTIONAL},
         {"partitions", PARTITIONS, V(partitions), V(partitions_count),
                 IN_ACCEPT_AND_DECIDED | OPTIONAL},

@@ -62,6 +62,9 @@ struct epoch_value {
     /* The stages that the cut leaves out, each with the reason. */
     const struct stage_reason *skipped_stages;
     size_t skipped_stages_count;
+    /* Unless this list is empty, the cut also leaves out all stages that are not in it. */
+    const struct bytes *only_stages;
+    size_t only_stages_count;
     /* The placements that change. */
     const struct shuffle_cut_placement *placements;
     size_t placements_count;

@@ -206,6 +206,8 @@ static void begin_cut(struct node *n, const struct commit_action *action)
                     .moved_stages_count = value->placements_count,
                     .skipped_stages = value->skipped_stages,
                     .skipped_stages_count = value->skipped_stages_count,
+                    .only_stages = value->only_stages,
+                    .only_stages_count = value->only_stages_count,
                     .can_skip_stages = action->sink_timeout_ms != COMPAT_NO_SINK_TIMEOUT,
                     .sink_timeout_ms = action->sink_timeout_ms});
 }

@@ -139,7 +139,7 @@ bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st)
     const struct stage_reasons *blocked = &st->commit->blocked;
 
     for (size_t i = 0; i < blocked->count; i++) {
-        if (!stage_set_has(&st->commit->cut.skipped_stages, blocked->items[i].stage)) {
+        if (!shuffle_cut_skips(&st->commit->cut, blocked->items[i].stage)) {
             return true;
         }
     }

@@ -219,10 +219,7 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     stage_reasons_set(
             &commit->skipped_by_leader, order->skipped_stages, order->skipped_stages_count);
     stage_set_assign(&commit->cut.skipped_stages, skipped->stages.names, skipped->count);
-    commit->has_resting_stage = false;
-    for (size_t i = 0; i < skipped->count; i++) {
-        commit->has_resting_stage |= skipped->items[i].code == SHUFFLE_WAIT_RESTING;
-    }
+    stage_set_assign(&commit->cut.only_stages, order->only_stages, order->only_stages_count);
     stage_set_assign(&commit->cut.moved_stages, order->moved_stages, order->moved_stages_count);
     set_members(commit, order->members, order->members_count);
 }
@@ -417,7 +414,6 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
 static void start_next_epoch(
         struct shuffle_streams *st, const struct shuffle_cut_placement *placements, size_t count)
 {
-    st->commit->repeat_interval_ms = 0;
     /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
      * date. */
     if (count > 0) {

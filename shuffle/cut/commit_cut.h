@@ -59,10 +59,6 @@ struct shuffle_commit {
     size_t members_count;
     /* All nodes support commit intervals. Otherwise every stage has the default. */
     bool supports_intervals;
-    bool has_resting_stage; /* the latest cut left out a stage only because it was not due */
-    /* When the stages with the default interval were last requested or committed together. */
-    uint64_t requested_at_ms;
-    uint64_t repeat_interval_ms; /* the interval between urgent requests; 0 before the first */
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
     struct stage_reasons skipped_by_leader;
@@ -89,6 +85,8 @@ struct shuffle_commit_order {
     size_t moved_stages_count;
     const struct stage_reason *skipped_stages; /* the stages that the cut leaves out */
     size_t skipped_stages_count;
+    const struct bytes *only_stages; /* if there are any, the cut leaves out all others too */
+    size_t only_stages_count;
     /* The leader can repeat the cut without blocked stages. This is false if the leader or a member
      * runs Weft 0.2. */
     bool can_skip_stages;

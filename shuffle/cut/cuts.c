@@ -26,6 +26,7 @@ void shuffle_cut_close(struct shuffle_cut *cut)
 {
     stage_set_clear(&cut->moved_stages);
     stage_set_clear(&cut->skipped_stages);
+    stage_set_clear(&cut->only_stages);
 }
 
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t cut_id)
@@ -43,10 +44,15 @@ bool shuffle_cut_is_undecided(const struct shuffle_cut *cut)
     return shuffle_cut_is_running(cut) || cut->phase == SHUFFLE_PHASE_WRITTEN;
 }
 
+bool shuffle_cut_skips(const struct shuffle_cut *cut, struct bytes stage)
+{
+    return stage_set_has(&cut->skipped_stages, stage) ||
+           (cut->only_stages.count > 0 && !stage_set_has(&cut->only_stages, stage));
+}
+
 bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
-    return cut->phase != SHUFFLE_PHASE_NONE &&
-           !stage_set_has(&cut->skipped_stages, bytes_text(stage->name));
+    return cut->phase != SHUFFLE_PHASE_NONE && !shuffle_cut_skips(cut, bytes_text(stage->name));
 }
 
 bool shuffle_cut_moves_stage(const struct shuffle_cut *cut, const struct shuffle_stage *stage)

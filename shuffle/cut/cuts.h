@@ -45,10 +45,11 @@ struct shuffle_cut {
     enum shuffle_cut_phase phase;
     uint64_t cut_id; /* identifies the cut in its marks; 0 if there is no cut */
     uint64_t announced; /* the number by which LaminarDB members know the cut */
-    uint64_t epoch; /* this field and the next two remain set after the cut has ended */
+    uint64_t epoch; /* this field and the next three remain set after the cut has ended */
     /* The stages that get a new placement; their reasons are empty. */
     struct stage_set moved_stages;
     struct stage_set skipped_stages; /* the stages that this cut leaves out */
+    struct stage_set only_stages; /* unless this is empty, the cut leaves out all others too */
     struct shuffle_cut_finished finished[SHUFFLE_CUT_FINISHED_MAX]; /* a ring of the latest cuts */
     size_t finished_count; /* the number of cuts that have ever finished */
 };
@@ -63,6 +64,8 @@ bool shuffle_cut_is_running(const struct shuffle_cut *cut);
 
 /* True while the cut is running or WRITTEN, so that its outcome is still open. */
 bool shuffle_cut_is_undecided(const struct shuffle_cut *cut);
+
+bool shuffle_cut_skips(const struct shuffle_cut *cut, struct bytes stage);
 
 /* True if the cut has begun and does not skip the stage. */
 bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage);

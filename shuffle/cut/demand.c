@@ -34,6 +34,7 @@ struct demand {
     struct shuffle_stage *stage;
     enum need need;
     uint32_t interval_ms;
+    bool has_later_records; /* The source has records after its latest cut. */
 };
 
 /* True if the stage cannot be cut, so that requesting an epoch for it would be useless. */
@@ -97,27 +98,17 @@ static enum need find_sink_need(const struct shuffle_streams *st, const struct s
     return shuffle_sink_is_run_over(sink) ? NOW : SOON;
 }
 
-/* Returns the stage's entry among the stages that the leader left out of the latest cut, or NULL. */
-static const struct stage_reason *find_skipped(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    return stage_reasons_find(&st->commit->skipped_by_leader, bytes_text(stage->name));
-}
-
-/* True if the latest cut left the stage out only because it was not due. */
-static bool is_resting(const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    const struct stage_reason *skipped = find_skipped(st, stage);
-
-    return skipped != NULL && skipped->code == SHUFFLE_WAIT_RESTING;
-}
-
 /* The next cut would probably leave a blocked stage out again, so a request for such a stage is not
  * urgent. The leader begins an epoch by itself as soon as the stage can be cut. A new leader does
  * not know that the stage is waiting, so the request is delayed by at most the default interval. */
 static void demote_if_skipped(const struct shuffle_streams *st, struct demand *d)
 {
-    if (d->need == NOW && find_skipped(st, d->stage) != NULL && !is_resting(st, d->stage)) {
+    const struct stage_reason *skipped =
+            d->need == NOW
+                    ? stage_reasons_find(&st->commit->skipped_by_leader, bytes_text(d->stage->name))
+                    : NULL;
+
+    if (skipped != NULL && skipped->code != SHUFFLE_WAIT_RESTING) {
         d->need = SOON;
         d->interval_ms = d->interval_ms < SHUFFLE_DEFAULT_INTERVAL_MS ? d->interval_ms
                                                                       : SHUFFLE_DEFAULT_INTERVAL_MS;
@@ -158,6 +149,7 @@ static struct demand demand_of(const struct shuffle_streams *st, const struct sh
     if (p->source != NULL && p->source->mode->is_exactly_once) {
         d.stage = p->source->stage;
         d.need = find_source_need(st, p->source);
+        d.has_later_records = p->source->input.records > p->source->cut.records;
         d.interval_ms = find_source_interval_ms(st, p->source);
     } else if (p->source == NULL && p->sink->mode->is_exactly_once) {
         d.stage = p->sink->stage;
@@ -214,11 +206,6 @@ static void report_lost_sinks(struct shuffle_streams *st)
 
 /* ---- requests ---- */
 
-static uint64_t later_of(uint64_t a_ms, uint64_t b_ms)
-{
-    return a_ms > b_ms ? a_ms : b_ms;
-}
-
 /* True if the time has come. Otherwise requests a tick for it. */
 static bool has_come(struct shuffle_streams *st, uint64_t due_ms)
 {
@@ -270,105 +257,73 @@ static uint64_t stage_due_ms(const struct demand *d)
     if (d->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS) {
         return timing->pending_ms - 1 + d->interval_ms;
     }
-    return timing->committed_ms + later_of(d->interval_ms, timing->load_pause_ms);
+    return MAX(timing->cut_ms + d->interval_ms, timing->pause_until_ms);
 }
 
-/* Requests a commit of one stage if that is due. A cut that includes the stage makes the request
- * unnecessary, unless the cut's outcome is overdue. */
+static uint64_t load_pause_ms(const struct shuffle_stage *stage)
+{
+    return MIN((stage->bytes_in - stage->demand.committed_bytes) / LOAD_BYTES_PER_MS,
+            LOAD_PAUSE_MAX_MS);
+}
+
+/* True if the next cut should follow the written one directly. Requesting it before the outcome
+ * arrives saves a round trip to the leader. */
+static bool is_next_cut_due(struct shuffle_streams *st, const struct demand *d)
+{
+    return d->has_later_records && d->stage->demand.overlapped_cut != st->commit->cut.cut_id &&
+           load_pause_ms(d->stage) == 0 && has_come(st, st->commit->begun_ms + d->interval_ms);
+}
+
+/* Requests a commit of one stage if that is due. A cut that includes the stage serves the records
+ * before it, unless its outcome is overdue. */
 static void request_stage_if_due(struct shuffle_streams *st, const struct demand *d)
 {
     const struct shuffle_cut *cut = &st->commit->cut;
     struct shuffle_stage_demand *timing = &d->stage->demand;
+    bool is_in_cut = shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, d->stage);
 
     if (timing->pending_ms == 0) {
         timing->pending_ms = st->now_ms + 1;
     }
-    if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, d->stage) &&
-            (shuffle_cut_is_running(cut) ||
-                    !has_come(st, st->commit->begun_ms + SHUFFLE_DEFAULT_INTERVAL_MS))) {
+    if (is_in_cut && shuffle_cut_is_running(cut)) {
         return;
     }
-    if (has_come(st, stage_due_ms(d))) {
+    if (is_in_cut && !has_come(st, st->commit->begun_ms + SHUFFLE_DEFAULT_INTERVAL_MS)) {
+        if (is_next_cut_due(st, d)) {
+            timing->overlapped_cut = cut->cut_id;
+            request_stage(st, d);
+        }
+    } else if (has_come(st, stage_due_ms(d))) {
         request_stage(st, d);
-    } else if (d->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS && has_come(st, timing->announce_ms)) {
+    } else if (d->interval_ms >= SHUFFLE_DEFAULT_INTERVAL_MS && st->commit->supports_intervals &&
+               timing->repeat_ms == 0 && has_come(st, timing->announce_ms)) {
         timing->announce_ms = st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
         push_request(st, SHUFFLE_STREAMS_COMMIT_DEFERRED, d);
         shuffle_streams_arm(st, timing->announce_ms);
     }
 }
 
-/* Requests an epoch for all stages with the default interval, if one is due at `due_ms`. */
-static void request_epoch_if_due(struct shuffle_streams *st, uint64_t due_ms)
-{
-    struct shuffle_commit *commit = st->commit;
-
-    if (!has_come(st, due_ms)) {
-        return;
-    }
-    commit->requested_at_ms = st->now_ms;
-    commit->repeat_interval_ms = back_off(commit->repeat_interval_ms);
-    shuffle_actions_push(&st->actions,
-            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_WANTED},
-            bytes_of(NULL, 0));
-    shuffle_streams_arm(st, st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS);
-}
-
-/* Returns when a stage with the default interval needs the next common request. */
-static uint64_t common_due_ms(const struct shuffle_streams *st, const struct demand *d)
-{
-    return later_of(st->commit->requested_at_ms, d->stage->demand.committed_ms) +
-           (d->need == NOW ? st->commit->repeat_interval_ms : SHUFFLE_DEFAULT_INTERVAL_MS);
-}
-
-/* A resting stage with the default interval is named too, until its request has been served,
- * because the leader may remember a longer interval that the stage once had. */
-static bool is_requested_by_name(const struct shuffle_streams *st, const struct demand *d)
-{
-    return d->interval_ms != SHUFFLE_DEFAULT_INTERVAL_MS || is_resting(st, d->stage) ||
-           d->stage->demand.repeat_ms != 0;
-}
-
-/* Only due programs are searched, because a program that needs an epoch stays due. The cuts of a
- * fast stage can follow each other without a gap, so resting stages do not wait for one. */
+/* Only due programs are searched, because a program that needs an epoch stays due. */
 void shuffle_demand_send_due_requests(struct shuffle_streams *st)
 {
-    bool is_cutting = shuffle_cut_is_running(&st->commit->cut);
-    uint64_t due_ms = UINT64_MAX;
-
-    if (is_cutting && !st->commit->has_resting_stage) {
-        return;
-    }
     report_lost_sinks(st);
     for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         const struct demand d = demand_of(st, p);
 
-        if (d.need == NONE) {
-            continue;
-        }
-        if (is_requested_by_name(st, &d)) {
+        if (d.need != NONE) {
             request_stage_if_due(st, &d);
-        } else if (!is_cutting && common_due_ms(st, &d) < due_ms) {
-            due_ms = common_due_ms(st, &d);
         }
-    }
-    if (due_ms != UINT64_MAX) {
-        request_epoch_if_due(st, due_ms);
     }
 }
 
-/* The epoch has served all nodes, so the intervals start now, whichever node requested it. */
+/* The cut has served all nodes, so the intervals start with it, whichever node requested it. */
 void shuffle_demand_on_commit(struct shuffle_streams *st)
 {
-    if (!st->commit->has_resting_stage) {
-        st->commit->requested_at_ms = st->now_ms;
-    }
     for (struct shuffle_stage *stage = st->stages; stage != NULL; stage = stage->next) {
-        uint64_t pause_ms = (stage->bytes_in - stage->demand.committed_bytes) / LOAD_BYTES_PER_MS;
-
         if (shuffle_cut_includes(&st->commit->cut, stage)) {
-            stage->demand = (struct shuffle_stage_demand){.committed_ms = st->now_ms,
+            stage->demand = (struct shuffle_stage_demand){.cut_ms = st->commit->begun_ms,
                     .committed_bytes = stage->bytes_in,
-                    .load_pause_ms = pause_ms < LOAD_PAUSE_MAX_MS ? pause_ms : LOAD_PAUSE_MAX_MS};
+                    .pause_until_ms = st->now_ms + load_pause_ms(stage)};
         }
     }
 }

@@ -3,10 +3,12 @@
  * Epochs run only on demand. Each sink states a commit interval in its GRANT frames, and a stage
  * has the longest interval of its sinks. While a source has uncommitted records, its node asks:
  *
- *   default interval   once every SHUFFLE_DEFAULT_INTERVAL_MS, for all such stages together;
- *   shorter interval   that long after the stage's previous commit, or later if that was large;
- *   longer interval    that long after the first uncommitted record. Until then it reminds the
- *                      leader once a second to leave the stage out of other stages' cuts.
+ *   up to the default   that long after the start of the stage's previous cut, or later if that
+ *                       commit was large;
+ *   a longer interval   that long after the first uncommitted record.
+ *
+ * Until then it announces a stage with the default interval, so that the leader can cut all such
+ * stages together, and a stage with a longer interval, so that the leader leaves it out.
  *
  * The node asks at once if a program is waiting for the commit: when a source or a run has ended,
  * when a stage is short of memory, or after the records of a lost sink were resent. A request that

@@ -85,12 +85,6 @@ static void source_failed(struct shuffle_streams *st, const struct shuffle_sourc
     (void)why;
 }
 
-/* Requests the epoch that commits the source's last records without delay. */
-static void input_abandoned(struct shuffle_streams *st)
-{
-    st->commit->repeat_interval_ms = 0;
-}
-
 /* The stage may no longer be blocked, so the list of blocked stages is rebuilt at once. */
 static void review_blocked_stages(struct shuffle_streams *st)
 {
@@ -193,7 +187,6 @@ const struct shuffle_mode shuffle_exactly_once = {
         .done_received = done_received,
         .sink_lost = shuffle_commit_on_sink_lost,
         .source_failed = source_failed,
-        .input_abandoned = input_abandoned,
         .replay_finished = review_blocked_stages,
         .defers_open = defers_open,
         .defers_new_stream = defers_new_stream,

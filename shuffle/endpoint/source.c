@@ -257,7 +257,6 @@ static void abandon_input(
 {
     if (!shuffle_source_has_read_all(source)) {
         shuffle_route_abandon(source, why);
-        source->mode->input_abandoned(st);
         shuffle_streams_request_turn(st);
     }
 }

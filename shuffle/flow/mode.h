@@ -109,9 +109,6 @@ struct shuffle_mode {
     void (*source_failed)(struct shuffle_streams *st, const struct shuffle_source *source,
             const struct shuffle_outstream *culprit, const char *why);
 
-    /* A source's program has abandoned its input. NULL unless `ends_with_commit` is set. */
-    void (*input_abandoned)(struct shuffle_streams *st);
-
     /* A source has resent all records of its lost sinks. NULL unless `retains_records` is set. */
     void (*replay_finished)(struct shuffle_streams *st);
 

@@ -33,13 +33,14 @@ struct shuffle_suspended_run {
 
 /* The timing of this node's requests for commits of the stage. Written by demand.c. */
 struct shuffle_stage_demand {
-    uint64_t committed_ms; /* when a committed cut last included the stage */
-    uint64_t committed_bytes; /* the stage's `bytes_in` at that time */
-    uint64_t load_pause_ms; /* the pause after that commit, which grows with its size */
+    uint64_t cut_ms; /* when the stage's latest committed cut began */
+    uint64_t committed_bytes; /* the stage's `bytes_in` at its commit */
+    uint64_t pause_until_ms; /* the end of the pause after that commit, which grows with its size */
     uint64_t pending_ms; /* when uncommitted records were first seen after that commit, plus 1 */
     uint64_t requested_ms; /* when a commit of this stage was last requested */
     uint64_t repeat_ms; /* the delay until that request is repeated; 0 once it has been served */
-    uint64_t announce_ms; /* when the leader is next told of a long interval */
+    uint64_t announce_ms; /* when the leader is next told that records are waiting */
+    uint64_t overlapped_cut; /* the cut during which the next one was requested */
 };
 
 struct shuffle_stage {

@@ -220,7 +220,10 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
     shuffle_partitions_clear(&c->lead.written_partitions);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
     for (size_t i = 0; i < c->placements_count; i++) {
-        c->placements[i].demand.is_due = false;
+        struct commit_stage_demand *demand = &c->placements[i].demand;
+
+        demand->is_due &= demand->is_resting;
+        demand->is_announced &= demand->is_resting;
     }
     commit_agenda_remove(c, COMMIT_DUE_CUT);
     commit_agenda_remove(c, COMMIT_DUE_STAGES);

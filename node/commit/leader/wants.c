@@ -77,10 +77,18 @@ void commit_wants_on_cut(struct commit *c, uint64_t from, const struct epoch_wan
         return;
     }
     placement->demand.has_long_interval = want->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS;
-    if (!want->is_deferred && (placement->demand.is_resting || !is_cutting_for(c, from))) {
-        placement->demand.is_due = true;
-        commit_agenda_add(c, want->interval_ms == 0 ? COMMIT_DUE_CUT : COMMIT_DUE_STAGES);
+    if (!placement->demand.is_resting && is_cutting_for(c, from)) {
+        return;
     }
+    if (want->is_deferred) {
+        placement->demand.is_announced = want->interval_ms == 0;
+        return;
+    }
+    for (size_t i = 0; want->interval_ms == 0 && i < c->placements_count; i++) {
+        c->placements[i].demand.is_due |= c->placements[i].demand.is_announced;
+    }
+    placement->demand.is_due = true;
+    commit_agenda_add(c, COMMIT_DUE_STAGES);
 }
 
 void commit_wants_on_outcome(struct commit *c, uint64_t from, const struct epoch_want_outcome *want)

@@ -109,6 +109,9 @@ void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_
     }
     commit_partition_holders_apply(c, value);
     commit_placement_table_set(c, value->placements, value->placements_count);
+    if (!value->has_cut || value->placements_count > 0) {
+        commit_agenda_add(c, COMMIT_DUE_PLAN);
+    }
     action.value = value;
     commit_action_queue_push(c, action);
     commit_name_table_apply(c, value);

@@ -248,22 +248,18 @@ void commit_blocked_on_cut_written(struct commit *c, uint64_t now_ms)
 
 uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
 {
-    struct bytes names[COMMIT_STAGES_MAX];
-    size_t count = commit_stages_list(c, names);
     uint64_t max_ms = sink_timeout_max_ms(c);
     uint64_t sink_timeout_ms = SINK_TIMEOUT_MS;
-    size_t stages_to_cut = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        stages_to_cut += stage_reasons_find(&c->blocked.skipped_stages, names[i]) == NULL ? 1 : 0;
-    }
     for (size_t i = 0; i < c->blocked.slow_count; i++) {
         if (!is_skipped(c, c->blocked.slow[i].stage) &&
                 c->blocked.slow[i].sink_timeout_ms > sink_timeout_ms) {
             sink_timeout_ms = c->blocked.slow[i].sink_timeout_ms;
         }
     }
-    return stages_to_cut < 2 || sink_timeout_ms > max_ms ? max_ms : sink_timeout_ms;
+    return !commit_stages_has_several(c, &c->blocked.skipped_stages) || sink_timeout_ms > max_ms
+                   ? max_ms
+                   : sink_timeout_ms;
 }
 
 /* --- blocked stages --- */

@@ -33,6 +33,12 @@ bool commit_proposal_is_due(const struct commit *c)
 /* Plans the next placements and holders, and returns whether there is any reason for an epoch. */
 static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 {
+    /* Planning visits every sink, so it is omitted if nothing but records has changed. */
+    if (c->agenda.due == COMMIT_DUE_STAGES && c->roster.history != 0 &&
+            c->lead.term_progress == COMMIT_ESTABLISHED) {
+        *plan = (struct commit_plan){.has_sinks = true};
+        return true;
+    }
     commit_placement_plan_make(c, plan);
     plan->partitions = commit_partition_plan_make(c);
     if (plan->count > 0 || plan->partitions.count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
@@ -60,13 +66,11 @@ static bool has_due_stage(const struct commit *c)
     return false;
 }
 
-/* Decides which stages rest during the next cut, and lists them after the blocked stages. A stage
- * that gets a new placement must be cut. */
-static void list_skipped_stages(
-        struct commit *c, const struct commit_plan *plan, struct stage_reasons *skipped)
+/* Decides which stages rest during the next cut. A stage that gets a new placement must be cut. */
+static void choose_resting_stages(struct commit *c, const struct commit_plan *plan)
 {
-    c->lead.is_cut_selective = !commit_agenda_has(c, COMMIT_DUE_CUT) && plan->count == 0;
-    stage_reasons_set(skipped, c->blocked.skipped_stages.items, c->blocked.skipped_stages.count);
+    c->lead.is_cut_selective =
+            c->supports_intervals && !commit_agenda_has(c, COMMIT_DUE_CUT) && plan->count == 0;
     for (size_t i = 0; i < plan->count; i++) {
         commit_placement_table_mark_due(c, plan->placements[i].stage);
     }
@@ -75,13 +79,32 @@ static void list_skipped_stages(
 
         demand->is_resting = c->supports_intervals && !demand->is_due &&
                              (c->lead.is_cut_selective || demand->has_long_interval);
-        if (demand->is_resting) {
-            stage_reasons_copy(
-                    skipped, &(struct stage_reason){.stage = bytes_text(c->placements[i].stage),
-                                     .code = SHUFFLE_WAIT_RESTING});
+    }
+}
+
+/* Lists the blocked stages in `skipped`. A selective cut lists its own stages in `only`, so that
+ * idle stages do not lengthen it, and any other cut adds the resting stages to `skipped`. Returns
+ * the length of `only`. */
+static size_t list_stages(const struct commit *c, struct stage_reasons *skipped,
+        struct bytes only[static COMMIT_STAGES_MAX])
+{
+    bool lists_own_stages = c->lead.is_cut_selective && c->supports_selection;
+    size_t count = 0;
+
+    stage_reasons_set(skipped, c->blocked.skipped_stages.items, c->blocked.skipped_stages.count);
+    for (size_t i = 0; i < c->placements_count; i++) {
+        const struct commit_placement *p = &c->placements[i];
+
+        if (lists_own_stages && !p->demand.is_resting) {
+            only[count++] = bytes_text(p->stage);
+        } else if (!lists_own_stages && p->demand.is_resting) {
+            stage_reasons_copy(skipped, &(struct stage_reason){.stage = bytes_text(p->stage),
+                                                .code = SHUFFLE_WAIT_RESTING});
         }
     }
+    assert(count > 0 || !lists_own_stages);
     commit_stages_trim(c, skipped);
+    return count;
 }
 
 /* --- proposals --- */
@@ -148,10 +171,13 @@ static enum commit_proposal propose(
             .names_count = names.count,
             .partitions = plan->partitions.items,
             .partitions_count = plan->partitions.count};
+    struct bytes only[COMMIT_STAGES_MAX];
     bool has_value;
 
     if (has_cut) {
-        list_skipped_stages(c, plan, &skipped);
+        choose_resting_stages(c, plan);
+        value.only_stages = only;
+        value.only_stages_count = list_stages(c, &skipped, only);
         value.skipped_stages = skipped.items;
         value.skipped_stages_count = skipped.count;
     }

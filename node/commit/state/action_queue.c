@@ -54,6 +54,7 @@ static struct epoch_value copy_value(struct commit *c, struct epoch_value value)
     }
     value.placements = placements;
     value.skipped_stages = copy_waits(c, value.skipped_stages, value.skipped_stages_count);
+    value.only_stages = copy_stages(c, value.only_stages, value.only_stages_count);
     value.names_count = 0;
     value.partitions_count = 0;
     value.roster.voters_count = 0;

@@ -75,7 +75,6 @@ void commit_placement_table_set(
                 .packed = bytes_of(copy, packed.size),
                 .owners = bytes_of(copy + packed.size, owners.size)};
     }
-    commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
 void commit_placement_table_clear(struct commit *c)
@@ -87,6 +86,7 @@ void commit_placement_table_clear(struct commit *c)
 
 void commit_placement_table_replace(struct commit *c, const struct epoch_state *state)
 {
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->cut_epoch = state->cut_epoch;
     commit_placement_table_clear(c);
     commit_placement_table_set(c, state->placements, state->placements_count);

@@ -125,6 +125,24 @@ size_t commit_stages_list(const struct commit *c, struct bytes names[static COMM
     return has_new ? admit_new(c, names, count, sinks) : count;
 }
 
+bool commit_stages_has_several(const struct commit *c, const struct stage_reasons *ignored)
+{
+    struct sink_cursor at = {0};
+    struct bytes first = bytes_of(NULL, 0);
+    struct bytes stage;
+
+    while (next_sink(c, &at, &stage)) {
+        if (stage_reasons_find(ignored, stage) != NULL) {
+            continue;
+        }
+        if (first.size > 0 && !bytes_equal(stage, first)) {
+            return true;
+        }
+        first = stage;
+    }
+    return false;
+}
+
 void commit_stages_add_refused(const struct commit *c, const struct bytes *admitted,
         size_t admitted_count, struct stage_reasons *waits)
 {

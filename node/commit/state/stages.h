@@ -33,3 +33,6 @@ void commit_stages_trim(const struct commit *c, struct stage_reasons *waits);
 
 /* Returns whether an admitted stage has no placement. */
 bool commit_stages_lack_placement(const struct commit *c);
+
+/* Returns whether at least two stages have sinks, apart from the `ignored` ones. */
+bool commit_stages_has_several(const struct commit *c, const struct stage_reasons *ignored);

@@ -76,6 +76,9 @@ struct commit_options {
 struct commit_stage_demand {
     /* The next cut must include the stage. */
     bool is_due;
+    /* The stage has the default interval and uncommitted records. It becomes due together with any
+     * other such stage. */
+    bool is_announced;
     /* The stage has a longer interval than the default, so it is cut only when it is due. */
     bool has_long_interval;
     /* The latest proposed cut leaves the stage out, because it was not due. */
@@ -539,6 +542,8 @@ struct commit {
     struct commit_links links;
     /* All nodes that take part in commits support commit intervals. */
     bool supports_intervals;
+    /* They all understand a cut that lists only the stages that it includes. */
+    bool supports_selection;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
     uint64_t unanswered_since_ms;
 
@@ -610,7 +615,12 @@ static inline bool commit_skips_stage(const struct epoch_value *value, struct by
             return true;
         }
     }
-    return false;
+    for (size_t i = 0; i < value->only_stages_count; i++) {
+        if (bytes_equal(value->only_stages[i], stage)) {
+            return false;
+        }
+    }
+    return value->only_stages_count > 0;
 }
 
 /* Returns whether an epoch has followed the latest change of the roster. */
