@@ -63,6 +63,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                                  .can_isolate = true,
                                                  .supports_intervals = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
+    c->agenda.rest_ends_ms = DEADLINE_NEVER;
     c->disk.deferred_ms = DEADLINE_NEVER;
     c->startup.request_ms = DEADLINE_NEVER;
     c->acceptor.keepalive_ms = DEADLINE_NEVER;
@@ -94,6 +95,7 @@ void commit_close(struct commit *c)
     commit_blocked_close(c);
     commit_postponed_close(c);
     stage_reasons_clear(&c->local_cut.blocked);
+    stage_set_clear(&c->local_cut.timed_stages);
     stage_reasons_clear(&c->waiting);
     stage_reasons_clear(&c->diagnosis.reported);
     commit_placement_table_clear(c);
@@ -250,6 +252,16 @@ bool commit_last_write(struct commit *c, struct commit_write *write)
     }
     *write = (struct commit_write){.data = bytes_text(c->text), .file_bytes = strlen(c->text)};
     return true;
+}
+
+void commit_on_sink_written(struct commit *c, uint64_t cut_id, struct bytes stage, uint64_t took_ms)
+{
+    struct stage_set *stages = &c->local_cut.timed_stages;
+    size_t at = stages->count;
+
+    if (cut_id == c->local_cut.cut_id && at < COMMIT_STAGES_MAX && stage_set_add(stages, stage)) {
+        c->local_cut.sink_times[at] = (struct shuffle_sink_time){stages->names[at], took_ms};
+    }
 }
 
 /* A node with a sink in the cut sends WRITTEN only after its disk is up to date (disk.h). */

@@ -115,6 +115,10 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
 bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
         struct bytes text);
 
+/* Reports how long the local sink of a stage has needed for its part of the cut. */
+void commit_on_sink_written(
+        struct commit *c, uint64_t cut_id, struct bytes stage, uint64_t took_ms);
+
 /* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
  * with the number of its records before the cut, and `partitions` lists the local partitions that
  * have records in it. The call is ignored unless `cut_id` is the running cut. */
@@ -138,14 +142,13 @@ void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error);
  * until the next call of the core. Returns false if there is nothing to replace. */
 bool commit_last_write(struct commit *c, struct commit_write *write);
 
-/* Asks the leader for an epoch that cuts the stage, whose interval is 0 if it is the default. An
- * empty `stage` stands for all stages with the default interval. The request can get lost, so
- * repeat it for as long as the epoch is needed. */
+/* Asks the leader for an epoch that cuts the stage, whose interval is 0 if it is the default. The
+ * request can get lost, so repeat it for as long as the epoch is needed. */
 void commit_request_stage(
         struct commit *c, uint64_t now_ms, struct bytes stage, uint32_t interval_ms);
 
-/* Tells the leader that the stage has a long interval, so that the cuts of other stages leave it
- * out. The leader does not answer. */
+/* Tells the leader that the stage has records, but that its interval has not passed yet.
+ * The leader does not answer. */
 void commit_defer_stage(struct commit *c, struct bytes stage, uint32_t interval_ms);
 
 /* Tells the leader that a local source has lost a sink of `stage`. Repeat the report until the

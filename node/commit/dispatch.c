@@ -100,10 +100,10 @@ static void dispatch(
         on_blocked(c, now_ms, from, &msg->blocked);
         break;
     case EPOCH_WANT_CUT:
-        commit_wants_on_cut(c, from, &msg->want_cut);
+        commit_wants_on_cut(c, now_ms, from, &msg->want_cut);
         break;
     case EPOCH_WANT_OUTCOME:
-        commit_wants_on_outcome(c, from, &msg->want_outcome);
+        commit_wants_on_outcome(c, now_ms, from, &msg->want_outcome);
         break;
     case EPOCH_WANT_NAMES:
         commit_wants_on_names(c, from, &msg->want_names);

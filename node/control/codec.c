@@ -129,6 +129,8 @@ static const struct list_type {
                 CONTROL_STAGES_MAX, DISTINCT},
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
                 offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX, DISTINCT},
+        [TIMES] = {sizeof(struct shuffle_sink_time), STAGE, DIGITS,
+                offsetof(struct shuffle_sink_time, ms), CONTROL_STAGES_MAX, DISTINCT},
         [VOTERS] = {sizeof(struct control_node), ID, ID, offsetof(struct control_node, disk),
                 CONTROL_VOTERS_MAX, ASCENDING},
         [LEAVING] = {sizeof(struct control_node), ID, DIGITS,
@@ -454,6 +456,7 @@ bool codec_read_value(
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case TIMES:
     case VOTERS:
     case LEAVING:
     case NAMES:
@@ -533,6 +536,7 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case TIMES:
     case VOTERS:
     case LEAVING:
     case NAMES:

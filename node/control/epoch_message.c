@@ -121,6 +121,7 @@ static const struct field WRITTEN_FIELDS[] = {
         {"names", NAMES, AT(msg.written.names), AT(msg.written.names_count), OPTIONAL},
         {"partitions", PARTITIONS, AT(msg.written.partitions), AT(msg.written.partitions_count),
                 OPTIONAL},
+        {"sink_ms", TIMES, AT(msg.written.sink_times), AT(msg.written.sink_times_count), OPTIONAL},
 };
 
 static const struct field ACCEPTED_FIELDS[] = {

@@ -155,6 +155,9 @@ struct epoch_written {
     size_t names_count;
     const struct shuffle_partition *partitions;
     size_t partitions_count;
+    /* Weft 0.5 and earlier send no times. */
+    const struct shuffle_sink_time *sink_times;
+    size_t sink_times_count;
 };
 
 /* Answers ACCEPT: the value is on the disk with the id `disk`. */

@@ -337,6 +337,10 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_BARRIER:
         shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
         break;
+    case SHUFFLE_STREAMS_SINK_WRITTEN:
+        commit_on_sink_written(
+                &n->commit, action->barrier.cut_id, action->stage, action->interval_ms);
+        break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
         commit_on_cut_written(&n->commit, n->now_ms, action->barrier.cut_id,
                 action->stream_checksum, &n->streams.commit->named_sources,

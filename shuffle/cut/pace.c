@@ -16,8 +16,6 @@ enum {
     /* How long it takes for the sources to pause and their last records to arrive. */
     PAUSE_MS = 100,
     QUICK_MS = 250, /* other stages can afford to wait this long for a sink */
-    /* The pause between two cuts of a slow sink, as a multiple of the delay that it caused. */
-    TURN_SHARE = 4,
     /* A sink becomes slow when it needs SLOW_MS for a mark. It becomes fast again when it commits
      * records in less than FAST_MS. */
     SLOW_MS = 2000,
@@ -97,18 +95,6 @@ static bool is_empty(const struct shuffle_sink *sink)
            sink->cut.echoes.count == 0;
 }
 
-/* A sink that was slow although it had nothing to write will be slow every time, so its next cut is
- * postponed. */
-static void postpone_turn(const struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    uint64_t took_ms = st->now_ms - st->commit->begun_ms;
-
-    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
-            sink->pace.pause_cut == st->commit->cut.cut_id && took_ms >= QUICK_MS) {
-        sink->pace.turn_ms = st->now_ms + TURN_SHARE * took_ms;
-    }
-}
-
 uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     uint64_t normal_ms = shuffle_commit_wait_max_ms(st);
@@ -118,7 +104,6 @@ uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct
 
 void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    postpone_turn(st, sink);
     if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
         sink->pace.since_ms = st->commit->begun_ms;
@@ -133,7 +118,7 @@ bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shu
     case SHUFFLE_SINK_READY:
         return false;
     case SHUFFLE_SINK_FILLING:
-        return (sink->pace.pause_cut == 0 || sink->pace.pause_cut != st->commit->cut.cut_id) &&
+        return sink->pace.pause_cut != st->commit->cut.cut_id &&
                (!shuffle_sink_is_fully_committed(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
@@ -153,8 +138,12 @@ void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *
 void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t took_ms = st->now_ms - st->commit->begun_ms;
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_SINK_WRITTEN,
+            .barrier = {.cut_id = st->commit->cut.cut_id},
+            .stage = bytes_text(sink->stage->name),
+            .interval_ms = (uint32_t)(st->now_ms - sink->cut.awaited_ms)};
 
-    postpone_turn(st, sink);
+    shuffle_actions_push(&st->actions, &action, action.stage);
     if (took_ms >= SLOW_MS) {
         sink->stage->slow_marks++;
     } else if (took_ms < FAST_MS && sink->commit.cut_records > sink->commit.committed_records &&
@@ -172,9 +161,6 @@ void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_si
     sink->stage->slow_marks += sink->pace.wrote_ms >= SLOW_MS ? 1 : 0;
     if (sink->pace.wrote_ms < QUICK_MS || shuffle_sink_is_fully_committed(sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
-    } else if (st->now_ms < sink->pace.turn_ms) {
-        sink->pace.pause_cut = 0;
-        enter(st, sink, SHUFFLE_SINK_FILLING);
     } else {
         enter(st, sink, SHUFFLE_SINK_READY);
     }

@@ -11,9 +11,8 @@
  *   FILLING   receives records for as long as it   EMPTYING, or PROMPT if it received none
  *             took to write the previous backlog
  *
- * Some programs take a long time for every mark, even without new records. For these, SYNCING
- * leads back to FILLING until their next turn, so that other stages wait for at most a fifth of
- * the time.
+ * Some programs take a long time for every mark, even without new records. The leader cuts
+ * their stages less often (node/commit/policy/rest.h).
  *
  * A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. A frozen sink
  * cannot be told from one that waits for a slow disk, so the node remembers that a sink of the

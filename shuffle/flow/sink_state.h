@@ -120,7 +120,6 @@ struct shuffle_sink_pace {
     uint64_t emptying_ms; /* when the sink began to write its backlog */
     uint64_t wrote_ms; /* how long it took to write the previous backlog */
     uint64_t pause_cut; /* the cut that ended the latest pause */
-    uint64_t turn_ms; /* the earliest time at which the sink may delay a cut again */
 };
 
 struct shuffle_sink {

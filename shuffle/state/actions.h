@@ -45,11 +45,13 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_COMMIT_WRITTEN,
     /* Report that the cut in `barrier` has failed. The list of blocked stages has the reasons. */
     SHUFFLE_STREAMS_COMMIT_FAILED,
-    /* Ask the leader for an epoch. Unless `stage` is empty, the epoch is needed for that stage,
-     * whose commit interval is `count` milliseconds, or the default if that is 0. */
+    /* Ask the leader to cut `stage`, whose commit interval is `interval_ms`, or the default if that
+     * is 0. */
     SHUFFLE_STREAMS_COMMIT_WANTED,
-    /* Tell the leader that `stage` has the long interval `count`, which has not passed yet. */
+    /* Tell the leader that `stage` has records, but that its `interval_ms` has not passed yet. */
     SHUFFLE_STREAMS_COMMIT_DEFERRED,
+    /* The sink of `stage` has needed `interval_ms` for the cut `barrier.cut_id`. */
+    SHUFFLE_STREAMS_SINK_WRITTEN,
     SHUFFLE_STREAMS_SINK_LOST, /* Tell the leader that `stage` has lost the sink in `sinks`. */
     /* Request `name` in `stage` for the source whose number is `count`, and answer with
      * shuffle_streams_on_name_granted or shuffle_streams_set_name_wait_reason. */

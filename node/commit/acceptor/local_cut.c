@@ -70,6 +70,7 @@ void commit_local_cut_begin(
     commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
     c->local_cut.cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
     c->local_cut.is_written = false;
+    stage_set_clear(&c->local_cut.timed_stages);
     c->local_cut.epoch = value->epoch;
     c->local_cut.attempt = value->attempt;
     c->local_cut.leader = from;
@@ -93,7 +94,9 @@ void commit_local_cut_send_written(struct commit *c)
             .names = c->local_cut.named_sources.items,
             .names_count = c->local_cut.named_sources.count,
             .partitions = c->local_cut.written_partitions.items,
-            .partitions_count = c->local_cut.written_partitions.count};
+            .partitions_count = c->local_cut.written_partitions.count,
+            .sink_times = c->local_cut.sink_times,
+            .sink_times_count = c->local_cut.timed_stages.count};
 
     if (c->local_cut.cut_id != 0 && c->local_cut.is_written) {
         c->local_cut.keepalive_ms = DEADLINE_NEVER;

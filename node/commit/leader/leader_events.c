@@ -153,6 +153,10 @@ void commit_leader_events_tick(struct commit *c, uint64_t now_ms)
         return;
     }
     commit_stall_watch_tick(c, now_ms);
+    if (now_ms >= c->agenda.rest_ends_ms) {
+        c->agenda.rest_ends_ms = DEADLINE_NEVER;
+        commit_agenda_add(c, COMMIT_DUE_STAGES);
+    }
     if (now_ms >= c->forgetting.until_ms) {
         commit_leadership_drop_forget_order(c);
     }
@@ -191,7 +195,7 @@ static uint64_t next_step_ms(const struct commit *c)
     case COMMIT_PHASE_ACCEPTING:
         return c->lead.retransmit_ms;
     case COMMIT_PHASE_IDLE:
-        return commit_proposal_is_due(c) ? c->lead.next_proposal_ms : DEADLINE_NEVER;
+        return commit_proposal_is_due(c) ? c->lead.next_proposal_ms : c->agenda.rest_ends_ms;
     case COMMIT_PHASE_CUTTING:
         return deadline_earlier(c->lead.retransmit_ms, c->lead.deadline_ms);
     }

@@ -10,6 +10,7 @@
 #include "node/commit/learner/learner.h"
 #include "node/commit/policy/blocked.h"
 #include "node/commit/policy/quorum.h"
+#include "node/commit/policy/rest.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/kept_value.h"
@@ -222,6 +223,7 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->placements_count; i++) {
         struct commit_stage_demand *demand = &c->placements[i].demand;
 
+        c->placements[i].pace.running_ms = 0;
         demand->is_due &= demand->is_resting;
         demand->is_announced &= demand->is_resting;
     }
@@ -329,6 +331,7 @@ void commit_phases_on_written(
     }
     commit_participants_find(lead, from)->is_idle = shows_idle_member(c, from, written);
     lead->stream_checksum += written->stream_checksum;
+    commit_rest_on_written(c, written);
     collect_names(c, written);
     collect_partitions(c, written);
     if (lead->answers < lead->participants_count) {
@@ -380,6 +383,7 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     c->lead.next_proposal_ms = now_ms;
     if (value.decoded.has_cut) {
         commit_blocked_update(c, now_ms);
+        commit_rest_on_decided(c, now_ms, &value.decoded);
         commit_lost_sinks_expire(c, now_ms);
     }
     announce(c, now_ms, &value.decoded);

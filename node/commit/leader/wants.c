@@ -65,7 +65,8 @@ static bool is_cutting_for(const struct commit *c, uint64_t from)
            !participant->has_answered;
 }
 
-void commit_wants_on_cut(struct commit *c, uint64_t from, const struct epoch_want_cut *want)
+void commit_wants_on_cut(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_cut *want)
 {
     struct commit_placement *placement =
             want->stage.size > 0 ? commit_placement_table_find_mutable(c, want->stage) : NULL;
@@ -77,6 +78,9 @@ void commit_wants_on_cut(struct commit *c, uint64_t from, const struct epoch_wan
         return;
     }
     placement->demand.has_long_interval = want->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS;
+    if (!want->is_deferred || !placement->demand.has_long_interval) {
+        placement->pace.requested_ms = now_ms;
+    }
     if (!placement->demand.is_resting && is_cutting_for(c, from)) {
         return;
     }
@@ -91,9 +95,10 @@ void commit_wants_on_cut(struct commit *c, uint64_t from, const struct epoch_wan
     commit_agenda_add(c, COMMIT_DUE_STAGES);
 }
 
-void commit_wants_on_outcome(struct commit *c, uint64_t from, const struct epoch_want_outcome *want)
+void commit_wants_on_outcome(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_outcome *want)
 {
-    commit_wants_on_cut(c, from, &(struct epoch_want_cut){.is_deferred = false});
+    commit_wants_on_cut(c, now_ms, from, &(struct epoch_want_cut){.is_deferred = false});
     if (want->epoch > c->agenda.wanted_epoch) {
         c->agenda.wanted_epoch = want->epoch;
     }

@@ -5,11 +5,12 @@
 #include "node/commit/state/state.h"
 
 /* Schedules the cut that a member wants, unless the running cut serves the request. */
-void commit_wants_on_cut(struct commit *c, uint64_t from, const struct epoch_want_cut *want);
+void commit_wants_on_cut(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_cut *want);
 
 /* Schedules the epoch, with a cut, or sends the state if that epoch is decided already. */
 void commit_wants_on_outcome(
-        struct commit *c, uint64_t from, const struct epoch_want_outcome *want);
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_outcome *want);
 
 /* Notes the source names that the next epoch should grant or remove. */
 void commit_wants_on_names(struct commit *c, uint64_t from, const struct epoch_want_names *want);

@@ -8,6 +8,7 @@
 #include "node/commit/policy/name_plan.h"
 #include "node/commit/policy/partition_plan.h"
 #include "node/commit/policy/placement_plan.h"
+#include "node/commit/policy/rest.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/kept_value.h"
 #include "node/commit/state/placement_table.h"
@@ -58,7 +59,7 @@ static bool has_due_stage(const struct commit *c)
     for (size_t i = 0; i < c->placements_count; i++) {
         struct bytes stage = bytes_text(c->placements[i].stage);
 
-        if (c->placements[i].demand.is_due &&
+        if (c->placements[i].demand.is_due && !c->placements[i].pace.must_rest &&
                 stage_reasons_find(&c->blocked.skipped_stages, stage) == NULL) {
             return true;
         }
@@ -71,14 +72,20 @@ static void choose_resting_stages(struct commit *c, const struct commit_plan *pl
 {
     c->lead.is_cut_selective =
             c->supports_intervals && !commit_agenda_has(c, COMMIT_DUE_CUT) && plan->count == 0;
-    for (size_t i = 0; i < plan->count; i++) {
-        commit_placement_table_mark_due(c, plan->placements[i].stage);
-    }
     for (size_t i = 0; i < c->placements_count; i++) {
-        struct commit_stage_demand *demand = &c->placements[i].demand;
+        struct commit_placement *p = &c->placements[i];
+        bool is_needed =
+                p->demand.is_due || (!c->lead.is_cut_selective && !p->demand.has_long_interval);
 
-        demand->is_resting = c->supports_intervals && !demand->is_due &&
-                             (c->lead.is_cut_selective || demand->has_long_interval);
+        p->demand.is_resting = c->supports_intervals && (!is_needed || p->pace.must_rest);
+    }
+    for (size_t i = 0; i < plan->count; i++) {
+        struct commit_placement *p =
+                commit_placement_table_find_mutable(c, plan->placements[i].stage);
+
+        if (p != NULL) {
+            p->demand.is_resting = false;
+        }
     }
 }
 
@@ -228,6 +235,7 @@ enum commit_proposal commit_proposal_choose(struct commit *c, uint64_t now_ms)
     struct commit_plan plan;
 
     commit_blocked_update(c, now_ms);
+    commit_rest_update(c, now_ms);
     if (review_roster(c)) {
         return COMMIT_PROPOSE_ELECTION;
     }

@@ -71,6 +71,7 @@ void commit_placement_table_set(
             placement = add_placement(c, placements[i].stage);
         }
         free_placement(placement);
+        placement->pace.rest_until_ms = 0;
         placement->sinks = (struct shuffle_wire_sinks){.epoch = placements[i].sinks.epoch,
                 .packed = bytes_of(copy, packed.size),
                 .owners = bytes_of(copy + packed.size, owners.size)};

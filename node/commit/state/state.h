@@ -81,8 +81,23 @@ struct commit_stage_demand {
     bool is_announced;
     /* The stage has a longer interval than the default, so it is cut only when it is due. */
     bool has_long_interval;
-    /* The latest proposed cut leaves the stage out, because it was not due. */
+    /* The latest proposed cut leaves the stage out, because it was not due or had to rest. */
     bool is_resting;
+};
+
+/* What the leader knows about the speed of a stage (rest.c). It is not stored. */
+struct commit_stage_pace {
+    /* The time that its slowest sink has needed in the running cut, and in the last three of its
+     * `cuts` committed ones. */
+    uint64_t running_ms;
+    uint64_t recent_ms[3];
+    uint64_t cuts;
+    /* When its latest committed cut began, and when a member last asked for one. */
+    uint64_t cut_ms;
+    uint64_t requested_ms;
+    uint64_t rest_until_ms;
+    /* The next cut leaves the stage out even if it is due. */
+    bool must_rest;
 };
 
 /* The current placement of a stage. */
@@ -93,6 +108,7 @@ struct commit_placement {
     /* The latest epoch whose cut may have included the stage. */
     uint64_t cut_epoch;
     struct commit_stage_demand demand;
+    struct commit_stage_pace pace;
 };
 
 /* A sink that a source or the leader has declared lost. */
@@ -278,6 +294,8 @@ struct commit_agenda {
     unsigned due;
     /* The highest epoch whose outcome a member has asked for. It needs no cut. */
     uint64_t wanted_epoch;
+    /* When the rest of a due stage ends, or DEADLINE_NEVER. */
+    uint64_t rest_ends_ms;
 };
 
 /* A pending `weft forget node`, as the leader sees it (wants.c). */
@@ -424,6 +442,9 @@ struct commit_local_cut {
     struct shuffle_names named_sources;
     /* The local partitions that have records in the cut. Valid if is_written is set. */
     struct shuffle_partitions written_partitions;
+    /* How long the local sinks have needed. Valid if is_written is set. */
+    struct stage_set timed_stages;
+    struct shuffle_sink_time sink_times[COMMIT_STAGES_MAX];
     /* When the leader is next told that this node is still writing, or DEADLINE_NEVER. */
     uint64_t keepalive_ms;
     /* The stages that cannot be cut on this node. The list is also kept between cuts. */

@@ -108,7 +108,7 @@ FIXTURE_TEST(idle_member_learns_each_decision_with_the_next_cut)
 {
     struct cluster *c = *state;
 
-    start_source(c, 5000);
+    start_source(c, 30000);
     for (int i = 0; i < 10; i++) {
         await_decision(c);
         assert_int_equal(epoch_of(c, SINK), epoch_of(c, LEADER));

@@ -1,0 +1,79 @@
+#include "node/commit/policy/rest.h"
+
+#include "base/deadline.h"
+#include "base/macros.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/placement_table.h"
+
+enum {
+    REST_FACTOR = 4,
+    /* A stage is much quicker than another if that one needs QUICKER_FACTOR times as long, plus
+     * NOISE_MS, which covers the scheduling delays of a busy machine. */
+    QUICKER_FACTOR = 4,
+    NOISE_MS = 20,
+    /* A stage is active if it was requested at most this long before the slow stage's latest cut. */
+    ACTIVE_MS = 1000,
+};
+
+static uint64_t typical_ms(const struct commit_stage_pace *pace)
+{
+    const uint64_t *ms = pace->recent_ms;
+
+    return MAX(MIN(ms[0], ms[1]), MIN(MAX(ms[0], ms[1]), ms[2]));
+}
+
+void commit_rest_on_written(struct commit *c, const struct epoch_written *written)
+{
+    for (size_t i = 0; i < written->sink_times_count; i++) {
+        const struct shuffle_sink_time *time = &written->sink_times[i];
+        struct commit_placement *p = commit_placement_table_find_mutable(c, time->stage);
+
+        if (p != NULL) {
+            p->pace.running_ms =
+                    MAX(p->pace.running_ms, MIN(time->ms, c->options.align_timeout_ms));
+        }
+    }
+}
+
+void commit_rest_on_decided(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
+{
+    for (size_t i = 0; i < c->placements_count; i++) {
+        struct commit_placement *p = &c->placements[i];
+
+        if (!p->demand.is_resting && !commit_skips_stage(value, bytes_text(p->stage))) {
+            p->pace.recent_ms[p->pace.cuts++ % COUNT_OF(p->pace.recent_ms)] = p->pace.running_ms;
+            p->pace.rest_until_ms = now_ms + REST_FACTOR * typical_ms(&p->pace);
+            p->pace.cut_ms = now_ms - MIN(now_ms, p->pace.running_ms);
+        }
+    }
+}
+
+static bool delays_quicker_stage(const struct commit *c, const struct commit_stage_pace *slow)
+{
+    for (size_t i = 0; typical_ms(slow) >= NOISE_MS && i < c->placements_count; i++) {
+        const struct commit_stage_pace *other = &c->placements[i].pace;
+
+        if (other->requested_ms != 0 && other->requested_ms + ACTIVE_MS >= slow->cut_ms &&
+                QUICKER_FACTOR * typical_ms(other) + NOISE_MS <= typical_ms(slow)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void commit_rest_update(struct commit *c, uint64_t now_ms)
+{
+    bool may_rest = c->supports_intervals &&
+                    commit_participants_count(c, true) == commit_participants_count(c, false);
+
+    c->agenda.rest_ends_ms = DEADLINE_NEVER;
+    for (size_t i = 0; i < c->placements_count; i++) {
+        struct commit_placement *p = &c->placements[i];
+
+        p->pace.must_rest =
+                may_rest && now_ms < p->pace.rest_until_ms && delays_quicker_stage(c, &p->pace);
+        if (p->pace.must_rest && p->demand.is_due) {
+            c->agenda.rest_ends_ms = MIN(c->agenda.rest_ends_ms, p->pace.rest_until_ms);
+        }
+    }
+}
