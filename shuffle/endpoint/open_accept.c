@@ -143,7 +143,7 @@ static void answer_ok(struct shuffle_streams *st, uint32_t link, const struct sh
     const struct shuffle_wire_opened opened = {.stream = in->number,
             .code = SHUFFLE_OPENED_OK,
             .next = in->received_records,
-            .limit = in->credit_limit};
+            .limit = in->credit_limit + in->returned_bytes};
 
     if (in->received_records > 0 || shuffle_window_record_max(st, in->sink) > 0) {
         shuffle_instream_report(st, in, link);

@@ -542,9 +542,7 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
         return;
     }
     out->state = SHUFFLE_OUT_OPEN;
-    if (opened->limit > out->credit_limit) {
-        out->credit_limit = opened->limit;
-    }
+    shuffle_outstream_add_credit(out, opened->limit);
     shuffle_outstream_mark_cut(st, out);
     if (out->source->state == SHUFFLE_SOURCE_DRAINING || out->is_leaving) {
         shuffle_outstream_mark_end(st, out);
@@ -571,9 +569,8 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     if (!shuffle_outstream_acked(st, out, grant->taken)) {
         return false;
     }
-    if (grant->limit > out->credit_limit) {
-        out->credit_limit = grant->limit;
-    }
+    shuffle_outstream_add_credit(out, grant->limit);
+    out->may_return_credit = (grant->flags & SHUFFLE_GRANT_RETURNABLE) != 0;
     out->record_max = grant->record_max;
     out->interval_ms = grant->interval_ms;
     out->is_paused = grant->is_paused != 0;

@@ -16,6 +16,8 @@
 
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
+    SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* the window that a quiet stream keeps */
+    SHUFFLE_WINDOW_PERIOD_MS = 1000, /* the period over which the use of a window is measured */
     SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
     SHUFFLE_STATUS_MS = 10000, /* the interval between reports of why a client is waiting */
     SHUFFLE_CONNECTING_MS = 1000, /* the delay before a client is told of a pending connection */
@@ -67,6 +69,7 @@ struct shuffle_streams {
     /* Time, and work that is due. */
     uint64_t now_ms; /* as passed to the latest call */
     uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
+    uint64_t review_ms; /* when the sources next return the credit that they have not used */
     uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
     bool must_recheck; /* the next turn must check all sources and sinks against the members */
     bool is_unsettled; /* another turn must run before the node waits for input */

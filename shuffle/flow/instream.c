@@ -8,6 +8,7 @@
 
 #include "base/hash.h"
 #include "base/list.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/send.h"
@@ -195,20 +196,6 @@ void shuffle_instream_block(
     shuffle_instream_settle(in);
 }
 
-bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
-        const struct shuffle_wire_need *need)
-{
-    if (in->state != SHUFFLE_IN_OPEN || need->limit < in->received_bytes ||
-            need->limit - in->received_bytes >
-                    in->window_bytes + shuffle_window_record_max(st, in->sink)) {
-        return false;
-    }
-    in->needed_limit = need->limit;
-    shuffle_sink_wake_stream(in);
-    shuffle_window_extend(st, in);
-    return true;
-}
-
 /* ---- acks and credit ---- */
 
 void shuffle_instream_report(
@@ -216,7 +203,8 @@ void shuffle_instream_report(
 {
     const struct shuffle_wire_grant grant = {.stream = in->number,
             .taken = in->acked_records,
-            .limit = in->credit_limit,
+            .limit = in->credit_limit + in->returned_bytes,
+            .flags = SHUFFLE_GRANT_RETURNABLE,
             .is_paused = in->sink != NULL && shuffle_sink_pauses_sources(in->sink),
             .record_max = shuffle_window_record_max(st, in->sink),
             .interval_ms = in->sink != NULL ? in->sink->pace.interval_ms : 0};
@@ -227,15 +215,45 @@ void shuffle_instream_report(
 /* Extends the source's credit to one window beyond the acknowledged bytes, and sends GRANT. */
 static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    uint64_t limit;
+    uint64_t limit = in->acked_bytes + in->window_bytes;
 
-    shuffle_window_grow(st, in);
-    limit = in->acked_bytes + in->window_bytes;
     if (limit > in->credit_limit) {
         in->credit_limit = limit;
     }
     in->is_grant_due = false;
     shuffle_instream_report(st, in, in->link);
+}
+
+bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_need *need)
+{
+    uint64_t returned = need->returned - in->returned_bytes;
+    uint64_t bytes = need->limit - in->received_bytes;
+
+    if (need->limit < in->received_bytes || need->returned < in->returned_bytes ||
+            returned > in->credit_limit - in->received_bytes ||
+            bytes > MAX(in->window_bytes, SHUFFLE_FIRST_WINDOW_BYTES) +
+                            shuffle_window_record_max(st, in->sink)) {
+        return false;
+    }
+    if (in->state != SHUFFLE_IN_OPEN) {
+        return bytes == 0; /* The source may not know yet that its last cut is committed. */
+    }
+    if (returned > 0) {
+        in->returned_bytes += returned;
+        in->credit_limit -= returned;
+        shuffle_window_fit_credit(in);
+    }
+    if (bytes > 0 && in->window_bytes < SHUFFLE_FIRST_WINDOW_BYTES &&
+            shuffle_window_open(st, in, true)) {
+        grant(st, in);
+    }
+    if (bytes > in->window_bytes || bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        in->needed_limit = need->limit;
+        shuffle_sink_wake_stream(in);
+        shuffle_window_extend(st, in);
+    }
+    return true;
 }
 
 void shuffle_instream_acked(
@@ -246,6 +264,7 @@ void shuffle_instream_acked(
     assert(in->acked_records <= in->received_records);
     assert(in->acked_bytes <= in->received_bytes);
     in->is_grant_due = true;
+    shuffle_window_note_use(st, in, bytes);
     if (in->extra_bytes > 0) {
         shuffle_window_shrink(st, in);
     }

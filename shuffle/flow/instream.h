@@ -72,7 +72,10 @@ struct shuffle_instream {
     uint64_t acked_records; /* records that the local sink has acknowledged */
     uint64_t acked_bytes; /* counts only fully acknowledged deliveries */
     uint64_t credit_limit; /* how many bytes the source may send in total */
+    uint64_t returned_bytes; /* credit that the source has returned, and `credit_limit` omits */
     size_t window_bytes;
+    uint64_t period_ms; /* when the use of the window was last measured from zero */
+    uint64_t period_bytes; /* the bytes that were acknowledged since then */
     struct budget *budget; /* backs the window: the shared budget or `commit_budget` */
     size_t reserved_bytes; /* taken from `budget` */
     uint64_t needed_limit; /* the credit limit that NEED has requested, or 0 */

@@ -7,6 +7,7 @@
 
 #include "base/frames/frame.h"
 #include "base/list.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/compat.h"
 #include "shuffle/flow/context.h"
@@ -40,6 +41,7 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
             .format = source->format,
             .state = SHUFFLE_OUT_WANTED,
             .number = ++st->last_stream_number,
+            .opened_ms = st->now_ms,
             .sink = *sink};
     first = outstream_bucket(st, out->number);
     out->next_in_bucket = *first;
@@ -449,16 +451,46 @@ static bool has_credit(
            out->sent_bytes + counted - out->known_bytes <= 2 * st->options.window_bytes;
 }
 
-/* Sends NEED to request the additional credit that a large record requires. */
-static void ask_for_credit(
-        struct shuffle_streams *st, struct shuffle_outstream *out, const struct block *block)
+void shuffle_outstream_add_credit(struct shuffle_outstream *out, uint64_t limit)
 {
-    struct shuffle_wire_need need = {.stream = out->number, .limit = out->sent_bytes + block->size};
+    if (limit > out->credit_limit + out->returned_bytes) {
+        out->credit_limit = limit - out->returned_bytes;
+    }
+}
 
-    if (block->size > SHUFFLE_RECORD_COMMON_MAX && out->state == SHUFFLE_OUT_OPEN &&
-            need.limit > out->credit_limit && need.limit != out->needed_limit) {
-        out->needed_limit = need.limit;
-        shuffle_send(st, out->link, SHUFFLE_TAG_NEED, &need);
+static void send_need(struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t limit)
+{
+    out->needed_limit = limit;
+    shuffle_send(st, out->link, SHUFFLE_TAG_NEED,
+            &(struct shuffle_wire_need){out->number, limit, out->returned_bytes});
+}
+
+/* The stream keeps four times its use, which is the size to which its window would grow. */
+void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    uint64_t kept = MAX(4 * (out->sent_bytes - out->period_bytes), SHUFFLE_QUIET_WINDOW_BYTES);
+    uint64_t unused = out->credit_limit - out->sent_bytes;
+
+    out->period_bytes = out->sent_bytes;
+    if (out->may_return_credit && out->state == SHUFFLE_OUT_OPEN && unused > 2 * kept &&
+            shuffle_outstream_waiting_bytes(out) < kept &&
+            st->now_ms >= out->opened_ms + SHUFFLE_WINDOW_PERIOD_MS) {
+        out->returned_bytes += unused - kept;
+        out->credit_limit -= unused - kept;
+        send_need(st, out, out->sent_bytes);
+    }
+}
+
+/* Sends NEED if the window may be too small for `bytes`, because they are a large record or because
+ * the stream has returned credit. */
+static void ask_for_credit(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    uint64_t limit = out->sent_bytes + bytes;
+
+    if ((bytes > SHUFFLE_RECORD_COMMON_MAX || out->returned_bytes > 0) &&
+            out->state == SHUFFLE_OUT_OPEN && limit > out->credit_limit &&
+            limit != out->needed_limit) {
+        send_need(st, out, limit);
     }
 }
 
@@ -508,7 +540,7 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
         return;
     }
     if (!may_send(st, out, block->size)) {
-        ask_for_credit(st, out, block);
+        ask_for_credit(st, out, block->size);
         if (out->no_credit_ms == 0) {
             /* The wait for credit starts now. */
             out->no_credit_ms = st->now_ms + 1;
@@ -605,7 +637,11 @@ void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstrea
     size_t bytes = filling_bytes(out);
 
     shuffle_outstream_pump(st, out);
-    if (bytes == 0 || out->full != NULL || !may_send(st, out, bytes)) {
+    if (bytes == 0 || out->full != NULL) {
+        return;
+    }
+    if (!may_send(st, out, bytes)) {
+        ask_for_credit(st, out, bytes);
         return;
     }
     /* Shrink the block, because a slow source would otherwise hold 64 KiB for each of its
@@ -623,7 +659,8 @@ static uint64_t filling_limit_ms(const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
-    if (!source->input.is_reading || out->filling == NULL || out->is_leaving ||
+    if (!source->input.is_reading || out->filling == NULL ||
+            filling_bytes(out) > out->credit_limit - out->sent_bytes || out->is_leaving ||
             (out->has_cut_mark && out->sent_records < out->records_before_cut)) {
         return 0;
     }

@@ -74,6 +74,10 @@ struct shuffle_outstream {
     uint64_t acked_records;
     uint64_t progress_ms; /* when `acked_records` last increased */
     uint64_t credit_limit; /* the limit for `sent_bytes` */
+    uint64_t returned_bytes; /* the credit that was returned, and that `credit_limit` omits */
+    uint64_t period_bytes; /* `sent_bytes` when the use of the credit was last reviewed */
+    uint64_t opened_ms;
+    bool may_return_credit;
     uint64_t needed_limit; /* requested by the latest NEED on the present link */
     uint32_t record_max; /* the largest record that the sink accepts; 0 if no large ones */
 
@@ -151,6 +155,12 @@ void shuffle_outstream_add_large(
  * more than were sent. */
 bool shuffle_outstream_acked(
         struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records);
+
+/* Raises the credit to the `limit` of a GRANT or OPENED. */
+void shuffle_outstream_add_credit(struct shuffle_outstream *out, uint64_t limit);
+
+/* Returns most of the credit if little of it was used since the previous call. */
+void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the full block if there is credit for it. However much credit the sink's node grants, at
  * most two of our own windows are in flight. Otherwise a node that grants everything and reads

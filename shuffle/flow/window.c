@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/macros.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/outstream.h"
@@ -16,19 +17,23 @@ enum {
  * size, and the last block may be nearly empty. */
 static size_t reservation_bytes(size_t window)
 {
-    return 2 * window + SHUFFLE_DATA_FRAME_MAX;
+    return 2 * window + MIN(window, SHUFFLE_DATA_FRAME_MAX);
 }
 
-/* Reserves the memory for a window of that size. Returns false if the budget has no room. */
+/* Reserves the memory for a larger window in that budget, which need not be the window's present
+ * one. Returns false if the budget has no room. */
 static bool reserve_window(struct shuffle_instream *in, struct budget *budget, size_t window)
 {
-    size_t more = reservation_bytes(window) - in->reserved_bytes;
+    size_t more = reservation_bytes(window) - (budget == in->budget ? in->reserved_bytes : 0);
 
     if (!budget_can_spare(budget, more) || !budget_take(budget, more)) {
         return false;
     }
+    if (in->budget != NULL && in->budget != budget) {
+        budget_release(in->budget, in->reserved_bytes);
+    }
     in->budget = budget;
-    in->reserved_bytes += more;
+    in->reserved_bytes = reservation_bytes(window);
     in->window_bytes = window;
     return true;
 }
@@ -113,22 +118,33 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
     in->waiting_bytes = 0;
 }
 
-void shuffle_window_grow(struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_window_note_use(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
 {
-    const struct budget *budget = st->options.budget;
+    struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
-    size_t window = in->window_bytes * 2;
-    size_t more;
+    size_t window = MIN(2 * in->window_bytes, st->options.window_bytes);
+    size_t more = reservation_bytes(window) - in->reserved_bytes;
 
-    if (window > st->options.window_bytes) {
-        window = st->options.window_bytes;
+    if (st->now_ms >= in->period_ms + SHUFFLE_WINDOW_PERIOD_MS) {
+        in->period_ms = st->now_ms;
+        in->period_bytes = 0;
     }
-    if (window <= in->window_bytes || in->budget != budget) {
-        return;
+    in->period_bytes += bytes;
+    if (in->period_bytes >= in->window_bytes / 2 && window > in->window_bytes && 4 * more <= left &&
+            more + st->options.max_frame_bytes <= left) {
+        (void)reserve_window(in, budget, window);
     }
-    more = reservation_bytes(window) - in->reserved_bytes;
-    if (4 * more <= left && more + st->options.max_frame_bytes <= left) {
-        (void)reserve_window(in, in->budget, window);
+}
+
+void shuffle_window_fit_credit(struct shuffle_instream *in)
+{
+    uint64_t window = MAX(in->credit_limit - in->acked_bytes, SHUFFLE_QUIET_WINDOW_BYTES);
+
+    if (window < in->window_bytes) {
+        in->window_bytes = (size_t)window;
+        budget_release(in->budget, in->reserved_bytes - reservation_bytes(in->window_bytes));
+        in->reserved_bytes = reservation_bytes(in->window_bytes);
     }
 }
 
@@ -193,7 +209,7 @@ static struct block *tail_with_room(
         return tail;
     }
     if (tail != NULL || capacity > SHUFFLE_PACK_BYTES) {
-        capacity = SHUFFLE_PACK_BYTES;
+        capacity = MIN(in->window_bytes, SHUFFLE_PACK_BYTES);
     }
     tail = block_new(&st->windows, bytes > capacity ? bytes : capacity);
     if (tail != NULL) {

@@ -6,6 +6,10 @@
  * of twice its size. A window grows only if the budget then still has room for a frame of
  * `max_frame_bytes` from a peer without credit, and for three times the increase.
  *
+ * A window grows only while at least half of it is used in a second. A source that uses much less
+ * returns its credit, and the window shrinks. When that source lacks credit for a frame, it sends
+ * NEED, and gets the first window again.
+ *
  * Two kinds of stream are urgent, and get their first window even if the budget is exhausted,
  * until such windows add up to a second budget. One is any stream of an exactly-once sink,
  * because its stage commits nothing until the records of a lost sink have been resent. The other
@@ -38,8 +42,13 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
 /* Frees the undelivered records, as if they had never arrived. */
 void shuffle_window_drop(struct shuffle_instream *in);
 
-/* Doubles the window, up to `window_bytes`, if the budget has room. */
-void shuffle_window_grow(struct shuffle_streams *st, struct shuffle_instream *in);
+/* Notes that `bytes` more were acknowledged. Doubles a window that is well used, up to
+ * `window_bytes`, if the budget has room. */
+void shuffle_window_note_use(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes);
+
+/* Shrinks the window to the credit that the source has kept. */
+void shuffle_window_fit_credit(struct shuffle_instream *in);
 
 /* Returns the size of the largest record that the sink accepts, including its header. Returns 0 if
  * it accepts no large records, or if `sink` is NULL. */

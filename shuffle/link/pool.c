@@ -153,14 +153,15 @@ static struct shuffle_link *weft_link(const struct shuffle_pool *pool, uint32_t 
     return link;
 }
 
-/* DATA, OPEN and FAIL must stay in order with a stream's records. All other frames may overtake
- * them. */
+/* DATA, OPEN, NEED and FAIL must stay in order with a stream's records. All other frames may
+ * overtake them. */
 static enum outbox_kind kind_of(uint8_t tag)
 {
     switch (tag) {
     case SHUFFLE_TAG_DATA:
         return OUTBOX_BULK;
     case SHUFFLE_TAG_OPEN:
+    case SHUFFLE_TAG_NEED:
     case SHUFFLE_TAG_FAIL:
         return OUTBOX_CONTROL;
     default:

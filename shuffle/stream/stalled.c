@@ -1,6 +1,7 @@
 /* Finds the stages whose records are not moving, and tells their programs why. See stalled.h. */
 #include "shuffle/stream/stalled.h"
 
+#include "base/macros.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/sink.h"
@@ -149,10 +150,11 @@ static void update_source(
 
 /* ---- sinks ---- */
 
-/* True if the source has credit for a frame of the maximum size. */
+/* True if the source has credit for a frame of the maximum size, or half of a small window. */
 static bool has_credit(const struct shuffle_instream *in)
 {
-    return in->credit_limit - in->received_bytes >= SHUFFLE_DATA_FRAME_MAX;
+    return in->credit_limit - in->received_bytes >=
+           MIN(SHUFFLE_DATA_FRAME_MAX, in->window_bytes / 2);
 }
 
 /* True if the sink's program has yet to handle some records or the end of a source. */

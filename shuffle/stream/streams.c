@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/commit_cut.h"
@@ -83,7 +84,7 @@ void shuffle_streams_init(
             .scratch_capacity = SCRATCH_BYTES,
             .window_budget = {.max_bytes = SIZE_MAX},
             .commit_budget = {.max_bytes = options->budget->max_bytes},
-            .record_budget = {.max_bytes = record_max(options)},
+            .record_budget = {.max_bytes = MAX(record_max(options), SHUFFLE_RECORD_COMMON_MAX)},
             .record_max = record_max(options),
 
             .at_most_once = &shuffle_at_most_once,
@@ -362,11 +363,26 @@ static void tick_drain(struct shuffle_streams *st)
     shuffle_streams_arm(st, st->drain_at_ms);
 }
 
+/* This needs no timer, because the node ticks at least once in each gossip interval. */
+static void return_unused_credit(struct shuffle_streams *st)
+{
+    if (st->now_ms < st->review_ms) {
+        return;
+    }
+    st->review_ms = st->now_ms + SHUFFLE_WINDOW_PERIOD_MS;
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            shuffle_outstream_return_credit(st, s->streams[i]);
+        }
+    }
+}
+
 void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
 {
     struct shuffle_source *next;
 
     st->now_ms = now_ms;
+    return_unused_credit(st);
     if (now_ms < st->deadline_ms) {
         return;
     }

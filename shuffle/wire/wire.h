@@ -81,7 +81,7 @@ enum {
     SHUFFLE_OPEN_HEAD_MAX = 33 + 1 + SHUFFLE_STAGE_MAX + 10,
     SHUFFLE_OPENED_BYTES = 21,
     SHUFFLE_DATA_HEAD_BYTES = 12,
-    SHUFFLE_GRANT_BYTES = 29,
+    SHUFFLE_GRANT_BYTES = 33,
     SHUFFLE_MARK_BYTES = 36, /* excluding the CSV header */
     /* The longest CSV header. A longer first row is treated as an ordinary record. */
     SHUFFLE_HEADER_MAX = 64 << 10,
@@ -249,6 +249,11 @@ enum shuffle_grant_mode {
     SHUFFLE_GRANT_EXACTLY_ONCE = 2,
 };
 
+enum shuffle_grant_flag {
+    /* Between nodes: the source may return credit that it does not use. */
+    SHUFFLE_GRANT_RETURNABLE = 1,
+};
+
 /* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and
  * limits are absolute, so a repeated frame has no effect. */
 struct shuffle_wire_grant {
@@ -267,13 +272,17 @@ struct shuffle_wire_grant {
     uint32_t record_max;
     /* The commit interval that an exactly-once sink wants. 0 means SHUFFLE_DEFAULT_INTERVAL_MS. */
     uint32_t interval_ms;
+    uint32_t flags; /* A set of enum shuffle_grant_flag. Releases up to 0.5 send none. */
 };
 
 /* NEED asks for more credit: the next record can only be sent once the stream's limit reaches
- * `limit`. */
+ * `limit`. It also returns unused credit. */
 struct shuffle_wire_need {
     uint32_t stream;
     uint64_t limit;
+    /* The credit that the source has returned since the start of the stream. The limits in GRANT
+     * and OPENED include it, so a frame that crosses this one grants nothing twice. */
+    uint64_t returned;
 };
 
 /* A mark with SHUFFLE_FLAG_COMMIT and epoch 0 belongs to no cut, but introduces the source. It has
