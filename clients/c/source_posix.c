@@ -62,6 +62,9 @@ struct weft_source {
     struct position stored;
     /* The newest position that is not sent yet. It counts only the records of this connection. */
     struct position unsent;
+    uint32_t node_flags; /* The flags of the node's GRANT, and of this source's latest GRANT. */
+    uint32_t sent_flags;
+    bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
     bool has_name;
     bool node_stores_positions;
     bool awaits_answer; /* The source is named, and has received nothing from the node yet. */
@@ -146,6 +149,13 @@ void weft_source_on_event(struct weft_source *s, weft_event_function *function, 
     if (s != NULL) {
         s->stream.on_event = function;
         s->stream.context = context;
+    }
+}
+
+void source_omit_empty_commits(struct weft_source *s)
+{
+    if (s != NULL) {
+        s->wants_own_marks = true;
     }
 }
 
@@ -256,6 +266,7 @@ static void on_grant(struct weft_source *s, struct bytes payload)
         s->mode = grant.limit;
         s->has_ended |= grant.has_ended != 0;
         s->has_grant = true;
+        s->node_flags = grant.flags;
         source_status_running(&s->status);
     }
 }
@@ -366,12 +377,29 @@ static void queue_position(struct weft_source *s)
     s->unsent.size = 0;
 }
 
+/* Only an event function can observe the epochs that commit nothing of this source. */
+static void queue_flags_if_changed(struct weft_source *s)
+{
+    uint32_t flags = s->stream.on_event == NULL || s->wants_own_marks
+                             ? s->node_flags & SHUFFLE_GRANT_OWN_MARKS
+                             : 0;
+    uint8_t payload[SHUFFLE_GRANT_BYTES];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    if (flags != s->sent_flags && s->input == SOURCE_INPUT_OPEN) {
+        s->sent_flags = flags;
+        shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.flags = flags});
+        client_queue_payload(&s->stream.client, SHUFFLE_TAG_GRANT, &w);
+    }
+}
+
 /* Queues the open frame, followed by the newest position. */
 static void close_frame(struct weft_source *s)
 {
     client_queue_reserved(&s->stream.client, packer_close(&s->packer));
     /* With no capacity, the next record takes the slow path and opens a new frame. */
     s->packer.capacity = 0;
+    queue_flags_if_changed(s);
     if (is_position_due(s)) {
         queue_position(s);
     }

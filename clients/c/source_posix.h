@@ -21,3 +21,6 @@ bool source_stores_positions(const struct weft_source *s);
 /* True if the latest WEFT_WAITING event means that somebody must start a sink of the stage. That is
  * not so if a sink has left because it cannot write to its disk. */
 bool source_lacks_sink(const struct weft_source *s);
+
+/* Spares the event function the epochs that commit nothing of this source. */
+void source_omit_empty_commits(struct weft_source *s);

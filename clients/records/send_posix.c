@@ -768,6 +768,7 @@ int send_run(int fd, const struct send_options *options)
     source_status_enable(source_status_of(s.source), options->socket);
     weft_source_set_timeout(s.source, 0);
     weft_source_on_event(s.source, on_source_event, &s);
+    source_omit_empty_commits(s.source);
     while (s.state != ENDED) {
         bool was_waiting = s.state == WAITING;
 

@@ -166,6 +166,12 @@ static enum step next_of_local(struct node *n, struct node_action *action)
         return QUIET;
     }
     action->type = NODE_LOCAL;
+    if (action->local.type == LOCAL_CLOSE && action->local.unread_bytes > 0) {
+        node_log(n, NODE_WARNING,
+                "disconnected a program that has left %zu bytes unread, because the memory for "
+                "output to programs is running out",
+                action->local.unread_bytes);
+    }
     if (action->local.type == LOCAL_CLOSE) {
         node_remove_client(n, action->local.client);
     }

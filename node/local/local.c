@@ -9,6 +9,7 @@ enum {
     /* The size of a frame that holds one record of SHUFFLE_RECORD_COMMON_MAX bytes. */
     RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_COMMON_MAX,
     CACHED_BYTES = 256 * 1024, /* A pool caches this much in free blocks for reuse. */
+    BACKLOG_BYTES = 1024, /* This is more than a source is sent in one turn. */
     FIRST_CLIENTS = 8,
     FIRST_STASH_BYTES = 4 * 1024,
 };
@@ -256,7 +257,7 @@ static bool role_allows(enum local_role role, uint8_t tag)
         return tag == SHUFFLE_TAG_CALL;
     case LOCAL_SOURCE:
         return tag == SHUFFLE_TAG_DATA || tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_FAIL ||
-               tag == SHUFFLE_TAG_HEADER || tag == SHUFFLE_TAG_POSITION;
+               tag == SHUFFLE_TAG_HEADER || tag == SHUFFLE_TAG_POSITION || tag == SHUFFLE_TAG_GRANT;
     case LOCAL_SINK:
         return tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_DONE ||
                tag == SHUFFLE_TAG_FAIL;
@@ -393,6 +394,34 @@ static bool queue(struct outbox *out, struct outbox_frame frame)
     return outbox_push(out, &frame) == 0;
 }
 
+static uint32_t find_longest_queue(const struct local *l)
+{
+    uint32_t longest = 0;
+
+    for (uint32_t i = 1; i < l->clients_count; i++) {
+        if (l->clients[i].role != LOCAL_FREE &&
+                (l->clients[longest].role == LOCAL_FREE ||
+                        l->clients[i].out.copied_bytes > l->clients[longest].out.copied_bytes)) {
+            longest = i;
+        }
+    }
+    return longest;
+}
+
+/* Closes the client's connection without writing the rest of its output. */
+static void drop_client(struct local *l, uint32_t client)
+{
+    struct local_client *c = touch_client(l, client);
+
+    c->is_dropped = true;
+    c->wants_close = true;
+}
+
+bool local_has_backlog(const struct local *l, uint32_t client)
+{
+    return l->clients[client].out.queued_bytes > BACKLOG_BYTES;
+}
+
 static void push(struct local *l, uint32_t client, const struct outbox_frame *frame)
 {
     struct local_client *c = touch_client(l, client);
@@ -401,7 +430,9 @@ static void push(struct local *l, uint32_t client, const struct outbox_frame *fr
         return;
     }
     if (!queue(&c->out, *frame)) {
-        c->wants_close = true;
+        drop_client(l, client);
+    } else if (c->role != LOCAL_CALLER && l->answers.used_bytes > LOCAL_ANSWERS_BYTES / 8 * 7) {
+        drop_client(l, find_longest_queue(l));
     }
     c->wants_write = true;
     add_to_list(l, LOCAL_TIMED, client);
@@ -550,6 +581,7 @@ static bool next_action_of(struct local *l, uint32_t i, struct local_action *act
     action->client = i;
     if (c->wants_close) {
         action->type = LOCAL_CLOSE;
+        action->unread_bytes = c->is_dropped ? c->out.queued_bytes : 0;
         local_remove(l, i);
         return true;
     }

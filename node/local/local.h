@@ -5,7 +5,7 @@
  * five seconds. That frame is CALL or ATTACH, and sets the client's role:
  *
  *   NEW ──CALL──► CALLER         CALL, any number of them
- *    └──ATTACH──► SOURCE         DATA, MARK, FAIL
+ *    └──ATTACH──► SOURCE         DATA, MARK, FAIL, HEADER, POSITION, GRANT
  *             └─► SINK           GRANT, MARK, DONE, FAIL
  *
  * A frame that is malformed, or that the role must not send, disconnects the client. The node
@@ -24,8 +24,10 @@
  * caller use the separate memory too in two cases. The first is that the caller has more than
  * LOCAL_UNREAD_BYTES unread, in which case the node also stops reading from it. The second is that
  * half of the reserve is in use, which keeps the other half for sources and sinks. A client is
- * disconnected if there is no memory for its answer. Records are queued for a sink only after it
- * has granted credit for them.
+ * disconnected if there is no memory for its answer. So that this does not happen to a source or
+ * sink that reads, their frames disconnect the client with the most unread output once seven eighths
+ * of the separate memory are in use. Records are queued for a sink only after it has
+ * granted credit for them.
  *
  * Slots. Long-lived clients (attached programs, watches, waits for members) may use
  * LOCAL_LONG_LIVED_MAX of the LOCAL_CLIENTS_MAX slots, so that a short request can always get a
@@ -137,6 +139,7 @@ struct local_client {
     bool is_reading; /* The latest LOCAL_READ action enabled reading. */
     bool wants_write; /* Output was queued since the latest LOCAL_WRITE action. */
     bool wants_close;
+    bool is_dropped; /* It is closed because its unread output needs too much memory. */
     uint64_t since_ms; /* When it was accepted, or was last seen to be active. */
     /* The sequence number of its latest input or output. All clients share one sequence. */
     uint64_t activity_seq;
@@ -168,6 +171,7 @@ struct local_action {
     enum local_action_type type;
     uint32_t client;
     bool on;
+    size_t unread_bytes; /* Not 0 if LOCAL_CLOSE is caused by this much unread output. */
 };
 
 struct local {
@@ -262,3 +266,6 @@ uint64_t local_deadline_ms(const struct local *l);
 
 /* Produces the next action for the socket adaptor. Returns false if there is none. */
 bool local_next_action(struct local *l, struct local_action *action);
+
+/* Returns true if the client has stopped reading, so that its output accumulates in the node. */
+bool local_has_backlog(const struct local *l, uint32_t client);

@@ -142,13 +142,42 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
     }
 }
 
+/* Fixes the part of the source's input that precedes the cut. */
+static void cut_input(struct shuffle_source *source)
+{
+    struct shuffle_source_cut *cut = &source->cut;
+    uint64_t records = shuffle_route_cut(source);
+
+    cut->is_final = shuffle_source_has_read_all(source) && records == source->input.records;
+    cut->has_changes |= cut->is_final || records != cut->records ||
+                        cut->positions != source->name.reported_positions;
+    cut->records = records;
+    cut->positions = source->name.reported_positions;
+}
+
+/* A quiet source must not cost its node memory or a write for every commit of its stage. */
+static bool must_tell_client(const struct shuffle_source *source)
+{
+    return !source->mode->is_exactly_once || source->cut.has_changes ||
+           !(source->cut.wants_own_marks || source->cut.is_unread);
+}
+
+void shuffle_cut_on_source_grant(
+        struct shuffle_source *source, const struct shuffle_wire_grant *grant)
+{
+    source->cut.wants_own_marks = (grant->flags & SHUFFLE_GRANT_OWN_MARKS) != 0;
+}
+
+void shuffle_cut_set_unread(struct shuffle_source *source, bool is_unread)
+{
+    source->cut.is_unread = is_unread;
+}
+
 /* Marks the source's streams, and tells its client about the cut. A source that is not established
  * has sent nothing, but some of its streams may already be open. */
 static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    source->cut.records = shuffle_route_cut(source);
-    source->cut.is_final =
-            shuffle_source_has_read_all(source) && source->cut.records == source->input.records;
+    cut_input(source);
     for (size_t i = 0; i < source->streams_count; i++) {
         if (needs_mark(source->streams[i])) {
             mark_stream(st, source->streams[i]);
@@ -161,6 +190,8 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
         hold_source(st, source,
                 source->mode->cut_includes_spill ? shuffle_route_end(source)
                                                  : source->spill.routed_bytes);
+    }
+    if (shuffle_source_is_established(source) && must_tell_client(source)) {
         shuffle_notify_mark(st, source->program.client,
                 shuffle_cut_make_mark(source->mode->cut(st), source->cut.records),
                 &source->cut.outcomes);
@@ -378,6 +409,7 @@ bool shuffle_cut_notify_sink(struct shuffle_streams *st, struct shuffle_sink *si
 bool shuffle_cut_notify_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_outcome *outcome, bool is_for_all)
 {
+    source->cut.has_changes &= outcome->code != SHUFFLE_OUTCOME_COMMITTED;
     return shuffle_notify_outcome(
             st, source->program.client, &source->cut.outcomes, outcome, is_for_all);
 }

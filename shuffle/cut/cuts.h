@@ -91,6 +91,12 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
 
+/* A client is not told of an epoch that commits nothing of its source if it has asked for that in
+ * a GRANT, or while it leaves its frames unread. */
+void shuffle_cut_on_source_grant(
+        struct shuffle_source *source, const struct shuffle_wire_grant *grant);
+void shuffle_cut_set_unread(struct shuffle_source *source, bool is_unread);
+
 /* Marks a stream that has just been opened, if a cut is undecided. All its records are after the
  * cut. */
 void shuffle_cut_on_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out);

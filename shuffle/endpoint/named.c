@@ -69,6 +69,7 @@ bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
     for (size_t i = 0; i < source->streams_count; i++) {
         routed += source->streams[i]->routed_records;
     }
+    source->name.reported_positions++;
     return source->name.is_granted &&
            shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
            position.records <= source->input.records &&

@@ -88,6 +88,7 @@ struct shuffle_source_name {
     uint64_t base_records; /* committed under the name by earlier sources */
     /* Input positions that the client has reported. Their counts exclude `base_records`. */
     struct shuffle_positions positions;
+    uint64_t reported_positions; /* how many positions the client has reported in total */
     uint64_t request_ms; /* when the name is requested next */
     uint64_t waiting_ms; /* when it was first requested, plus 1; 0 before that */
 };
@@ -97,6 +98,11 @@ struct shuffle_source_cut {
     uint64_t first_epoch; /* the first epoch that cut an exactly-once source, or 0 */
     uint64_t records; /* the number of records before the latest cut */
     bool is_final; /* the input has ended, and all of it is before the latest cut */
+    uint64_t positions; /* the number of positions that were reported before the latest cut */
+    /* Records, a position or the end precede the latest cut, and are not committed yet. */
+    bool has_changes;
+    bool wants_own_marks; /* the client has no use for a cut without changes */
+    bool is_unread; /* the client has left earlier frames unread */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
     struct shuffle_pending_outcomes held_by; /* undecided checkpoints that have held the source */
 };

@@ -164,6 +164,9 @@ static bool from_source(struct shuffle_streams *st, struct shuffle_source *sourc
         return shuffle_route_data(st, source, &frame->data, own);
     case SHUFFLE_TAG_MARK:
         return shuffle_route_mark(st, source, &frame->mark);
+    case SHUFFLE_TAG_GRANT:
+        shuffle_cut_on_source_grant(source, &frame->grant);
+        return source->mode->is_exactly_once;
     case SHUFFLE_TAG_FAIL:
         shuffle_source_cancel(st, source);
         return true;

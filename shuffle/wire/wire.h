@@ -252,6 +252,9 @@ enum shuffle_grant_mode {
 enum shuffle_grant_flag {
     /* Between nodes: the source may return credit that it does not use. */
     SHUFFLE_GRANT_RETURNABLE = 1,
+    /* To a source's program: it may send GRANT. From that program: it needs no mark and no outcome
+     * of an epoch that commits nothing of its source. */
+    SHUFFLE_GRANT_OWN_MARKS = 2,
 };
 
 /* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and

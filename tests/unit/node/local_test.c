@@ -519,6 +519,32 @@ FIXTURE_TEST(slow_clients_end_earlier_while_all_slots_are_taken)
     expect_nothing(f); /* the source stays */
 }
 
+FIXTURE_TEST(client_that_holds_the_memory_is_closed_instead_of_a_source_that_reads)
+{
+    struct fixture *f = *state;
+    uint32_t source = connect_at(f, 0);
+    uint8_t *part = calloc(1, MIB);
+    struct local_action action;
+    uint8_t attach[64];
+
+    assert_non_null(part);
+    feed_whole(f, source, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
+    call(f, connect_at(f, 0));
+    call(f, connect_at(f, 0));
+    for (uint32_t i = 0; f->local.answers.used_bytes <= LOCAL_ANSWERS_BYTES / 8 * 7; i++) {
+        local_push_long(&f->local, i < 4 ? 2 : 1 + i % 2, SHUFFLE_TAG_RESULT, bytes_text(""),
+                bytes_of(part, MIB));
+    }
+    free(part);
+    while (local_next_action(&f->local, &action)) {
+        assert_int_not_equal(action.type, LOCAL_CLOSE);
+    }
+    local_push(&f->local, source, SHUFFLE_TAG_STATE, bytes_text("x"), bytes_text(""));
+    (void)expect(f, LOCAL_WRITE, source);
+    assert_true(expect(f, LOCAL_CLOSE, 2).unread_bytes > MIB);
+    expect_nothing(f);
+}
+
 FIXTURE_TEST(unread_answers_end_earlier_while_memory_is_short)
 {
     struct fixture *f = *state;

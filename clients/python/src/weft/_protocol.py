@@ -48,6 +48,8 @@ WINDOW_BYTES = 4 * 1024 * 1024  # How many unacknowledged bytes the node may sen
 _HEAD = struct.Struct(">IB")
 _DATA = struct.Struct("<IQ")
 _GRANT = struct.Struct("<IQQBI")
+_SOURCE_GRANT = struct.Struct("<IQQBIII")
+_OWN_MARKS = 2  # With this flag, a source hears only of the epochs that commit something of it.
 _MARK = struct.Struct("<IQQQQ")
 _FAIL = struct.Struct("<IQB")
 _RESULT = struct.Struct("<IBB")
@@ -522,8 +524,11 @@ class SourceStream(Stream):
     def _handle_grant(self, payload: bytes) -> None:
         """The node sends GRANT before the source is attached. Its last fields may be missing."""
         self.has_grant = True
-        _, self.committed, self._mode, has_ended, longest = _GRANT.unpack(
-            payload[:_GRANT.size].ljust(_GRANT.size, b"\0"))
+        _, self.committed, self._mode, has_ended, longest, _, flags = _SOURCE_GRANT.unpack(
+            payload[:_SOURCE_GRANT.size].ljust(_SOURCE_GRANT.size, b"\0"))
+        has_callbacks = self._on_mark is not None or self._on_outcome is not None
+        if flags & _OWN_MARKS and not (has_callbacks or self.is_attached or self.is_ending):
+            self.output.extend(frame(GRANT, _SOURCE_GRANT.pack(0, 0, 0, 0, 0, 0, _OWN_MARKS)))
         self.has_ended = self.has_ended or bool(has_ended)
         self.record_bytes = min(max(longest, SAFE_RECORD_BYTES) - _KEYED.size, RECORD_BYTES)
 
