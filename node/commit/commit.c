@@ -250,7 +250,7 @@ bool commit_last_write(struct commit *c, struct commit_write *write)
     if (!c->disk.has_journal || !commit_messenger_encode_state(c)) {
         return false;
     }
-    *write = (struct commit_write){.data = bytes_text(c->text), .file_bytes = strlen(c->text)};
+    *write = commit_journal_seal(&c->disk.journal, bytes_text(c->text));
     return true;
 }
 

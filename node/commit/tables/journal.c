@@ -1,6 +1,8 @@
 #include "node/commit/tables/journal.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/hash.h"
@@ -17,10 +19,15 @@
  *              then:           'A', round, leader, keeper, keeper's epoch (each u64), delta */
 static const char MAGIC[] = "weft commits 5\n";
 
+/* A state that is stored alone ends with this field, which covers the text before it. */
+#define SEAL_KEY "\"weft:checksum\""
+#define SEAL_FORMAT "," SEAL_KEY ":\"%016" PRIx64 "\"}"
+
 enum {
     MAGIC_BYTES = sizeof(MAGIC) - 1,
     CHECKSUM_BYTES = 8,
     FRAME_HEAD_BYTES = CHECKSUM_BYTES + 8 + 8 + 4,
+    SEAL_BYTES = sizeof("," SEAL_KEY ":\"0123456789abcdef\"}") - 1,
     TAG_DECIDED = 'D',
     TAG_ACCEPTOR = 'A',
     /* The maximum size of an item, without its value. */
@@ -98,6 +105,21 @@ struct commit_write commit_journal_snapshot(
     writer_u32le(&j->output, (uint32_t)j->file_bytes);
     writer_put(&j->output, state);
     return end_frame(j, MAGIC_BYTES);
+}
+
+struct commit_write commit_journal_seal(struct commit_journal *j, struct bytes state)
+{
+    struct bytes fields = bytes_of(state.data, state.size - 1);
+    char seal[SEAL_BYTES + 1];
+
+    assert(state.data[fields.size] == '}');
+    (void)snprintf(seal, sizeof(seal), SEAL_FORMAT, hash_xxh3(fields));
+    commit_journal_abandon_file(j);
+    j->output.size = 0;
+    reserve(&j->output, fields.size + SEAL_BYTES);
+    writer_put(&j->output, fields);
+    writer_put(&j->output, bytes_text(seal));
+    return (struct commit_write){.data = writer_bytes(&j->output), .file_bytes = j->output.size};
 }
 
 static void begin_item(struct commit_journal *j, uint8_t tag, struct bytes value)
@@ -217,13 +239,27 @@ static bool has_later_entry(const struct commit_journal_reader *r)
     return false;
 }
 
+/* Returns true if the state has the right checksum, or none because an earlier release wrote it. */
+static bool is_seal_intact(struct bytes file)
+{
+    char seal[SEAL_BYTES + 1];
+
+    for (size_t at = 0; at + sizeof(SEAL_KEY) <= file.size; at++) {
+        if (memcmp(file.data + at + 1, SEAL_KEY, sizeof(SEAL_KEY) - 1) == 0) {
+            (void)snprintf(seal, sizeof(seal), SEAL_FORMAT, hash_xxh3(bytes_of(file.data, at)));
+            return file.size - at >= SEAL_BYTES && memcmp(file.data + at, seal, SEAL_BYTES) == 0;
+        }
+    }
+    return true;
+}
+
 bool commit_journal_reader_init(struct commit_journal_reader *r, struct bytes file)
 {
     struct reader rest = reader_of(file);
 
     *r = (struct commit_journal_reader){.file = file, .snapshot = file, .offset = MAGIC_BYTES};
     if (!bytes_equal_text(reader_take(&rest, MAGIC_BYTES), MAGIC)) {
-        return true;
+        return is_seal_intact(file);
     }
     r->file_id = read_head(&rest).file_id;
     if (!take_frame(r)) {

@@ -409,3 +409,21 @@ MEMBER_TEST(last_write_turns_a_recovered_journal_into_the_state_of_earlier_relea
     assert_int_equal(m->commit.acceptor.accepted.decoded.epoch, 4);
     assert_false(commit_last_write(&m->commit, &write));
 }
+
+MEMBER_TEST(changed_digit_in_the_file_of_a_stopped_node_is_noticed)
+{
+    struct member *m = *state;
+    struct commit_write write;
+
+    commit_three_epochs(m);
+    assert_true(commit_last_write(&m->commit, &write));
+    stored_file_write(&m->file, &write);
+    for (size_t i = 0; i < write.file_bytes; i++) {
+        if (m->file.data[i] >= '0' && m->file.data[i] <= '9') {
+            m->file.data[i] ^= 1;
+            assert_int_equal(crash_and_start(m), ERR_INVALID);
+            m->file.data[i] ^= 1;
+        }
+    }
+    assert_int_equal(crash_and_start(m), 0);
+}
