@@ -272,8 +272,8 @@ CLUSTER_TEST(bytes_before_a_mark_are_counted_to_the_record, 2)
     uint64_t waiting;
     uint64_t bytes = 0;
 
-    cluster_spread(50);
-    cluster_run(1000); /* The window grows beyond the credit of the sink's program. */
+    cluster_spread(500);
+    cluster_run(500); /* The window grows beyond the credit of the sink's program. */
     set_sinks_pace(0);
     cluster_run(3000);
     in = stream_at(2);

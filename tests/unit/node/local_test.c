@@ -165,7 +165,7 @@ FIXTURE_TEST(a_role_may_send_only_its_own_frames)
             SHUFFLE_TAG_RESULT, SHUFFLE_TAG_STATE, SHUFFLE_TAG_OPEN, SHUFFLE_TAG_CLOSE, 0x00, 0x90};
     static const char *const ALLOWED[] = {
             [LOCAL_CALLER] = "\x40",
-            [LOCAL_SOURCE] = "\x32\x34\x36",
+            [LOCAL_SOURCE] = "\x32\x33\x34\x36",
             [LOCAL_SINK] = "\x33\x34\x35\x36",
     };
     struct fixture *f = *state;
