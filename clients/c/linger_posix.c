@@ -2,7 +2,7 @@
 
 #include <time.h>
 
-#include "clients/c/thread_posix.h"
+#include "clients/c/files/thread_posix.h"
 
 enum {
     NS_PER_MS = 1000000,

@@ -12,7 +12,7 @@
 #include "base/files/descriptor_posix.h"
 #include "base/text/write_json.h"
 #include "clients/c/stream_posix.h"
-#include "clients/c/thread_posix.h"
+#include "clients/c/files/thread_posix.h"
 #include "clients/protocol/fields.h"
 #include "shuffle/wire/released_texts.h"
 

@@ -14,7 +14,7 @@
 #include "clients/c/sink_posix.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/stream_posix.h"
-#include "clients/c/thread_posix.h"
+#include "clients/c/files/thread_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

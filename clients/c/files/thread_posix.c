@@ -1,4 +1,4 @@
-#include "clients/c/thread_posix.h"
+#include "clients/c/files/thread_posix.h"
 
 #include <signal.h>
 
