@@ -167,6 +167,9 @@ static int perform_settle_step(struct committer *c, struct error *err)
         return settle_answered(s, outcome_ask(c->socket, &s->file, SETTLE_ANSWER_MS), err);
     case SETTLE_PUBLISH:
         return finish_file(c, SHUFFLE_OUTCOME_COMMITTED, err);
+    case SETTLE_REMOVE_READ:
+        sink_dir_note_latest(c->own_files->dir, &s->file);
+        return finish_file(c, SHUFFLE_OUTCOME_ABORTED, err);
     case SETTLE_REMOVE:
         return finish_file(c, SHUFFLE_OUTCOME_ABORTED, err);
     case SETTLE_LEAVE:

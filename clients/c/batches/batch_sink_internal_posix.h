@@ -58,3 +58,9 @@ uint64_t batch_sink_probe_due_ms(struct batch_sink *s, uint64_t until_ms);
 
 /* Hands out the batches that may still be delivered, and then publishes `error`. */
 void batch_sink_report_failure(struct batch_sink *s);
+
+/* Programs that store no batch number start at 0 every time, and pass no function. */
+static inline bool batch_sink_is_number_stored(const struct batch_sink *s)
+{
+    return s->is_after_stored || (s->dir.partition.count == 0 && s->after != 0);
+}

@@ -76,8 +76,7 @@ static int remove_processed_batches(struct batch_sink *s)
     struct batch_files found;
     int rc = batch_files_open(&found, s->path, s->stage, &s->error);
 
-    /* Programs that store no number start at 0 every time, but pass no function. */
-    if (rc == 0 && (s->is_after_stored || (s->dir.partition.count == 0 && s->after != 0))) {
+    if (rc == 0 && batch_sink_is_number_stored(s)) {
         rc = batch_files_check_gap(&found, s->after, &s->error);
     }
     if (rc == 0) {

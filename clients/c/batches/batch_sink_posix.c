@@ -514,6 +514,7 @@ static int attach_batch_sink(void *context)
     if (rc != 0 || !connect_node(s, &client)) {
         return rc;
     }
+    s->files.files.defers_sync = batch_sink_is_number_stored(s) && !s->is_pipe;
     s->records = 0;
     s->bytes = 0;
     (void)clear_header(s);

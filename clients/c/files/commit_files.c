@@ -190,7 +190,9 @@ static void publish(struct commit_files *f, const struct commit_file *file)
     commit_files_unfinished_name(file, step->name);
     commit_files_final_name(file, step->to);
     step->file = *file;
-    (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
+    if (!f->defers_sync) {
+        (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
+    }
     f->published = file->epoch > f->published ? file->epoch : f->published;
 }
 

@@ -16,8 +16,8 @@
  * unfinished files are removed, because their records are sent again. So a crash between any two
  * steps neither loses nor duplicates records.
  *
- * The rename precedes both syncs, so that a file system can store the contents and the new name
- * together, which leaves little work for the sync of the directory. A power failure may then leave
+ * The rename precedes both syncs, so that they can run at the same time, and a file system can
+ * store the contents and the new name together. A power failure may then leave
  * an incomplete segment. Its MARK was never echoed, so its cut cannot commit, and it is removed.
  *
  * Order. The files of a node get their final names in the order of their epochs, so that
@@ -63,7 +63,7 @@ enum commit_step_kind {
     FILE_STEP_CREATE, /* create the current file `name` */
     FILE_STEP_CHECK, /* fail if the future final name `name` already exists */
     FILE_STEP_MARK, /* rename the current file `name` to the marked segment `to` */
-    FILE_STEP_SYNC, /* sync the marked segment `name` */
+    FILE_STEP_SYNC, /* sync the marked segment `name`; this may overlap with the next step */
     FILE_STEP_APPEND, /* add the content of the current file `name` to the segment `to` */
     FILE_STEP_RESUME, /* rename the segment `name` to the current file `to`, replacing it */
     FILE_STEP_PUBLISH, /* rename the segment `name` to `to`, and fail if that exists */
@@ -108,6 +108,9 @@ struct commit_files {
     bool has_marked; /* The marked segment exists. */
     /* A mark awaits its outcome. There is no segment if no records preceded that mark. */
     bool is_marked;
+    /* A final name becomes durable only with the next mark. Set this only if the reader stores the
+     * latest epoch that it has read, because a power failure can bring a segment back. */
+    bool defers_sync;
     uint64_t earliest; /* The epoch of the first unsettled segment, or UINT64_MAX. */
     size_t waiting; /* The number of committed segments that wait for `earliest`. */
     /* the highest epoch of a file that got its final name, or 0 */

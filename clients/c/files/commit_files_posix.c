@@ -1,10 +1,12 @@
 #include "clients/c/files/commit_files_posix.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <sys/sendfile.h>
 #include <unistd.h>
 
 #include "base/files/writeback_posix.h"
+#include "clients/c/files/thread_posix.h"
 
 enum {
     APPEND_BYTES = 1 << 30, /* The most bytes to copy in one call. The system's limit is 2 GiB. */
@@ -71,6 +73,37 @@ static int mark(struct commit_directory *d, const char *name, struct error *err)
     return 0;
 }
 
+struct file_sync {
+    int fd;
+    int error; /* The value of errno, or 0. */
+};
+
+static void *sync_file(void *context)
+{
+    struct file_sync *sync = context;
+
+    sync->error = fsync(sync->fd) == 0 ? 0 : errno;
+    return NULL;
+}
+
+/* Syncs the marked segment and its directory at the same time, or in turn if there is no thread. */
+static int sync_segment(struct commit_directory *d, struct error *err)
+{
+    struct file_sync sync = {.fd = d->marked.fd};
+    pthread_t thread;
+    bool has_thread = thread_start(&thread, sync_file, &sync);
+    int rc = sink_dir_sync(d->dir, err);
+    int directory_error = errno;
+
+    if (has_thread) {
+        (void)pthread_join(thread, NULL);
+    } else {
+        (void)sync_file(&sync);
+    }
+    errno = sync.error != 0 ? sync.error : directory_error;
+    return sync.error != 0 ? sink_dir_fail_file(d->dir, "sync", &d->marked, err) : rc;
+}
+
 static int resume_segment(struct commit_directory *d, const char *name, struct error *err)
 {
     if (sink_dir_rename(d->dir, &d->marked, name, err) != 0) {
@@ -93,7 +126,7 @@ static int leave_segment(struct commit_directory *d, struct error *err)
     return rc;
 }
 
-/* The directory sync that follows this step also covers the marker. A partition's marker is also
+/* The next sync of the directory also covers the marker. A partition's marker is also
  * advanced beforehand, because a reader may move the file away as soon as it is published, and a
  * crash at that moment would leave no evidence of the commit. */
 static int publish_segment(
@@ -114,6 +147,8 @@ static int publish_segment(
 static int perform_step(
         struct commit_directory *d, const struct commit_step *step, struct error *err)
 {
+    struct commit_step next = {0};
+
     switch (step->kind) {
     case FILE_STEP_CREATE:
         return create_segment(d, step->name, err);
@@ -123,7 +158,9 @@ static int perform_step(
     case FILE_STEP_MARK:
         return mark(d, step->to, err);
     case FILE_STEP_SYNC:
-        return fsync(d->marked.fd) == 0 ? 0 : sink_dir_fail_file(d->dir, "sync", &d->marked, err);
+        (void)commit_files_next(&d->files, &next);
+        assert(next.kind == FILE_STEP_SYNC_DIRECTORY);
+        return sync_segment(d, err);
     case FILE_STEP_APPEND:
         return append_current(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "write to", &d->marked, err);
     case FILE_STEP_RESUME:

@@ -151,8 +151,8 @@ static int check_unread(const struct settle *s, uint64_t epoch, struct error *er
 }
 
 /* An epoch becomes readable only after all earlier files are settled. An unfinished file with a
- * readable epoch therefore belongs to a mark without a cut (docs/internals/local.md), which a
- * restarted node numbers from 1, and it was never committed. */
+ * readable epoch therefore has been read already, or it belongs to a mark without a cut
+ * (docs/internals/local.md), which a restarted node numbers from 1. */
 static int on_forgotten(struct settle *s, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
@@ -179,8 +179,9 @@ int settle_answered(struct settle *s, enum outcome outcome, struct error *err)
     assert(s->step == SETTLE_ASK);
     switch (outcome) {
     case OUTCOME_COMMITTED:
-        s->step = SETTLE_PUBLISH;
-        return check_unread(s, s->file.epoch, err);
+        s->step = s->is_single_reader && s->file.epoch <= s->readable ? SETTLE_REMOVE_READ
+                                                                      : SETTLE_PUBLISH;
+        break;
     case OUTCOME_ABORTED:
         s->step = SETTLE_REMOVE;
         break;
@@ -195,7 +196,8 @@ int settle_answered(struct settle *s, enum outcome outcome, struct error *err)
 
 void settle_performed(struct settle *s, uint64_t now_ms)
 {
-    assert(s->step == SETTLE_PUBLISH || s->step == SETTLE_REMOVE || s->step == SETTLE_LEAVE);
+    assert(s->step == SETTLE_PUBLISH || s->step == SETTLE_REMOVE || s->step == SETTLE_REMOVE_READ ||
+            s->step == SETTLE_LEAVE);
     if (s->step != SETTLE_LEAVE) {
         begin_listing(s);
         return;

@@ -37,6 +37,9 @@ enum settle_step {
     SETTLE_PUBLISH,
     /* Remove the file, and call settle_performed. */
     SETTLE_REMOVE,
+    /* The file was committed and read, but a power failure has undone its final name. Advance the
+     * directory's marker to it, and continue as for SETTLE_REMOVE. */
+    SETTLE_REMOVE_READ,
     /* The file stays unfinished for `reason`. Call settle_performed. */
     SETTLE_LEAVE,
 };

@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import glob
 import os
 import pathlib
 import signal
@@ -11,7 +12,7 @@ import sys
 import time
 
 import weft
-from support import PYTHON_LIBRARY, ROOT
+from support import PYTHON_LIBRARY, ROOT, c_programs
 from support.cluster import REPEAT, ClusterTest, seeded, wait_until
 from support.disks import Disk
 from support.files import lines_in
@@ -320,6 +321,49 @@ class BatchesWithoutSyncs(FilesWithoutSyncs):
 
 class PipeWithoutSyncs(FilesWithoutSyncs):
     kinds = ("pipe",)
+
+
+@needs("disks")
+class UnsyncedFinalName(ClusterTest, Stories):
+    """The power is cut after a reader has stored the number of a batch whose final name is not on
+    the disk yet. Each reader prints the number of its first batch, and waits."""
+
+    def check_reader(self, *command):
+        (node,) = self.cluster.start(1, **{"node.data_dir": self.path("data")})
+        disk = Disk(self, self.path("disk"))
+        directory, after = f"{disk.path}/batches", 1
+        for _ in range(2):
+            reader = Program(self, Launched, *command, node.socket, directory, str(after))
+            node.run("send", "orders", input=b"an order\n").check_returncode()
+            number = int(wait_until("the reader has a batch", reader.lines)[0])
+            self.assertGreater(number, after)
+            self.assertEqual(glob.glob(f"{directory}/.orders-{after:012}-*[0-9]"), [])
+            reader.end()
+            disk.cut_power()
+            self.assertEqual(len(glob.glob(f"{directory}/.orders-{number:012}-*[0-9]")), 1)
+            after = number
+
+    def test_python_reader_does_not_receive_the_batch_again(self):
+        self.check_reader(sys.executable, "-c", """if True:
+            import signal, sys, weft
+            batches = weft.connect(sys.argv[1]).batches("orders", sys.argv[2], int(sys.argv[3]), 0)
+            print(next(batches).number, flush=True)
+            signal.pause()""")
+
+    def test_c_reader_does_not_receive_the_batch_again(self):
+        self.check_reader(c_programs.build(self.path("reader"), r"""
+            #include <stdio.h>
+            #include <stdlib.h>
+            #include <unistd.h>
+            #include <weft.h>
+            int main(int argc, char **argv) {
+                struct weft_batches *batches =
+                        weft_batches_open(argv[1], "orders", 0, argv[2], atoi(argv[argc - 1]));
+                uint64_t number;
+                if (weft_batches_next(batches, &number) != WEFT_OK) return 1;
+                dprintf(1, "%d\n", (int)number);
+                return pause();
+            }"""))
 
 
 @needs("disks")

@@ -159,6 +159,8 @@ class TcpProxy:
                 reset(near)
                 continue
             far.settimeout(None)
+            for end in (near, far):
+                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             pair = Pair(near, far)
             with self.lock:
                 self.pairs.append(pair)

@@ -241,6 +241,7 @@ static void attach(struct world *w, struct world_recv *r)
                                                      .partitions = r->partitions,
                                                      .interval_ms = r->interval_ms}));
     r->is_granted = false;
+    r->files.defers_sync = w->options.seed % 4 == 3; /* As for a reader that stores its epoch. */
     r->sink->owner = r;
     r->sink->on = (struct world_handlers){.step = on_step,
             .record = on_record,
@@ -360,6 +361,7 @@ static bool run_pass(struct world *w, struct world_recv *r)
             finish_file(w, r, SHUFFLE_OUTCOME_COMMITTED);
             break;
         case SETTLE_REMOVE:
+        case SETTLE_REMOVE_READ:
             finish_file(w, r, SHUFFLE_OUTCOME_ABORTED);
             break;
         case SETTLE_LEAVE:

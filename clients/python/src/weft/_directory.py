@@ -22,6 +22,7 @@ from ._partition import Partition
 from ._protocol import Mark, Outcome, WeftError
 from ._shared import PAUSE_S, Shared
 from ._storage import Ask, AtLimit, Backlog, Run
+from ._threads import overlap
 
 LOCK_S = 5.0  # How long to wait for an exiting program to unlock the directory.
 WAITING_MAX = 64  # How many committed files may wait for an earlier file's outcome.
@@ -47,6 +48,8 @@ class DirectoryStorage:
         self._partition = partition
         self._max_bytes = max_bytes
         self._reads_after = reads_after
+        # Programs that store no number start at 0 every time, and pass no function.
+        self._stores_number = reads_after or (partition is None and shared.taken > 0)
         self._shared = shared
         self._meter = _Meter(path, stage)
         self._directory: Optional[Directory] = None
@@ -101,8 +104,7 @@ class DirectoryStorage:
             shared.on_change()
             while shared.read_gaps != shared.gaps:
                 shared.pause(math.inf)
-        # Programs that store no number start at 0 every time, but pass no function.
-        if self._reads_after or (self._partition is None and shared.taken > 0):
+        if self._stores_number:
             self.directory.check_gap(shared.taken)
         self._scan(shared.taken)
         shared.directory = self.directory
@@ -285,8 +287,7 @@ class DirectoryStorage:
             return
         self._check_free(self._marked)
         os.rename(self.directory.path_of(self._current), self.directory.path_of(self._marked))
-        os.fsync(self._current_fd)
-        self.directory.sync()
+        overlap(lambda: os.fsync(self._current_fd), self.directory.sync)
         self._marked_fd, self._current_fd = self._current_fd, -1
         self._marked_head = self._current_head
 
@@ -328,7 +329,8 @@ class DirectoryStorage:
         # The marker comes first, because the file may be moved away once it has its final name.
         self.directory.advance(LATEST, file)
         os.rename(self.directory.path_of(file), self.directory.final_path(file))
-        self.directory.sync()
+        if not self._stores_number:  # Otherwise that number covers the file until the next sync.
+            self.directory.sync()
         self._highest = max(self._highest, file.epoch)
 
     def _check_free(self, file: File) -> None:
@@ -369,12 +371,13 @@ class DirectoryStorage:
             return file.epoch == 0  # Another program has it open.
         try:
             state = ask(file.epoch, file.checkpoint) if file.epoch else "aborted"
-            if state == "forgotten" and file.epoch <= self.ready:
-                # All earlier epochs are settled, so the file belongs to a mark without a cut, which
-                # was never committed.
-                state = "aborted"
-            if state == "committed":
-                self._check_new(file)
+            if state == "committed" and file.epoch <= self.ready:
+                # The batch was processed, but a power failure has undone its final name.
+                self.directory.advance(LATEST, file)
+                os.unlink(path)
+            elif state == "forgotten" and file.epoch <= self.ready:
+                os.unlink(path)  # It was processed too, or belongs to a mark without a cut.
+            elif state == "committed":
                 self._publish(file)
             elif state == "aborted":
                 os.unlink(path)

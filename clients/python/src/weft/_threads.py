@@ -1,19 +1,43 @@
-"""A lock and a way to wake a thread, both of which are safe in signal handlers.
+"""Helpers for threads. The lock and the way to wake a thread are safe in signal handlers.
 
 A handler runs between any two bytecodes of the main thread. It would deadlock on the lock inside a
 `threading.Event` or `Condition` if the code that it has interrupted holds that lock."""
 
 from __future__ import annotations
 
+import _thread
 import contextlib
 import math
 import queue
 import threading
 import time
-from typing import Any, Callable, TypeVar
+from typing import Any, Callable, Optional, TypeVar
 
 _Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
+
+
+def overlap(first: Callable[[], None], second: Callable[[], None]) -> None:
+    """Runs two blocking calls at the same time, and returns or raises when both have ended."""
+    errors: queue.SimpleQueue[Optional[BaseException]] = queue.SimpleQueue()
+
+    def run_first() -> None:
+        try:
+            first()
+            errors.put(None)
+        except BaseException as failure:
+            errors.put(failure)
+
+    try:
+        _thread.start_new_thread(run_first, ())  # A `Thread` would wait until it has started.
+    except RuntimeError:
+        run_first()
+    try:
+        second()
+    finally:
+        error = errors.get()
+    if error is not None:
+        raise error
 
 
 class Wakeup:

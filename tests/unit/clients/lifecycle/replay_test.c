@@ -196,6 +196,7 @@ static bool run_pass(struct replay *r)
             break;
         case SETTLE_PUBLISH:
         case SETTLE_REMOVE:
+        case SETTLE_REMOVE_READ:
             expect(r, "%s %" PRIu64 " %" PRIu64, s->step == SETTLE_PUBLISH ? "publish" : "remove",
                     s->file.epoch, s->file.node);
             if (s->step == SETTLE_PUBLISH && s->file.epoch > r->marker.epoch) {
