@@ -266,7 +266,7 @@ void commit_on_sink_written(struct commit *c, uint64_t cut_id, struct bytes stag
 
 /* A node with a sink in the cut sends WRITTEN only after its disk is up to date (disk.h). */
 void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
-        uint64_t stream_checksum, const struct shuffle_names *names,
+        uint64_t stream_checksum, const struct shuffle_names *names, bool has_all_names,
         const struct shuffle_partitions *partitions)
 {
     if (cut_id == 0 || cut_id != c->local_cut.cut_id) {
@@ -274,7 +274,7 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
     }
     c->local_cut.is_written = true;
     c->local_cut.stream_checksum = stream_checksum;
-    commit_name_table_list_changes(c, names);
+    commit_name_table_list_changes(c, names, has_all_names);
     shuffle_partitions_copy(&c->local_cut.written_partitions, partitions);
     if (c->local_cut.has_sinks && !commit_is_durable(c)) {
         commit_disk_answer_when_stored(c, c->local_cut.leader, EPOCH_WRITTEN);

@@ -120,10 +120,11 @@ void commit_on_sink_written(
         struct commit *c, uint64_t cut_id, struct bytes stage, uint64_t took_ms);
 
 /* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
- * with the number of its records before the cut, and `partitions` lists the local partitions that
- * have records in it. The call is ignored unless `cut_id` is the running cut. */
+ * with the number of its records before the cut, but omits unchanged ones unless `has_all_names` is
+ * set. `partitions` lists the local partitions that have records in the cut.
+ * The call is ignored unless `cut_id` is the running cut. */
 void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
-        uint64_t stream_checksum, const struct shuffle_names *names,
+        uint64_t stream_checksum, const struct shuffle_names *names, bool has_all_names,
         const struct shuffle_partitions *partitions);
 
 /* Reports that the cut has failed on this node because of the stages in `blocked`. */

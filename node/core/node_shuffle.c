@@ -344,7 +344,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
         commit_on_cut_written(&n->commit, n->now_ms, action->barrier.cut_id,
                 action->stream_checksum, &n->streams.commit->named_sources,
-                &n->streams.commit->written_partitions);
+                n->streams.commit->has_all_names, &n->streams.commit->written_partitions);
         break;
     case SHUFFLE_STREAMS_COMMIT_FAILED:
         commit_on_cut_failed(

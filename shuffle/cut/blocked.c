@@ -168,5 +168,5 @@ void shuffle_blocked_report_if_due(struct shuffle_streams *st)
             (shuffle_blocked_rebuild(st) || st->now_ms >= commit->reported_ms + REPORT_MS)) {
         shuffle_blocked_report(st);
     }
-    shuffle_streams_arm(st, commit->checked_ms + CHECK_MS);
+    shuffle_streams_arm_turn(st, commit->checked_ms + CHECK_MS);
 }

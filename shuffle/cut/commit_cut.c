@@ -138,18 +138,25 @@ static void add_source_marks(struct shuffle_streams *st)
     }
 }
 
-/* Lists the local sources that hold a name, each with its record count at the cut. */
+/* Lists local sources that hold a name, each with its record count at the cut. Only a list of all
+ * of them reveals the names of failed sources. Frequent cuts list just those with changes. */
 static void list_named_sources(struct shuffle_streams *st)
 {
-    const struct shuffle_cut *cut = &st->commit->cut;
+    struct shuffle_commit *commit = st->commit;
+    const struct shuffle_cut *cut = &commit->cut;
 
-    shuffle_names_clear(&st->commit->named_sources);
+    commit->has_all_names = cut->only_stages.count == 0 || st->now_ms >= commit->all_names_ms;
+    if (commit->has_all_names) {
+        commit->all_names_ms = st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
+    }
+    shuffle_names_clear(&commit->named_sources);
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
+        if ((commit->has_all_names || s->cut.has_changes) && s->name.is_granted &&
+                !shuffle_source_is_lingering(s)) {
             bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
             const struct shuffle_name name = shuffle_named_at_cut(st, s, is_cut, cut->epoch);
 
-            shuffle_names_set(&st->commit->named_sources, &name);
+            shuffle_names_set(&commit->named_sources, &name);
         }
     }
 }
@@ -231,7 +238,8 @@ void shuffle_streams_begin_commit_cut(
 
     assert(order->cut_id != 0);
     assert(st->commit->cut.phase == SHUFFLE_PHASE_NONE);
-    shuffle_streams_enter(st, now_ms);
+    st->now_ms = now_ms;
+    st->is_unsettled = true;
     if (!order->can_skip_stages) {
         /* The leader or a member runs Weft 0.2, which does not support names. */
         shuffle_named_fail(st);
@@ -251,8 +259,6 @@ void shuffle_streams_begin_commit_cut(
     add_source_marks(st);
     list_named_sources(st);
     shuffle_cut_begin_writing(st, &st->commit->cut);
-    shuffle_streams_arm(st, sink_deadline_ms(st));
-    shuffle_streams_request_turn(st);
 }
 
 /* ---- at the sinks ---- */
@@ -361,6 +367,7 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
 
+    shuffle_programs_wake_sink(st, sink);
     if (is_committed) {
         if (sink->commit.cut_records > sink->commit.committed_records) {
             note_committed_records(st, sink->stage, outcome->epoch);
@@ -429,7 +436,7 @@ static void start_next_epoch(
 void shuffle_streams_apply_commit_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
-    shuffle_streams_enter(st, now_ms);
+    st->now_ms = now_ms;
     if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
         shuffle_demand_on_commit(st);
     }
@@ -477,7 +484,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
     if ((is_late || st->commit->can_skip_stages) && shuffle_blocked_has_stage_in_cut(st)) {
         fail_cut(st);
     } else {
-        shuffle_streams_arm(st, sink_deadline_ms(st));
+        shuffle_streams_arm_turn(st, sink_deadline_ms(st));
     }
 }
 

@@ -68,6 +68,8 @@ struct shuffle_commit {
     uint64_t reported_ms; /* when `blocked` was last reported */
     /* The names of local sources, each with its record count at the cut. */
     struct shuffle_names named_sources;
+    bool has_all_names; /* that list includes the sources without changes */
+    uint64_t all_names_ms; /* when it next has to */
     /* The fixed partitions with records in the cut. A partition is added when its worker is sent
      * the MARK, because the cut can still commit if its sink echoes and then leaves. */
     struct shuffle_partitions written_partitions;

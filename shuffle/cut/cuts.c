@@ -135,6 +135,7 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
 
     if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves_stage(cut, source->stage)) {
         shuffle_route_hold(source, offset);
+        shuffle_programs_wake_source(st, source);
         if (!source->mode->is_placed_by_epochs) {
             shuffle_pending_outcomes_add(&source->cut.held_by, cut->cut_id);
         }
@@ -213,9 +214,12 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
 {
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
             s = shuffle_source_with_mode(s->next, cut->mode)) {
-        shuffle_route_release(s);
+        if (s->spill.is_held) {
+            shuffle_route_release(s);
+            shuffle_programs_wake_source(st, s);
+        }
     }
-    shuffle_streams_request_turn(st);
+    st->is_unsettled = true;
 }
 
 void shuffle_cut_on_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
@@ -278,9 +282,10 @@ void shuffle_cut_unmark(struct shuffle_streams *st, const struct shuffle_cut *cu
     while ((in = shuffle_cut_next_stream(st, cut, in)) != NULL) {
         if (in->mark.cut_id == cut_id) {
             shuffle_cut_remove_mark(in);
+            shuffle_programs_wake_sink(st, in->sink);
         }
     }
-    shuffle_streams_request_turn(st);
+    st->is_unsettled = true;
 }
 
 bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in)
@@ -317,6 +322,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
         if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_claims_are_pending(sink) &&
                 shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
+            shuffle_programs_wake_sink(st, sink);
         } else if (!sink->mode->ends_with_commit) {
             set_marked_and_unpark(st, sink);
         }

@@ -190,11 +190,11 @@ static void report_lost_sinks(struct shuffle_streams *st)
         return;
     }
     if (st->now_ms < st->commit->report_lost_ms) {
-        shuffle_streams_arm(st, st->commit->report_lost_ms);
+        shuffle_streams_arm_turn(st, st->commit->report_lost_ms);
         return;
     }
     st->commit->report_lost_ms = st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
-    shuffle_streams_arm(st, st->commit->report_lost_ms);
+    shuffle_streams_arm_turn(st, st->commit->report_lost_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
@@ -210,7 +210,7 @@ static void report_lost_sinks(struct shuffle_streams *st)
 static bool has_come(struct shuffle_streams *st, uint64_t due_ms)
 {
     if (st->now_ms < due_ms) {
-        shuffle_streams_arm(st, due_ms);
+        shuffle_streams_arm_turn(st, due_ms);
     }
     return st->now_ms >= due_ms;
 }
@@ -240,7 +240,7 @@ static void request_stage(struct shuffle_streams *st, const struct demand *d)
     timing->requested_ms = st->now_ms;
     timing->repeat_ms = back_off(timing->repeat_ms);
     push_request(st, SHUFFLE_STREAMS_COMMIT_WANTED, d);
-    shuffle_streams_arm(st, st->now_ms + timing->repeat_ms);
+    shuffle_streams_arm_turn(st, st->now_ms + timing->repeat_ms);
 }
 
 /* Returns when the next commit of the stage should be requested. */
@@ -299,7 +299,7 @@ static void request_stage_if_due(struct shuffle_streams *st, const struct demand
                timing->repeat_ms == 0 && has_come(st, timing->announce_ms)) {
         timing->announce_ms = st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
         push_request(st, SHUFFLE_STREAMS_COMMIT_DEFERRED, d);
-        shuffle_streams_arm(st, timing->announce_ms);
+        shuffle_streams_arm_turn(st, timing->announce_ms);
     }
 }
 

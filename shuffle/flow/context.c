@@ -24,6 +24,13 @@ void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
     }
 }
 
+void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms)
+{
+    if (at_ms < st->turn_ms) {
+        st->turn_ms = at_ms;
+    }
+}
+
 void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)
 {
     struct shuffle_streams_action action = {

@@ -69,6 +69,7 @@ struct shuffle_streams {
     /* Time, and work that is due. */
     uint64_t now_ms; /* as passed to the latest call */
     uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
+    uint64_t turn_ms; /* when the programs that are due need another turn */
     uint64_t review_ms; /* when the sources next return the credit that they have not used */
     uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
     bool must_recheck; /* the next turn must check all sources and sinks against the members */
@@ -131,6 +132,10 @@ void shuffle_streams_request_turn(struct shuffle_streams *st);
 
 /* Requests a tick no later than `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
+
+/* Requests a turn no later than `at_ms`. Unlike a tick, it visits only the programs that are due.
+ * Each turn must renew the request. */
+void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms);
 
 /* Returns the time that a stream is allowed for replacing its connection. */
 uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st);

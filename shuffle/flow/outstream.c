@@ -679,7 +679,7 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
 
         next = out->next_unsent;
         if (st->now_ms < due_ms) {
-            shuffle_streams_arm(st, due_ms);
+            shuffle_streams_arm_turn(st, due_ms);
             continue;
         }
         shuffle_outstream_flush(st, out);

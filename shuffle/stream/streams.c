@@ -81,6 +81,7 @@ void shuffle_streams_init(
     *st = (struct shuffle_streams){.options = *options,
             .now_ms = now_ms,
             .deadline_ms = UINT64_MAX,
+            .turn_ms = UINT64_MAX,
             .scratch_capacity = SCRATCH_BYTES,
             .window_budget = {.max_bytes = SIZE_MAX},
             .commit_budget = {.max_bytes = options->budget->max_bytes},
@@ -384,6 +385,9 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
     st->now_ms = now_ms;
     return_unused_credit(st);
     if (now_ms < st->deadline_ms) {
+        if (now_ms >= st->turn_ms) {
+            shuffle_streams_flush(st, now_ms);
+        }
         return;
     }
     st->deadline_ms = UINT64_MAX;
@@ -402,7 +406,7 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
 
 uint64_t shuffle_streams_deadline_ms(const struct shuffle_streams *st)
 {
-    return st->deadline_ms;
+    return MIN(st->deadline_ms, st->turn_ms);
 }
 
 /* True if the action sends a frame from this node to itself. */

@@ -174,6 +174,7 @@ void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms)
 {
     st->now_ms = now_ms;
     st->is_unsettled = false;
+    st->turn_ms = UINT64_MAX;
     apply_changes(st);
     move_records(st);
     report_cuts(st);

@@ -48,13 +48,14 @@ static void count_source(struct commit *c, struct shuffle_name name)
     }
 }
 
-void commit_name_table_list_changes(struct commit *c, const struct shuffle_names *present)
+void commit_name_table_list_changes(
+        struct commit *c, const struct shuffle_names *present, bool is_complete)
 {
     shuffle_names_clear(&c->local_cut.named_sources);
     for (size_t i = 0; i < present->count; i++) {
         count_source(c, present->items[i]);
     }
-    for (size_t i = 0; i < c->named_sources.count; i++) {
+    for (size_t i = 0; is_complete && i < c->named_sources.count; i++) {
         struct shuffle_name name = c->named_sources.items[i];
 
         if (name.node == c->options.id && name.generation == c->options.generation &&

@@ -19,8 +19,9 @@ bool commit_name_table_is_held(const struct commit *c, const struct shuffle_name
 uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since);
 
 /* Lists in `c->local_cut.named_sources` the entries that this node's sources change in the running
- * cut. */
-void commit_name_table_list_changes(struct commit *c, const struct shuffle_names *present);
+ * cut. If `present` is complete, the names that it lacks are released. */
+void commit_name_table_list_changes(
+        struct commit *c, const struct shuffle_names *present, bool is_complete);
 
 /* Applies the changes of a decided epoch. */
 void commit_name_table_apply(struct commit *c, const struct epoch_value *value);

@@ -143,7 +143,8 @@ static void write_next_cut(struct member *m)
     receive(m,
             (struct epoch_message){EPOCH_PREPARE_CUT, .prepare_cut = {next_cut(m), ids, 2, 500}});
     commit_on_cut_written(&m->commit, m->now_ms, m->commit.local_cut.cut_id, 0,
-            &(struct shuffle_names){.items = NULL}, &(struct shuffle_partitions){.items = NULL});
+            &(struct shuffle_names){.items = NULL}, true,
+            &(struct shuffle_partitions){.items = NULL});
     settle(m);
 }
 

@@ -73,7 +73,7 @@ static void perform(struct node *n, const struct commit_action *action)
         commit_on_stored(c, n->now_ms, NULL);
     } else if (action->type == COMMIT_CUT) {
         commit_on_cut_written(c, n->now_ms, c->local_cut.cut_id, 0,
-                &(struct shuffle_names){.items = NULL}, &n->written);
+                &(struct shuffle_names){.items = NULL}, true, &n->written);
     } else if (action->type == COMMIT_INSTALL_PARTITIONS) {
         commit_on_partitions_installed(
                 c, n->now_ms, &(struct shuffle_partitions){n->claims, n->claims_count});

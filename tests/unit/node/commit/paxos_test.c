@@ -181,7 +181,7 @@ static void end_cut(struct cluster *c, size_t at)
     }
     cut_of(c, number)->written |= 1U << (at + 1);
     commit_on_cut_written(&n->commit, c->now_ms, number, 0, &(struct shuffle_names){.items = NULL},
-            &(struct shuffle_partitions){.items = NULL});
+            true, &(struct shuffle_partitions){.items = NULL});
 }
 
 static void check_outcome(struct cluster *c, uint64_t number, enum shuffle_outcome_code outcome)
