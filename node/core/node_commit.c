@@ -166,7 +166,9 @@ void node_commit_tick(struct node *n)
 {
     node_repeat_forgetting(n);
     report_source_stages(n);
-    node_report_stream_use(n);
+    if (n->now_ms >= n->commit.links.round_ms) {
+        node_report_stream_use(n);
+    }
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);

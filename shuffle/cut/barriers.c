@@ -357,7 +357,7 @@ void shuffle_streams_begin_checkpoint_cut(
                 "discarded");
     }
     if (shuffle_cut_is_running(cut)) {
-        shuffle_cut_mark_sources(st, cut);
+        (void)shuffle_cut_mark_sources(st, cut);
         shuffle_laminar_mark_sources(st);
         send_barriers(st);
     }

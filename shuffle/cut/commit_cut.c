@@ -5,8 +5,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/hash.h"
-#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/cut/blocked.h"
 #include "shuffle/cut/cuts.h"
@@ -43,19 +41,6 @@ void shuffle_commit_close(struct shuffle_commit *commit)
     shuffle_names_clear(&commit->named_sources);
     shuffle_partitions_clear(&commit->written_partitions);
     free(commit->members);
-}
-
-/* ---- the stream checksum ---- */
-
-/* Returns what a mark contributes to the checksum. A stream without records contributes nothing,
- * because one of its ends may not know it yet. */
-static uint64_t hash_mark(
-        const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
-{
-    const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
-            sink->generation, sink->number, next};
-
-    return next == 0 ? 0 : hash_words(parts, COUNT_OF(parts));
 }
 
 /* ---- the cut ---- */
@@ -117,25 +102,6 @@ static uint64_t sink_deadline_ms(const struct shuffle_streams *st)
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
 {
     return !out->is_leaving || out->routed_records > out->committed_records;
-}
-
-/* Adds the marks of our sources to the checksum. Streams that open later have no records before the
- * cut. */
-static void add_source_marks(struct shuffle_streams *st)
-{
-    for (const struct shuffle_source *s =
-                    shuffle_source_with_mode(st->sources, &shuffle_exactly_once);
-            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_exactly_once)) {
-        const struct shuffle_source_id id = {st->options.id, st->options.generation, s->number};
-
-        for (size_t i = 0; i < s->streams_count; i++) {
-            const struct shuffle_outstream *out = s->streams[i];
-
-            if (out->has_cut_mark) {
-                st->commit->stream_checksum += hash_mark(&id, &out->sink, out->records_before_cut);
-            }
-        }
-    }
 }
 
 /* Lists local sources that hold a name, each with its record count at the cut. Only a list of all
@@ -208,7 +174,7 @@ static void skip_unplaced_stages(struct shuffle_streams *st)
     }
 }
 
-/* Sets up the node's cut from the leader's order, and resets the checksum. */
+/* Sets up the node's cut from the leader's order. */
 static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_order *order)
 {
     struct shuffle_commit *commit = st->commit;
@@ -221,7 +187,6 @@ static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_o
     commit->sink_timeout_ms =
             order->can_skip_stages ? order->sink_timeout_ms : shuffle_commit_wait_max_ms(st);
     commit->can_skip_stages = order->can_skip_stages;
-    commit->stream_checksum = 0;
     shuffle_partitions_clear(&commit->written_partitions);
     stage_reasons_set(
             &commit->skipped_by_leader, order->skipped_stages, order->skipped_stages_count);
@@ -255,13 +220,25 @@ void shuffle_streams_begin_commit_cut(
         /* Otherwise the leader would skip a stage that is ready until the last report expires. */
         shuffle_blocked_report(st);
     }
-    shuffle_cut_mark_sources(st, &st->commit->cut);
-    add_source_marks(st);
+    st->commit->stream_checksum = shuffle_cut_mark_sources(st, &st->commit->cut);
     list_named_sources(st);
     shuffle_cut_begin_writing(st, &st->commit->cut);
 }
 
 /* ---- at the sinks ---- */
+
+/* A shared mark follows the other marks of its link, and precedes all records after the cut. If a
+ * reconnection has changed that order, the checksum fails the cut. */
+static void mark_quiet_streams(const struct shuffle_instream *marked, struct shuffle_wire_mark mark)
+{
+    for (struct shuffle_instream *in = marked->sink->streams; in != NULL; in = in->next) {
+        if (in->link == marked->link && in->state == SHUFFLE_IN_OPEN && !in->has_end &&
+                !in->mark.is_final && in->mark.cut_id != mark.cut_id) {
+            mark.records_before = in->received_records;
+            shuffle_cut_park_after_mark(in, &mark);
+        }
+    }
+}
 
 void shuffle_commit_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
@@ -274,6 +251,9 @@ void shuffle_commit_on_mark(struct shuffle_streams *st, struct shuffle_instream 
         return;
     }
     shuffle_cut_park_after_mark(in, mark);
+    if ((mark->flags & SHUFFLE_FLAG_SHARED) != 0) {
+        mark_quiet_streams(in, *mark);
+    }
 }
 
 bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -288,7 +268,8 @@ bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuff
     shuffle_claims_on_mark(st, sink, &st->commit->written_partitions);
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.cut_id == st->commit->cut.cut_id) {
-            st->commit->stream_checksum -= hash_mark(&in->source, &id, in->mark.records_before);
+            st->commit->stream_checksum -=
+                    shuffle_mark_hash(&in->source, &id, in->mark.records_before);
         }
     }
     shuffle_pace_on_mark_sent(st, sink);
@@ -319,7 +300,7 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
 
-    for (size_t i = 0; i < source->streams_count; i++) {
+    for (size_t i = 0; i < shuffle_source_marked_streams(source); i++) {
         struct shuffle_outstream *out = source->streams[i];
 
         if (out->has_cut_mark && is_committed) {

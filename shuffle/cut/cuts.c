@@ -20,6 +20,12 @@
 #include "shuffle/wire/record.h"
 #include "shuffle/endpoint/claims.h"
 
+enum {
+    /* A shared mark could overtake the FAIL of a source, and would then be applied to its stream.
+     * Marks are therefore not shared for this long after a failure. */
+    FAILED_MS = 250,
+};
+
 /* ---- state ---- */
 
 void shuffle_cut_close(struct shuffle_cut *cut)
@@ -102,10 +108,11 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
     }
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
             s = shuffle_source_with_mode(s->next, cut->mode)) {
-        for (size_t i = 0; i < s->streams_count; i++) {
+        for (size_t i = 0; i < shuffle_source_marked_streams(s); i++) {
             s->streams[i]->has_cut_mark = false;
             s->streams[i]->is_cut_mark_sent = false;
         }
+        s->cut.marks = SHUFFLE_MARKS_OWN;
     }
     shuffle_cut_add_finished(cut, &finished);
     cut->phase = SHUFFLE_PHASE_NONE;
@@ -174,40 +181,74 @@ void shuffle_cut_set_unread(struct shuffle_source *source, bool is_unread)
     source->cut.is_unread = is_unread;
 }
 
-/* Marks the source's streams, and tells its client about the cut. A source that is not established
- * has sent nothing, but some of its streams may already be open. */
+/* Marks the source's streams. A source that is not established has sent nothing, but some of
+ * its streams may already be open. */
 static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
+    const struct shuffle_source_id id = {st->options.id, st->options.generation, source->number};
+
     cut_input(source);
+    source->cut.checksum = 0;
     for (size_t i = 0; i < source->streams_count; i++) {
-        if (needs_mark(source->streams[i])) {
-            mark_stream(st, source->streams[i]);
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (needs_mark(out)) {
+            mark_stream(st, out);
+            source->cut.checksum += shuffle_mark_hash(&id, &out->sink, out->records_before_cut);
         }
     }
     if (shuffle_source_is_established(source)) {
         if (source->mode->is_exactly_once && source->cut.first_epoch == 0) {
             source->cut.first_epoch = source->mode->cut(st)->epoch;
         }
+        source->cut.placement_epoch = source->placement.epoch;
         hold_source(st, source,
                 source->mode->cut_includes_spill ? shuffle_route_end(source)
                                                  : source->spill.routed_bytes);
     }
-    if (shuffle_source_is_established(source) && must_tell_client(source)) {
-        shuffle_notify_mark(st, source->program.client,
-                shuffle_cut_make_mark(source->mode->cut(st), source->cut.records),
-                &source->cut.outcomes);
-    }
 }
 
-void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
+/* True if the source's marks would repeat those of its last commit. Only a cut that lists its own
+ * stages can share marks, because all its members understand them, and it moves no stage. */
+static bool is_quiet(const struct shuffle_streams *st, const struct shuffle_cut *cut,
+        const struct shuffle_source *s)
 {
+    return cut->only_stages.count > 0 && s->cut.first_epoch != 0 && !s->cut.has_changes &&
+           s->cut.records == s->input.records && s->cut.positions == s->name.reported_positions &&
+           !shuffle_source_has_read_all(s) && s->cut.placement_epoch == s->placement.epoch &&
+           st->now_ms >= s->stage->source_failed_ms + FAILED_MS;
+}
+
+uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
+{
+    uint64_t checksum = 0;
+
     assert(shuffle_cut_is_running(cut));
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
             s = shuffle_source_with_mode(s->next, cut->mode)) {
-        if (!shuffle_source_is_lingering(s) && shuffle_cut_includes(cut, s->stage)) {
+        if (shuffle_source_is_lingering(s) || !shuffle_cut_includes(cut, s->stage)) {
+            continue;
+        }
+        if (is_quiet(st, cut, s)) {
+            s->cut.marks = SHUFFLE_MARKS_OMITTED;
+        } else {
+            mark_source(st, s);
+        }
+        checksum += s->cut.checksum;
+        if (shuffle_source_is_established(s) && must_tell_client(s)) {
+            shuffle_notify_mark(st, s->program.client, shuffle_cut_make_mark(cut, s->cut.records),
+                    &s->cut.outcomes);
+        }
+    }
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->mode == cut->mode && s->cut.marks == SHUFFLE_MARKS_OMITTED &&
+                s->stage->shared_cut_id != cut->cut_id) {
+            s->stage->shared_cut_id = cut->cut_id;
+            s->cut.marks = SHUFFLE_MARKS_SHARED;
             mark_source(st, s);
         }
     }
+    return checksum;
 }
 
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
@@ -227,6 +268,7 @@ void shuffle_cut_on_stream_opened(struct shuffle_streams *st, struct shuffle_out
     const struct shuffle_cut *cut = out->source->mode->cut(st);
 
     if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, out->source->stage)) {
+        out->source->cut.marks = SHUFFLE_MARKS_OWN;
         assert(out->routed_records == 0 && out->records_before_cut == 0);
         mark_stream(st, out);
     }

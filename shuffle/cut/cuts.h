@@ -87,8 +87,9 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 
 /* --- at the sources --- */
 
-/* Sends MARK on all open streams, and holds sources whose stage moves. */
-void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
+/* Sends MARK on all open streams, and holds sources whose stage moves. Returns the checksum of the
+ * marks. Streams that open later have no records before the cut, and add nothing to it. */
+uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
 
 /* A client is not told of an epoch that commits nothing of its source if it has asked for that in

@@ -40,7 +40,8 @@ static struct shuffle_wire_mark stream_mark(
     bool is_end = source->cut.is_final && source->input.state != SHUFFLE_INPUT_ABANDONED;
     struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut(st), out->records_before_cut);
 
-    mark.flags = SHUFFLE_FLAG_COMMIT | (is_end ? SHUFFLE_FLAG_DRAIN : 0);
+    mark.flags = SHUFFLE_FLAG_COMMIT | (is_end ? SHUFFLE_FLAG_DRAIN : 0) |
+                 (source->cut.marks == SHUFFLE_MARKS_SHARED ? SHUFFLE_FLAG_SHARED : 0);
     return mark;
 }
 

@@ -156,6 +156,7 @@ static void end_source(
         shuffle_notify_done(st, client, source->input.records);
     } else {
         fail_streams(st, source, failure);
+        stage->source_failed_ms = st->now_ms;
         /* A named source resumes after its committed records, so it sends the others again. */
         stage->lost_records += source->name.is_granted ? 0 : source->input.records - confirmed;
         shuffle_notify_fail(st, client, confirmed, failure->code, failure->text);

@@ -28,7 +28,26 @@ struct shuffle_sink;
 struct shuffle_streams;
 
 struct shuffle_instream {
+    /* Each cut visits the first group of fields in every stream, so they share cache lines. */
     struct shuffle_instream *next; /* in the sink's list, or in the list of remembered streams */
+    struct shuffle_sink *sink; /* NULL after the stream has ended */
+    enum shuffle_instream_state state;
+    uint32_t link; /* 0 while the stream has no link */
+    uint32_t number; /* assigned by the source's node, and the same on every link */
+    struct shuffle_source_id source;
+    uint8_t format;
+    bool may_lack_keys; /* an earlier release may have removed the hashes */
+    bool has_end; /* MARK DRAIN has arrived */
+    bool got_data; /* records have arrived in this turn */
+    bool is_grant_due;
+    bool is_grant_delayed; /* the due GRANT has already waited for one turn */
+    struct shuffle_mark mark; /* the mark of the latest cut */
+    /* Records from this number onwards are parked after a cut. UINT64_MAX if none are. */
+    uint64_t park_at;
+    uint64_t received_records;
+    uint64_t delivered_records; /* records sent to the local sink */
+    uint64_t committed_records; /* exactly-once only */
+
     struct shuffle_instream **at; /* the pointer to this stream in the sink's list */
     struct shuffle_instream *next_due; /* in the sink's list of due streams */
     struct shuffle_instream *
@@ -36,25 +55,9 @@ struct shuffle_instream {
     struct shuffle_instream *next_in_bucket;
     /* The next stream in the same bucket of `source_buckets`. */
     struct shuffle_instream *next_of_source;
-    struct shuffle_sink *sink; /* NULL after the stream has ended */
-    enum shuffle_instream_state state;
-    uint32_t link; /* 0 while the stream has no link */
-    uint32_t number; /* assigned by the source's node, and the same on every link */
-    struct shuffle_source_id source;
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t placement_id; /* from the latest OPEN */
-    uint8_t format;
-    bool may_lack_keys; /* an earlier release may have removed the hashes */
-    bool has_end; /* MARK DRAIN has arrived */
-    bool got_data; /* records have arrived in this turn */
-    bool is_grant_due;
-    bool is_grant_delayed; /* the due GRANT has already waited for one turn */
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */
-    struct shuffle_mark mark; /* the mark of the latest cut */
-    /* Records from this number onwards are parked after a cut. UINT64_MAX if none are. */
-    uint64_t park_at;
-
-    uint64_t committed_records; /* exactly-once only */
     uint8_t *header; /* the CSV header of its records, or NULL */
     size_t header_bytes;
     uint64_t header_hash; /* 0 without a header */
@@ -66,9 +69,7 @@ struct shuffle_instream {
     bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
     bool is_published; /* the client has published the stream's last records */
 
-    uint64_t received_records;
     uint64_t received_bytes;
-    uint64_t delivered_records; /* records sent to the local sink */
     uint64_t acked_records; /* records that the local sink has acknowledged */
     uint64_t acked_bytes; /* counts only fully acknowledged deliveries */
     uint64_t credit_limit; /* how many bytes the source may send in total */

@@ -93,6 +93,14 @@ struct shuffle_source_name {
     uint64_t waiting_ms; /* when it was first requested, plus 1; 0 before that */
 };
 
+/* How the sinks learn where the latest cut divides a source's streams. The quiet sources of a stage
+ * share one mark for each sink, so that they add no frames to a commit. */
+enum shuffle_source_marks {
+    SHUFFLE_MARKS_OWN,
+    SHUFFLE_MARKS_SHARED, /* The source is quiet, and its marks stand for all such sources. */
+    SHUFFLE_MARKS_OMITTED,
+};
+
 /* The source's part in checkpoints and epochs. */
 struct shuffle_source_cut {
     uint64_t first_epoch; /* the first epoch that cut an exactly-once source, or 0 */
@@ -101,6 +109,9 @@ struct shuffle_source_cut {
     uint64_t positions; /* the number of positions that were reported before the latest cut */
     /* Records, a position or the end precede the latest cut, and are not committed yet. */
     bool has_changes;
+    enum shuffle_source_marks marks;
+    uint64_t placement_epoch; /* the placement under which the source last sent marks */
+    uint64_t checksum; /* what those marks add to the checksum of an epoch */
     bool wants_own_marks; /* the client has no use for a cut without changes */
     bool is_unread; /* the client has left earlier frames unread */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
@@ -179,6 +190,12 @@ static inline bool shuffle_source_has_read_all(const struct shuffle_source *sour
 static inline bool shuffle_source_is_lingering(const struct shuffle_source *source)
 {
     return source->linger_until_ms != 0;
+}
+
+/* Returns how many of the source's streams may have a mark of the latest cut. */
+static inline size_t shuffle_source_marked_streams(const struct shuffle_source *source)
+{
+    return source->cut.marks == SHUFFLE_MARKS_OMITTED ? 0 : source->streams_count;
 }
 
 /* Returns the source with that client number, or NULL. */

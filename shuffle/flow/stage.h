@@ -63,6 +63,8 @@ struct shuffle_stage {
     uint64_t last_commit_epoch;
     uint64_t last_commit_ms;
     struct shuffle_stage_demand demand;
+    uint64_t shared_cut_id; /* the latest cut in which the quiet sources have shared their marks */
+    uint64_t source_failed_ms; /* when a local source last failed */
     /* The number of marks for which the local sink and its predecessors have been slow since one
      * of them was last fast. Written by pace.c. */
     uint64_t slow_marks;

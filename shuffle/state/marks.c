@@ -10,6 +10,9 @@ static void remove_outcome(struct shuffle_pending_outcomes *pending, size_t at)
             (pending->count - at) * sizeof(pending->cut_ids[0]));
 }
 
+#include "base/hash.h"
+#include "base/macros.h"
+
 void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t cut_id)
 {
     if (pending->count == SHUFFLE_PENDING_MAX) {
@@ -59,4 +62,13 @@ bool shuffle_pending_echoes_take(
     pending->count--;
     memmove(pending->marks, pending->marks + 1, pending->count * sizeof(pending->marks[0]));
     return true;
+}
+
+uint64_t shuffle_mark_hash(
+        const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
+{
+    const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
+            sink->generation, sink->number, next};
+
+    return next == 0 ? 0 : hash_words(parts, COUNT_OF(parts));
 }

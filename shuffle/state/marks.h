@@ -25,6 +25,11 @@ struct shuffle_mark {
     bool is_final; /* the stream has no records after this mark */
 };
 
+/* Returns what a mark contributes to an epoch's checksum. A stream without records contributes
+ * nothing, because one of its ends may not know it yet. */
+uint64_t shuffle_mark_hash(
+        const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next);
+
 struct shuffle_pending_outcomes {
     uint64_t cut_ids[SHUFFLE_PENDING_MAX]; /* the oldest first */
     size_t count;

@@ -121,6 +121,8 @@ enum {
     SHUFFLE_FLAG_FULL_SNAPSHOT = 1,
     SHUFFLE_FLAG_DRAIN = 2,
     SHUFFLE_FLAG_COMMIT = 8, /* the mark comes from an exactly-once source */
+    /* The mark also stands for the sink's unmarked streams on this link, which have no new record. */
+    SHUFFLE_FLAG_SHARED = 16,
 };
 
 struct shuffle_wire_barrier {
