@@ -115,9 +115,7 @@ static void demote_if_skipped(const struct shuffle_streams *st, struct demand *d
     }
 }
 
-/* Returns the longest commit interval of the source's sinks. The default applies while the source
- * is still opening streams, and while this node is shutting down. */
-static uint32_t find_source_interval_ms(
+uint32_t shuffle_demand_interval_ms(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     uint32_t longest_ms = 0;
@@ -150,7 +148,7 @@ static struct demand demand_of(const struct shuffle_streams *st, const struct sh
         d.stage = p->source->stage;
         d.need = find_source_need(st, p->source);
         d.has_later_records = p->source->input.records > p->source->cut.records;
-        d.interval_ms = find_source_interval_ms(st, p->source);
+        d.interval_ms = shuffle_demand_interval_ms(st, p->source);
     } else if (p->source == NULL && p->sink->mode->is_exactly_once) {
         d.stage = p->sink->stage;
         d.need = find_sink_need(st, p->sink);

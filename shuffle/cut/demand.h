@@ -29,3 +29,8 @@ void shuffle_demand_on_commit(struct shuffle_streams *st);
 /* Asks the node to tell the leader that the stage has lost that sink. */
 void shuffle_demand_report_lost_sink(struct shuffle_streams *st, const struct shuffle_stage *stage,
         const struct shuffle_sink_id *lost);
+
+/* Returns the longest commit interval of the source's sinks. The default applies while the source
+ * is still opening streams, and while this node is shutting down. */
+uint32_t shuffle_demand_interval_ms(
+        const struct shuffle_streams *st, const struct shuffle_source *source);

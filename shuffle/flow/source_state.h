@@ -122,6 +122,10 @@ struct shuffle_source_cut {
 struct shuffle_source_stall {
     uint64_t since_ms; /* 0 if the source is not stalled */
     uint64_t found_ms; /* when the source was last found to be stalled */
+    /* The committed records of an exactly-once source, and the latest time at which that number
+     * rose or no record was waiting. */
+    uint64_t committed_records;
+    uint64_t progress_ms;
     bool is_reported; /* the client has been told */
 };
 

@@ -2,9 +2,11 @@
 #include "shuffle/stream/stalled.h"
 
 #include "base/macros.h"
+#include "shuffle/cut/demand.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/source.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
@@ -19,6 +21,7 @@
 
 enum {
     WAIT_MIN_MS = 1000,
+    OVERDUE_MS = 2000, /* how long a commit may take beyond its interval */
     END_MS = 3000, /* how long records must move before a reported stall is over */
 };
 
@@ -94,12 +97,35 @@ static bool find_stall(const struct shuffle_streams *st, const struct shuffle_so
            shuffle_wait_reason_set(st, source->stage, SHUFFLE_WAIT_NEW_SINKS, 0, why);
 }
 
+static void note_progress(const struct shuffle_streams *st, struct shuffle_source *source)
+{
+    uint64_t committed = shuffle_source_confirmed_records(source);
+
+    if (committed != source->stall.committed_records || committed == source->input.records ||
+            source->stall.progress_ms == 0) {
+        source->stall.committed_records = committed;
+        source->stall.progress_ms = st->now_ms;
+    }
+}
+
+/* Reports any wait that no node has explained, so that a stalled stage never looks healthy. */
+static bool find_overdue_commit(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why)
+{
+    return st->now_ms >= source->stall.progress_ms + shuffle_demand_interval_ms(st, source) +
+                                 OVERDUE_MS &&
+           shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, 0,
+                   "waiting for an overdue commit of stage %s; a sink or a disk may be slow",
+                   source->stage->name);
+}
+
 /* If the established source is stalled, fills in `why` and returns true. */
 static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
         struct shuffle_reason *why)
 {
     if (source->mode->is_exactly_once) {
-        return shuffle_stage_why_waiting(st, source->stage, why) || find_lost_sink(st, source, why);
+        return shuffle_stage_why_waiting(st, source->stage, why) ||
+               find_lost_sink(st, source, why) || find_overdue_commit(st, source, why);
     }
     return find_stall(st, source, why);
 }
@@ -126,6 +152,7 @@ static void update_source(
     struct bytes stage = bytes_text(source->stage->name);
     struct shuffle_reason why;
 
+    note_progress(st, source);
     if (!shuffle_source_is_established(source)) {
         /* A standby is meant to wait, and does not hold up its stage. */
         if (source->opening.waits_for.text[0] != '\0' && !source->name.is_standby) {
@@ -216,6 +243,12 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
     st->now_ms = now_ms;
     for (size_t i = 0; i < st->without_epochs.count; i++) {
         stage_reasons_copy(&found, &st->without_epochs.items[i]);
+    }
+    for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        if (s->mode->is_exactly_once && s->cut.echoes.count > 0 &&
+                is_stalled_since(st, s->cut.awaited_ms)) {
+            add_wait(st, &found, s->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
+        }
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         update_source(st, s, &found);

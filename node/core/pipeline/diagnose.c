@@ -101,8 +101,12 @@ static enum fault fault_of(
 /* Of several sinks with the same fault, the one with the oldest batch is chosen. */
 static struct finding find_fault(const struct pipeline_stage *stage)
 {
+    bool awaits_commit = stage->is_exactly_once && stage->total.sources > 0;
     struct finding found = {
-            has_waited(stage, PIPELINE_LONG_WAIT_MS) ? FAULT_WAIT : FAULT_NONE, NULL};
+            has_waited(stage, awaits_commit ? PIPELINE_COMMIT_WAIT_MS : PIPELINE_LONG_WAIT_MS)
+                    ? FAULT_WAIT
+                    : FAULT_NONE,
+            NULL};
     bool has_sink = has_running_sink(stage);
 
     for (size_t i = 0; i < stage->sinks_count; i++) {

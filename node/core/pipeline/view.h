@@ -25,6 +25,7 @@ enum {
     PIPELINE_SOURCE_ROWS_MAX = 8192,
     PIPELINE_TEXT_BYTES = 320, /* Longer directories, errors and obstacles are cut. */
     PIPELINE_CAUSE_BYTES = 1024,
+    PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault if sources need a commit. */
     PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
 };
 
