@@ -96,7 +96,7 @@ bool shuffle_commit_on_sink_lost(struct shuffle_streams *st, struct shuffle_outs
         return true;
     }
     if (out->state != SHUFFLE_OUT_LOST) {
-        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
+        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SINK_LEFT, "the stage's sinks have changed");
         shuffle_outstream_unlink(st, out);
         out->state = SHUFFLE_OUT_LOST;
         st->commit->report_lost_ms = 0;
@@ -163,7 +163,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
 
         if (must_resend(out, sinks)) {
             shuffle_outstream_fail(
-                    st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
+                    st, out, SHUFFLE_FAIL_SINK_LEFT, "the stage's sinks have changed");
             is_ok = shuffle_outstream_take_back(st, out, &uncommitted);
         }
     }

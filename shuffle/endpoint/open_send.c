@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/endpoint/places.h"
@@ -704,7 +705,11 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
         shuffle_notify_refused(st, source->program.client, &refusal);
         shuffle_source_abandon(st, source);
     } else if (opened->code == SHUFFLE_OPENED_FULL) {
-        out->retry_ms = next_retry_ms(st);
+        /* The first pauses are short, because the sink may only lack the latest placement. */
+        uint64_t latest_ms = next_retry_ms(st);
+
+        out->retry_ms = MIN(latest_ms, st->now_ms + 1 + (st->now_ms - out->opened_ms));
+        shuffle_streams_arm(st, out->retry_ms);
         shuffle_streams_arm(st, out->connect_deadline_ms);
     } else {
         (void)snprintf(text, sizeof(text), "node %llu, which was just added to stage %s, %s", node,

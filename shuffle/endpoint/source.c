@@ -460,8 +460,10 @@ static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *o
     }
     if (is_established && shuffle_streams_has_lost_node(st, out->sink.node)) {
         /* The node may only be paused, and should not wait for more records. */
-        shuffle_outstream_fail(
-                st, out, SHUFFLE_FAIL_SOURCE_LOST, "its node declared this node dead");
+        shuffle_outstream_fail(st, out,
+                out->source->mode->is_exactly_once ? SHUFFLE_FAIL_SINK_LEFT
+                                                   : SHUFFLE_FAIL_SOURCE_LOST,
+                "its node declared this node dead");
         fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "is dead");
         return true;
     }

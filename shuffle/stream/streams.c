@@ -172,6 +172,19 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
     return true;
 }
 
+/* An exactly-once source that has given up this sink continues with others, so it is not lost. */
+static void receive_fail(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_fail *fail)
+{
+    if (fail->code == SHUFFLE_FAIL_SINK_LEFT && in->sink->mode->is_exactly_once &&
+            in->state == SHUFFLE_IN_OPEN) {
+        shuffle_sink_evict(
+                st, in->sink, "was detached, because its keys have moved to other sinks");
+    } else {
+        shuffle_instream_fail(st, in, fail);
+    }
+}
+
 /* Handles a frame for one of our sinks. Frames for a stream that has ended are late, and are
  * ignored. */
 static bool receive_for_sink(
@@ -203,7 +216,7 @@ static bool receive_for_sink(
         return in == NULL || receive_mark(st, in, &frame.mark);
     case SHUFFLE_TAG_FAIL:
         if (in != NULL) {
-            shuffle_instream_fail(st, in, &frame.fail);
+            receive_fail(st, in, &frame.fail);
         } else {
             shuffle_open_accept_cancel(st, link, frame.stream);
         }
