@@ -349,6 +349,9 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
 static void update_published_facts(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
+    /* The others see such a node as active before it acts as the leader. */
+    bool is_rejoining =
+            c->startup.has_joined && !commit_self(c)->active && !commit_self(c)->draining;
 
     commit_keeper_publish(c);
     if (commit_leadership_find_leader(c) == c->options.id) {
@@ -358,7 +361,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     own->is_disk_failing = c->disk.is_failing;
     own->has_slow_disk = c->disk_speed.is_slow;
     /* Earlier releases choose the leader by `can_lead` alone. */
-    own->can_lead = !c->disk.is_failing && !commit_links_is_isolated(c) &&
+    own->can_lead = !is_rejoining && !c->disk.is_failing && !commit_links_is_isolated(c) &&
                     (c->links.is_supported || !c->disk_speed.is_slow);
     own->is_waiting =
             c->unanswered_since_ms != 0 && now_ms >= c->unanswered_since_ms + UNANSWERED_MS;

@@ -43,13 +43,15 @@ static void on_member_state(struct commit *c, uint64_t now_ms, const struct epoc
 }
 
 /* A BLOCKED from a member lists the stages that it cannot cut. A BLOCKED from the leader lists all
- * waiting stages. */
+ * waiting stages and the members. While the leader changes, either may reach the wrong node. */
 static void on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *msg)
 {
-    if (commit_leadership_find_leader(c) == c->options.id) {
+    bool is_leader = commit_leadership_find_leader(c) == c->options.id;
+
+    if (is_leader && msg->members_count == 0) {
         commit_leader_events_on_blocked(c, now_ms, from, msg);
-    } else {
+    } else if (!is_leader && msg->members_count > 0) {
         commit_waiting_on_report(c, now_ms, msg);
         commit_action_queue_push_members(c, msg);
         if (msg->epoch > commit_log_head(&c->log)) {

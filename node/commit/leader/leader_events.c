@@ -1,6 +1,7 @@
 #include "node/commit/leader/leader_events.h"
 
 #include "base/deadline.h"
+#include "base/macros.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/acceptor/postponed.h"
 #include "node/commit/leader/phases.h"
@@ -14,6 +15,13 @@
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/participants.h"
+
+enum {
+    /* A tick that is this late shows that the process was paused. */
+    PAUSED_MS = 50,
+    /* The time in which the answers are read that have arrived during a pause. */
+    CATCH_UP_MS = 250,
+};
 
 /* --- answers --- */
 
@@ -135,6 +143,16 @@ static void begin_next_phase(struct commit *c, uint64_t now_ms)
     }
 }
 
+/* A leader that was paused must not take the others for silent. This applies once in each phase. */
+static void allow_for_pause(struct commit_lead *lead, uint64_t now_ms)
+{
+    if (now_ms >= lead->retransmit_ms + PAUSED_MS &&
+            lead->retransmit_ms == lead->phase_started_ms + COMMIT_RETRANSMIT_MS) {
+        lead->retransmit_ms = now_ms + CATCH_UP_MS;
+        lead->deadline_ms = MAX(lead->deadline_ms, lead->retransmit_ms);
+    }
+}
+
 void commit_leader_events_tick(struct commit *c, uint64_t now_ms)
 {
     struct commit_lead *lead = &c->lead;
@@ -160,6 +178,7 @@ void commit_leader_events_tick(struct commit *c, uint64_t now_ms)
     if (now_ms >= c->forgetting.until_ms) {
         commit_leadership_drop_forget_order(c);
     }
+    allow_for_pause(lead, now_ms);
     switch (lead->phase) {
     case COMMIT_PHASE_ELECTING:
     case COMMIT_PHASE_ACCEPTING:
