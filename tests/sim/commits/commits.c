@@ -9,6 +9,8 @@ enum {
     MARK_GAP_MS = 3800, /* the same if an epoch has to wait for a mark */
     SLOW_MS = 3000, /* that slow sinks need for their part of an epoch */
     SOURCES_MAX = 2, /* of a stage at one time */
+    QUIET_SOURCES = 6, /* of each stage of a service */
+    SERVICE_STEP_US = 100000, /* by which each stage of a service is slower than the previous one */
     KEYS_MAX = 20,
     SPARSE = 8, /* the factor by which most runs slow their sources down */
     PLACES_MAX = 3,
@@ -68,6 +70,13 @@ static bool has_little_memory(const struct commits *c)
     return c->w->options.node_template->memory_budget_bytes <= LITTLE_BUDGET_BYTES;
 }
 
+/* In a service, every node has sinks and sources, most sources are quiet, and the stages differ in
+ * speed. */
+static bool is_service(const struct commits *c)
+{
+    return c->w->options.seed % 4 == 2 && !has_little_memory(c);
+}
+
 /* Most of a run's time goes into records. Four runs in five therefore send an eighth as many. */
 static uint64_t any_pace_us(struct commits *c, uint64_t least_us, uint64_t steps)
 {
@@ -125,7 +134,11 @@ static void start_recvs(struct commits *c, const struct commits_stage *stage)
         for (size_t place = 0; place < stage->placements[node]; place++) {
             if (stage->has_sink[node] && operator_may_use(c->w, node) &&
                     !is_running(c, stage, node, place)) {
-                (void)world_recv_beside(c->w, node, stage->name, place);
+                struct world_recv *r = world_recv_beside(c->w, node, stage->name, place);
+
+                if (is_service(c)) {
+                    r->mark_us = (uint64_t)(stage - c->stages) * SERVICE_STEP_US;
+                }
             }
         }
     }
@@ -207,6 +220,13 @@ static void start_programs(struct commits *c, struct commits_stage *stage)
     if (running < stage->sources && operator_may_use(c->w, node)) {
         (void)start_source(c, stage, node, below(c, 4) == 0 ? 1 + below(c, 4000) : 0);
     }
+    for (; is_service(c) && running < QUIET_SOURCES; running++) {
+        node = trouble_any_node(&c->trouble);
+        if (operator_may_use(c->w, node)) {
+            world_set_pace(
+                    c->w, start_source(c, stage, node, 0), (500 + below(c, IDLE_MS / 4)) * 1000);
+        }
+    }
 }
 
 static void start_all_programs(struct commits *c)
@@ -245,7 +265,7 @@ static struct commits_stage any_stage(struct commits *c, const char *name)
 {
     struct commits_stage stage = {
             .name = name, .sources = has_little_memory(c) ? 1 : 1 + below(c, SOURCES_MAX)};
-    uint64_t share = 2 + below(c, 3);
+    uint64_t share = is_service(c) ? 1 : 2 + below(c, 3);
 
     for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
         stage.has_sink[node] = below(c, share) == 0;

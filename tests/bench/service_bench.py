@@ -1,0 +1,221 @@
+#!/usr/bin/env python3
+"""A service on three nodes: what idle and slow neighbours cost, and what a record waits for.
+
+Every node has a batch worker of the stage `events`. Each row of the group `neighbours` compares
+that stage with itself, in turns with and without its neighbours. The group `waits` delays all
+connections or all syncs, and divides the added latency by the delay."""
+
+import contextlib
+import os
+import pathlib
+import random
+import statistics
+import subprocess
+import sys
+import threading
+import time
+
+import rows
+
+QUIET_SOURCES, IDLE_STAGES = 300, 99
+COMMITS = 300
+JOB_LINES = 2_000_000
+ROUND_TRIP_S, SYNC_S, SLOW_SYNC_S = 0.06, 0.04, 0.1
+
+# A record is the time at which it was sent. The sync stands for the worker's transaction.
+WORKER = """
+import os, sys, time, weft
+socket, stage, directory = sys.argv[1:]
+with open(directory + ".latencies", "a", buffering=1) as latencies:
+    for batch in weft.connect(socket).batches(stage, directory, lambda: 0, sources=0):
+        os.fsync(latencies.fileno())
+        latencies.write("".join(f"{time.monotonic() - float(sent)}\\n" for sent in batch))
+"""
+
+
+class Service(contextlib.ExitStack):
+    def __init__(self, cluster, round_trip_s=None, launcher=()):
+        from support import cluster as e2e, ports, proxy
+
+        super().__init__()
+        self.dir, self.nodes = pathlib.Path(cluster.dir), []
+        for number in (1, 2, 3):
+            settings = {"gossip.interval": "500ms", "checkpoint.expect": 3, "cluster.new": "yes",
+                        "node.data_dir": self.dir / f"data{number}", "launcher": list(launcher)}
+            if round_trip_s is not None:
+                port = ports.free_port()
+                link = self.enter_context(contextlib.closing(proxy.TcpProxy(port)))
+                link.forward.delay = link.back.delay = round_trip_s / 2
+                settings |= {"shuffle.bind": f"127.0.0.1:{port}", "shuffle.advertise": link.addr}
+            self.nodes.append(cluster.node(number, **settings).start())
+        e2e.agree(self.nodes, (1, 2, 3))
+        for node in self.nodes:
+            self.start_worker(self, node, "events", launcher)
+        self.source = self.open_source(self, 1, "events", sinks=3)
+
+    @staticmethod
+    def start(stack, command):
+        from support import PYTHON_LIBRARY
+
+        process = subprocess.Popen(command, env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
+                                   stderr=subprocess.DEVNULL)
+        stack.callback(process.wait)
+        stack.callback(process.kill)
+
+    def start_worker(self, stack, node, stage, launcher):
+        directory = self.dir / f"{stage}{node.number}-{time.monotonic_ns()}"
+        self.start(stack, [*launcher, sys.executable, "-c", WORKER, node.socket, stage, directory])
+
+    def open_source(self, stack, index, stage, **options):
+        import weft
+
+        source = weft.connect(self.nodes[index % 3].socket).source(stage, timeout=60, **options)
+        return stack.enter_context(source)
+
+    def processor_s(self):
+        return sum(int(path.read_text().split()[0]) for node in self.nodes
+                   for path in pathlib.Path(f"/proc/{node.process.pid}").glob("task/*/schedstat")
+                   ) / 1e9
+
+    def commit_one_by_one(self):
+        """Returns the nodes' processor time for a commit, and its median latency, in ms."""
+        waits, before = [], self.processor_s()
+        for _ in range(COMMITS):
+            time.sleep(0.012)
+            began = time.monotonic()
+            self.source.send(str(began))
+            self.source.wait_for_commit(60)
+            waits.append(time.monotonic() - began)
+        return (self.processor_s() - before) / COMMITS * 1e3, statistics.median(waits) * 1e3
+
+    def run_job(self):
+        """Returns the millions of lines that another stage commits in a second."""
+        lines, out = self.dir / "lines", self.dir / "job"
+        if not lines.exists():
+            lines.write_bytes(b"".join(b"%99d\n" % i for i in range(1000)) * (JOB_LINES // 1000))
+        sink = self.nodes[2].spawn("recv", "job", "--commit-to", out, "--sources", "2")
+        self.nodes[1].run("send", "job", input=b"%99d\n" % 0).check_returncode()
+        began = time.monotonic()
+        with lines.open("rb") as file:
+            self.nodes[1].run("send", "job", stdin=file, timeout=120).check_returncode()
+        took = time.monotonic() - began
+        assert sink.wait() == 0
+        assert sum(path.stat().st_size for path in out.iterdir()) == 100 * (JOB_LINES + 1)
+        for path in out.iterdir():
+            path.unlink()
+        return JOB_LINES / 1e6 / took
+
+    def steady_latency(self, count=600):
+        """Returns the median seconds until a worker has processed one of 100 records a second."""
+        from support.cluster import wait_until
+
+        def latencies():
+            return [float(word) for path in paths for word in path.read_text().split()]
+
+        paths = list(self.dir.glob("events*.latencies"))
+        for path in paths:
+            path.write_text("")
+        for _ in range(count):
+            time.sleep(random.expovariate(100))
+            self.source.send(str(time.monotonic()))
+            self.source.flush()
+        wait_until("all records are processed", lambda: len(latencies()) == count)
+        return statistics.median(latencies())
+
+
+def add_quiet_sources(service, stack):
+    run = time.monotonic_ns()
+    sources = [service.open_source(stack, i, "events", name=f"quiet{i}-{run}" if i % 2 else None)
+               for i in range(QUIET_SOURCES)]
+    for source in sources:
+        source.send(str(time.monotonic()))
+
+
+def add_idle_stages(service, stack):
+    for i in range(IDLE_STAGES):
+        service.start(stack, service.nodes[i % 3].command(
+            "recv", f"idle{i}", "--follow", "--commit-to", service.dir / f"idle{i}"))
+    for i in range(IDLE_STAGES):
+        service.open_source(stack, i + 1, f"idle{i}").send("only")
+
+
+def compare(name, unit, alone, beside):
+    rows.tell(name, statistics.median(beside), unit, "alone", statistics.median(alone),
+              statistics.median(b / a for a, b in zip(alone, beside)))
+
+
+def bench_idle(cluster, rounds, what, add_neighbours):
+    alone, beside, grown = [], [], []
+    with Service(cluster) as service:
+        for _ in range(rounds):
+            alone.append((*service.commit_one_by_one(), service.run_job()))
+            with contextlib.ExitStack() as stack:
+                add_neighbours(service, stack)
+                time.sleep(3)
+                before = sum(node.memory_kib() for node in service.nodes)
+                commit = service.commit_one_by_one()
+                grown.append(sum(node.memory_kib() for node in service.nodes) - before)
+                beside.append((*commit, service.run_job()))
+    for (name, unit), a, b in zip((("processor time of a commit", "ms"),
+                                   ("latency of a commit", "ms"), ("job", "M/s")),
+                                  zip(*alone), zip(*beside)):
+        compare(f"{name} beside {what}", unit, a, b)
+    rows.tell(f"memory added by a commit beside {what}", min(grown) * 1024 / COMMITS, "B")
+
+
+def bench_slow_stage(cluster, rounds):
+    from support.disks import slow_syncs
+
+    def feed(source, done):
+        while not done.wait(0.02):
+            source.send(str(time.monotonic()))
+
+    alone, beside = [], []
+    with Service(cluster) as service:
+        service.start_worker(service, service.nodes[2], "slow", slow_syncs(SLOW_SYNC_S))
+        slow = service.open_source(service, 0, "slow")
+        for _ in range(rounds):
+            alone.append(service.steady_latency() * 1e3)
+            done = threading.Event()
+            feeder = threading.Thread(target=feed, args=(slow, done))
+            feeder.start()
+            beside.append(service.steady_latency() * 1e3)
+            done.set()
+            feeder.join()
+            slow.wait_for_commit(60)
+    compare("latency of a record beside a slow stage", "ms", alone, beside)
+
+
+def bench_waits(rounds):
+    from support.disks import slow_syncs
+
+    def latency(round_trip_s, sync_s):
+        def measure(cluster):
+            with Service(cluster, round_trip_s, slow_syncs(sync_s)) as service:
+                found.extend(service.steady_latency() for _ in range(rounds))
+
+        found = []
+        rows.run([measure])
+        return statistics.median(found)
+
+    least_s = 0.002
+    usual = latency(least_s, least_s)
+    rows.tell("round trips until a batch is processed",
+              (latency(least_s + ROUND_TRIP_S, least_s) - usual) / ROUND_TRIP_S, "")
+    rows.tell("syncs until a batch is processed",
+              (latency(least_s, least_s + SYNC_S) - usual) / SYNC_S, "")
+
+
+def main():
+    arguments = rows.begin(__doc__.splitlines()[0], ("neighbours", "waits"))
+    rounds = min(arguments.rounds, 3)
+    if "neighbours" in arguments.groups:
+        rows.run((lambda c: bench_idle(c, rounds, "quiet sources", add_quiet_sources),
+                  lambda c: bench_idle(c, rounds, "idle stages", add_idle_stages),
+                  lambda c: bench_slow_stage(c, rounds)))
+    if "waits" in arguments.groups:
+        bench_waits(rounds)
+
+
+if __name__ == "__main__":
+    main()
