@@ -327,7 +327,7 @@ void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *l
 void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     link->progress_ms = pool->now_ms;
-    shuffle_pool_arm(pool, pool->now_ms + pool->options.peer_timeout_ms);
+    shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
     shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->action.link = link->number;
 }
 

@@ -17,6 +17,12 @@ enum {
     HANDSHAKE_MS = 2000, /* A link is also silent if it is not established within this time. */
 };
 
+/* Each direction recovers by itself, so only a PONG shows that the link has survived an outage. */
+static bool has_outage(const struct shuffle_link *link)
+{
+    return link->ping_ms != 0 && link->outage_ms > link->ping_ms;
+}
+
 static uint64_t silent_from_ms(const struct shuffle_link *link)
 {
     if (!link->outgoing || link->dialect != SHUFFLE_WEFT_DIALECT) {
@@ -24,6 +30,9 @@ static uint64_t silent_from_ms(const struct shuffle_link *link)
     }
     if (link->state == SHUFFLE_LINK_CONNECTING) {
         return link->received_ms + HANDSHAKE_MS;
+    }
+    if (has_outage(link)) {
+        return link->outage_ms;
     }
     return link->ping_ms != 0 ? MAX(link->ping_ms, link->received_ms) + PONG_MS : DEADLINE_NEVER;
 }
@@ -64,7 +73,7 @@ void shuffle_scout_end(struct shuffle_pool *pool, struct shuffle_link *scout, bo
     }
     if (!is_connected) {
         link->outage_ms = opened_ms;
-    } else if (link->state == SHUFFLE_LINK_CONNECTING || link->outage_ms > link->received_ms) {
+    } else if (link->state == SHUFFLE_LINK_CONNECTING || has_outage(link)) {
         shuffle_link_end(pool, link, &ending);
     }
 }

@@ -376,6 +376,7 @@ POOL_TEST(silent_link_is_replaced_within_a_second_of_the_end_of_an_outage)
     net_advance(net, 7000);
     net_expect_log(net, 0, "");
     net->silent_address = (struct addr){.family = ADDR_NONE};
+    peer_writes(net, wire, "00000001 80"); /* Only one direction has recovered. */
     net_advance(net, 1000);
     net_expect_log(net, 0, "down:3>lost");
 }
@@ -389,7 +390,7 @@ POOL_TEST(link_that_works_again_after_an_outage_is_kept)
     net->silent_address = net->fake_peer_address;
     net_advance(net, 7000);
     net->silent_address = (struct addr){.family = ADDR_NONE};
-    peer_writes(net, wire, "00000001 80");
+    peer_writes(net, wire, "00000009 22 0000000000000000");
     net_advance(net, 10000);
     net_expect_log(net, 0, "");
 }
