@@ -34,6 +34,7 @@ class Journal(ClusterTest, Stories, Voters):
         self.commit_record(node, b"first", "--name", "first")
         node.stop()
         state = json.loads(self.file(1).read_bytes())
+        del state["weft:checksum"]
         state["names"] = [{**state["names"][0], "name": f"export-{n}.csv"} for n in range(1000)]
         state["place"] = {f"the-nightly-export-of-day-{n}": state["place"][self.stage()]
                           for n in range(250)}

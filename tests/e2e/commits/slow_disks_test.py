@@ -18,7 +18,7 @@ TIMEOUT_S = 180
 class SlowDisks(ClusterTest, Stories, Voters):
     def start_slow_sink(self, node, directory):
         command = node.command("recv", self.stage(), "--follow", "--commit-to", directory)
-        sink = subprocess.Popen([*slow_syncs(1.2), *command], stdin=subprocess.DEVNULL,
+        sink = subprocess.Popen([*slow_syncs(2.4), *command], stdin=subprocess.DEVNULL,
                                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(sink.wait)
         self.addCleanup(sink.kill)

@@ -272,7 +272,7 @@ class AlertsOfRecords(Alerts):
         recording = self.record(nodes)
         recording.expect(1)
         self.hold(nodes)
-        for _ in range(12):
+        for _ in range(16):
             text = subprocess.Popen(["yes", "weft" * 250], stdout=subprocess.PIPE)
             self.addCleanup(text.wait)
             self.addCleanup(text.kill)

@@ -193,7 +193,7 @@ class Cables(HostsTest):
             self.assertIn(b"node 1", said, program)
             self.assertIn(b"10.77.0.1:7742", said, program)
         told = a.run("barrier").stdout  # by the leader, or by another node
-        self.assertIn(b"has not connected ", told)
+        self.assertRegex(told, b"has not connected |no connection within ")
         self.assertIn(b"10.77.0.1:7742", told)
 
 

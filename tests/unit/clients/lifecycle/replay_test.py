@@ -97,6 +97,7 @@ def replace_node_and_clock(script, stack):
             stream.receive(frame(STATE, bytes([REFUSED]) + event.encode()))
             stream.take()
         elif event != "ended":
+            stream.is_attached = True
             raise {"dropped": StreamError(event, 0), "left out": LeftOutError(event, 0),
                    "detached": _storage.AtLimit(), "closed": _shared.Closed()}[event]
 
