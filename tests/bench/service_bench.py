@@ -35,7 +35,8 @@ with open(directory + ".latencies", "a", buffering=1) as latencies:
 
 class Service(contextlib.ExitStack):
     def __init__(self, cluster, round_trip_s=None, launcher=()):
-        from support import cluster as e2e, ports, proxy
+        from support import cluster as e2e
+        from support import ports, proxy
 
         super().__init__()
         self.dir, self.nodes = pathlib.Path(cluster.dir), []

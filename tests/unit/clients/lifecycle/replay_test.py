@@ -18,8 +18,16 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[3] / "clients/python/src"))
 
 from weft import _arguments, _batches, _committing, _directory, _files, _shared, _storage
-from weft._protocol import (REFUSED, STATE, WORKER, LeftOutError, NoNodeError, StreamError,
-                            WeftError, frame)
+from weft._protocol import (
+    REFUSED,
+    STATE,
+    WORKER,
+    LeftOutError,
+    NoNodeError,
+    StreamError,
+    WeftError,
+    frame,
+)
 
 SOURCES = {"batches": 1, "endless": 0, "partition": 0}  # by driver
 
