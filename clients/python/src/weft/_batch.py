@@ -6,9 +6,9 @@ import functools
 import io
 import itertools
 from codecs import BOM_UTF8
-from typing import Iterable, Iterator, Optional
+from typing import Iterable, Iterator, Optional, Union
 
-from ._files import columns_of, read_parts
+from ._files import columns_of, read_parts, read_records
 from ._protocol import WeftError
 from ._rows import Rows, byte_of, without_boms
 
@@ -27,6 +27,15 @@ class Batch:
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
         self._paths = paths
+
+    @staticmethod
+    def of(records: Iterable[Union[bytes, str]], header: Union[bytes, str] = b"") -> Batch:
+        """Returns a batch for a unit test, which needs no node and has the number 1. Text is
+        encoded as UTF-8. `header` is the CSV header, without a line end."""
+        if isinstance(records, (bytes, str)):
+            raise TypeError("records must be a list of records, and not a single record")
+        return MemoryBatch(1, _bytes_of(header), b"".join(
+            len(record).to_bytes(4, "little") + record for record in map(_bytes_of, records)))
 
     def __iter__(self) -> Iterator[bytes]:
         """Yields the records exactly as they were sent."""
@@ -112,6 +121,23 @@ class Batch:
     def header(self) -> bytes:
         """The CSV header that `weft send --csv` has sent, or empty bytes if there is none."""
         return _read_header(self._read_files()[0])
+
+
+class MemoryBatch(Batch):
+    """A batch of encoded records (_encoded.py) that has no file."""
+
+    def __init__(self, number: int, header: bytes, records: bytes) -> None:
+        super().__init__(number, [])
+        self._header = header
+        self._records = records
+
+    def _read_files(self) -> list[Iterator[list[bytes]]]:
+        records = read_records(io.BytesIO(self._records), f"batch {self.number}")
+        return [itertools.chain([[self._header]], records)]
+
+
+def _bytes_of(record: Union[bytes, str]) -> bytes:
+    return record.encode() if isinstance(record, str) else bytes(memoryview(record))
 
 
 def _read_header(parts: Iterator[list[bytes]]) -> bytes:
