@@ -4,21 +4,11 @@ import json
 import os
 import re
 import signal
-import subprocess
-import sys
 import time
 
 from support.cluster import freeze
 from support.postgres import PASSWORD, PYTHONPATH, PgBouncer
-from support.postgres_workers import SharedPostgresTest
-
-GRANT = ("GRANT SELECT, INSERT, UPDATE, DELETE ON weft_format, weft_stages, weft_batches, "
-         "weft_commits, weft_inserts, weft_failed TO {0}")
-
-
-def python(*arguments, path=PYTHONPATH):
-    return subprocess.run([sys.executable, *arguments], capture_output=True, text=True, timeout=60,
-                          env={**os.environ, "PYTHONPATH": os.pathsep.join(path)}, check=False)
+from support.postgres_workers import GRANT, SharedPostgresTest, python
 
 
 class DatabaseSetup(SharedPostgresTest):
@@ -192,6 +182,9 @@ class DatabaseOutages(SharedPostgresTest):
             self.release()
             self.expect_log(worker, "read-write mode during recovery")
             self.expect_log(worker, "in a read-only transaction")
+            late = self.worker(database=f"{self.postgres.url()}?target_session_attrs=read-write")
+            self.wait_until("the new worker waits",
+                            lambda: re.search("is retrying: .*read-only", late.log()))
         finally:
             self.postgres.query("SELECT pg_promote()")
         self.assertEqual(source.wait(60), 0, worker.log())
@@ -212,7 +205,7 @@ class DatabaseOutages(SharedPostgresTest):
             self.send(["a"])
             self.expect_log(worker, "holding")
             other.execute("SELECT pg_advisory_xact_lock(1)")
-            self.expect_report("deadlock detected")
+            self.expect_report("deadlock detected, so the workers take turns")
             self.release()
         self.expect_lines(["a"])
         self.assertEqual(self.count("weft_failed"), 0)
@@ -228,6 +221,18 @@ class DatabaseOutages(SharedPostgresTest):
         self.postgres.query("ALTER USER limited CONNECTION LIMIT 2")
         self.send(["a"])
         self.expect_lines(["a"])
+
+    def test_only_a_rejected_password_ends_a_running_worker(self):
+        self.postgres.query("CREATE USER rotated SUPERUSER PASSWORD 'old-word'")
+        worker = self.worker("weft.postgres._database.PASSWORD_S = 0",
+                             database=self.postgres.url(user="rotated", password="old-word"))
+        self.expect_sinks(1)
+        self.postgres.query("ALTER USER rotated NOLOGIN")
+        self.postgres.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+                            "WHERE usename = 'rotated'")
+        self.expect_log(worker, "is not permitted to log in")
+        self.postgres.query("ALTER USER rotated LOGIN PASSWORD 'new-word'")
+        self.expect_exit(worker, "password authentication failed")
 
     def test_frozen_worker_holds_up_its_stage_and_is_reported(self):
         frozen = self.holder(["a"])

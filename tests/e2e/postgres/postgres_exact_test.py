@@ -40,7 +40,7 @@ PGBOUNCER = {"tcp_keepidle": 5, "tcp_keepintvl": 1, "tcp_keepcnt": 4, "tcp_user_
 FAULTS = ["kill_worker", "kill_worker_in_batch", "kill_worker_in_cut", "pause_worker",
           "pause_worker_in_batch", "pause_worker_until_evicted", "add_worker", "remove_worker",
           "destroy_machine", "drop_packets", "crash_database", "leave_stray_row",
-          "leave_commit_unrecorded",
+          "leave_commit_unrecorded", "time_out", "deadlock",
           *(f"break_{statement} {moment}" for statement in ("insert", "commit")
             for moment in ("before", "after", "late"))]
 
@@ -94,7 +94,7 @@ class Exactness(ClusterTest):
         breaker = Breaker(self.cluster.dir, self.postgres) if route == "breaker" else None
         url = breaker.url if breaker else (self.pool if route == "pool" else self.postgres).url()
         worker = Worker(self.cluster.dir, self.nodes[machine], clicks.PROGRAM, url, route,
-                        str(1 << 20 if breaker else 200), library=self.library)
+                        str(1 << 20 if breaker else 400), library=self.library)
         worker.machine, worker.route, worker.breaker = machine, route, breaker
         self.addCleanup(self.end, worker)
         return worker
@@ -361,6 +361,30 @@ class Exactness(ClusterTest):
             "RETURNING epoch"))
         self.release(worker)
 
+    def run_in_function(self, statement, error):
+        worker, errors = self.choose(), self.postgres.log().count(error)
+        os.rename(self.path("statement", statement), self.path(f"run-{worker.process.pid}"))
+        return lambda: self.postgres.log().count(error) > errors
+
+    def time_out(self):
+        self.wait("a statement has timed out", self.run_in_function(
+            "SET LOCAL statement_timeout = 50; SELECT pg_sleep(60)", "due to statement timeout"))
+
+    def deadlock(self):
+        """The worker asks for the test's lock once the test waits for the worker's lock."""
+        with self.postgres.connect(autocommit=False) as other:
+            other.execute("SET deadlock_timeout = '10min'; SELECT pg_advisory_xact_lock(1)")
+            has_failed = self.run_in_function("""DO $$ BEGIN
+                PERFORM pg_advisory_xact_lock(2);
+                WHILE NOT EXISTS (SELECT FROM pg_locks WHERE objid = 2 AND NOT granted) LOOP
+                    PERFORM pg_sleep(0.02);
+                END LOOP;
+                PERFORM pg_advisory_xact_lock(1); END $$""", "deadlock detected")
+            self.wait("the worker has its lock",
+                      lambda: self.query("SELECT 1 FROM pg_locks WHERE objid = 2"))
+            other.execute("SELECT pg_advisory_xact_lock(2)")
+        self.wait("the deadlock is logged", has_failed)
+
     def break_insert(self, moment):
         self.break_connection(INSERT, moment)
 
@@ -395,15 +419,14 @@ class Exactness(ClusterTest):
         self.finish()
         sessions = self.judge.check_sessions()
         batches = self.query(
-            "SELECT route, count(*), count(*) FILTER (WHERE parts > 1) FROM (SELECT route, "
-            "count(*) AS parts FROM calls GROUP BY transaction, route) AS batches GROUP BY route")
+            "SELECT route, count(*), count(*) FILTER (WHERE is_continued) FROM calls GROUP BY 1")
         print(f"    {self.judge.check_progress()} records, {sessions} sessions, "
               f"{sum(source.moves for source in self.sources)} moves of sources\n"
-              f"    batches of each route, and those with several parts: {batches}\n"
+              f"    calls of each route, and those that continued a batch: {batches}\n"
               f"    faults: {dict(sorted(self.done.items()))}")
         self.assertLessEqual(set(self.faults), set(self.done))
         self.assertCountEqual([route for route, _, _ in batches], ROUTES)
-        self.assertTrue(any(split for _, _, split in batches), "no batch had several parts")
+        self.assertTrue(any(split for _, _, split in batches), "no batch was half processed")
 
 
 class Mutations(unittest.TestCase):

@@ -119,17 +119,17 @@ class FunctionErrors(SharedPostgresTest):
         self.expect_lines([*"abcd", "checked", "bad"])
         self.expect_metric("database_failed_records", 0)
 
-    def test_batch_that_would_exceed_max_failed_is_rolled_back_whole(self):
+    def test_run_of_bad_records_that_would_exceed_max_failed_stays_in_its_batch(self):
         worker = self.worker(PICKY, "max_failed=2")
         self.send(["bad1"])
         self.send(["a", "bad2", "bad3"])
         self.expect_exit(worker, f"more than 2 records of stage {self.name} have failed, the "
                                  "latest with ValueError: bad3 is no number; .*retry_failed")
         self.expect_report("more than 2 records")
-        self.assertEqual((self.lines(), self.count("weft_failed")), ([], 1))
+        self.assertEqual((self.lines(), self.count("weft_failed")), (["a"], 1))
         self.assertEqual(self.retry(), 0)
         self.worker(PICKY, "max_failed=2")
-        self.expect_lines(["bad1", "a"])
+        self.expect_lines(["a", "bad1"])
         self.assertEqual([record for record, _ in self.failed()], ["bad2", "bad3"])
 
     def test_any_record_and_any_error_text_can_be_set_aside(self):
@@ -159,20 +159,17 @@ class DatabaseBatches(SharedPostgresTest):
         self.wait_until("all are stored", lambda: len(self.lines()) == 3)
         self.assertEqual(sorted(self.lines()), ['k,a\n1,"x\ny"\n', 'k,b\n1,"x\ny"\n', "k,c\n1,2\n"])
 
-    def test_parts_of_a_batch_are_processed_in_order_in_one_transaction(self):
+    def test_parts_of_a_batch_are_processed_in_order_in_a_transaction_each(self):
         small_parts = "weft.postgres._inbox.PART_BYTES = 1\n"
         lines = [f"{number:01000}" for number in range(1000)]
         holder = self.worker(small_parts + HOLDING, "commit_interval=1")
         self.send(lines)
         self.assertGreater(self.postgres.value("SELECT max(parts) FROM weft_batches"), 1)
-        batches = self.count("weft_batches WHERE part = 0")
+        parts = self.count("weft_batches")
         holder.kill()
         self.worker(small_parts)
         self.expect_lines(lines)
-        self.assertEqual(self.postgres.value("SELECT count(DISTINCT xmin::text) FROM lines"),
-                         batches)
-        self.send(lines)  # These parts are still in the worker's memory.
-        self.expect_lines(lines * 2)
+        self.assertEqual(self.postgres.value("SELECT count(DISTINCT xmin::text) FROM lines"), parts)
 
     def test_sources_wait_while_the_backlog_exceeds_max_bytes(self):
         self.holder(["a" * 2000], options="max_bytes=1000")
@@ -187,7 +184,6 @@ class DatabaseBatches(SharedPostgresTest):
 
     def test_memory_does_not_grow_with_the_backlog(self):
         worker = self.worker("""
-            weft.postgres._inbox.HELD_BYTES = 4 << 20
             weft.postgres._sink.InboxSink._interval_ms = lambda *_, **__: 1
             def function(batch, db):
                 while not os.path.exists(f"{stage}.released"):

@@ -92,7 +92,7 @@ class WorkerStops(SharedPostgresTest):
         self.holder(["a"])
         workers = [self.worker(code, database=url) for code, _ in WAYS]
         self.wait_until("all wait for the batch", lambda: self.count(
-            "pg_stat_activity WHERE query LIKE '%weft_take\"%' AND pid <> pg_backend_pid()") == 3)
+            "pg_stat_activity WHERE query LIKE '%weft_claim(%' AND pid <> pg_backend_pid()") == 3)
         proxy.hold()
         time.sleep(1)
         for worker, (_, number) in zip(workers, WAYS):

@@ -17,15 +17,17 @@ GAP = 1800  # A longer pause between two clicks ends a session.
 USERS = 40  # Each source has this many users of its own.
 CLICKS_PER_S = 70  # The rate of one source.
 TICK_S = 0.1
+BAD_SHARE = 0.003  # This share of the records has no valid time.
 
 TABLES = """
 CREATE TABLE users (name text PRIMARY KEY, total int, checksum bigint,
                     started int, ended int, clicks int);
 CREATE TABLE sessions (name text, started int, ended int, clicks int);
-CREATE TABLE calls (transaction xid8, route text);
+CREATE TABLE calls (route text, is_continued boolean);
 """
 # The test creates the file hold-PID to stop a worker in the middle of a batch. The worker renames
-# the file to holding-PID, and continues when the test has removed it.
+# the file to holding-PID, and continues when the test has removed it. The file run-PID holds an SQL
+# statement that the worker runs once, after it has written its results.
 PROGRAM = f"""\
 import json, os, sys, time, zlib
 import weft.postgres
@@ -33,7 +35,7 @@ import weft.postgres
 database, route, part_bytes = sys.argv[1:]
 assert weft.postgres._inbox.PART_BYTES
 weft.postgres._inbox.PART_BYTES = int(part_bytes)
-hold, holding = (f"{{word}}-{{os.getpid()}}" for word in ("hold", "holding"))
+hold, holding, run = (f"{{word}}-{{os.getpid()}}" for word in ("hold", "holding", "run"))
 
 def add(batch, db):
     clicks = [(record, *record.decode().split()) for record in batch]
@@ -54,7 +56,8 @@ def add(batch, db):
             started, count = at, 0
         users[name] = total + 1, zlib.crc32(record, checksum), started, at, count + 1
     db.execute('''
-        WITH called AS (INSERT INTO calls VALUES (pg_current_xact_id(), %s)),
+        WITH called AS (INSERT INTO calls SELECT %s, bool_or(next_byte > 0) FROM weft_batches
+                        WHERE xmin = pg_current_xact_id()::xid),
         closed AS (INSERT INTO sessions SELECT s->>0, (s->1)::int, (s->2)::int, (s->3)::int
                    FROM jsonb_array_elements(%s) s)
         INSERT INTO users SELECT name, (u->0)::int, (u->1)::bigint, (u->2)::int, (u->3)::int,
@@ -63,8 +66,13 @@ def add(batch, db):
             excluded.total, excluded.checksum, excluded.started, excluded.ended,
             excluded.clicks)''',
         (route, json.dumps(closed), json.dumps(users)))
+    if os.path.exists(run):
+        with open(run) as file:
+            os.remove(run)
+            db.execute(file.read())
 
-weft.postgres.process("{STAGE}", database, add, commit_interval=0.2)
+weft.postgres.process("{STAGE}", database, add, commit_interval=0.2, max_failed=100_000,
+                      max_records=10 if route == "direct" else None)
 """
 
 
@@ -81,6 +89,7 @@ class Source(threading.Thread):
         self.node = node
         self.records = []
         self.by_user = collections.defaultdict(list)
+        self.bad = []
         self.errors = []
         self.moves = 0
         self.is_ending = self.is_abandoned = self.is_committed = False
@@ -117,6 +126,10 @@ class Source(threading.Thread):
         while len(self.records) < due:
             user = f"{self.name}-{int(USERS * self._chance.random() ** 3)}"
             self._clock += self._chance.randrange(100)
+            if self._chance.random() < BAD_SHARE and self.records:
+                self.bad.append(f"{user} at-{self._clock}".encode())
+                self.records.append(self.bad[-1])
+                continue
             self.records.append(f"{user} {self._clock}".encode())
             self.by_user[user].append(self.records[-1])
 
@@ -130,17 +143,21 @@ class Judge:
 
     def check_progress(self):
         """Each user's state must result from a prefix of the user's records. Returns the number of
-        records that have been processed."""
+        records that have been processed or set aside."""
         users = self._query("SELECT name, total, checksum FROM users")
         for name, total, checksum in users:
             records = self._sources[name.rpartition("-")[0]].by_user[name][:total]
             if len(records) < total or checksum != zlib.crc32(b"".join(records)):
                 raise WrongResult(f"the {total} records that were processed for user {name} are "
                                   f"not the first {total} that were sent")
-        return sum(total for _, total, _ in users)
+        return sum(total for _, total, _ in users) + len(self._query("SELECT id FROM weft_failed")
+                                                         if users else [])
 
     def check_sessions(self):
         """Compares the final results, and returns the number of sessions."""
+        failed = sorted(record for (record,) in self._query("SELECT record FROM weft_failed"))
+        if failed != sorted(record for source in self._sources.values() for record in source.bad):
+            raise WrongResult(f"the failed records differ from the bad ones: {failed}")
         expected = []
         for name, records in itertools.chain(*(s.by_user.items() for s in self._sources.values())):
             times = [int(record.split()[1]) for record in records]

@@ -39,7 +39,7 @@ INSERT = "self._insert(self._marked)"
 KEEP_ABORTED = "self._full[:0] = marked.parts"
 FIND_OLDEST = "FROM weft_batches b WHERE stage = stage_ AND epoch >= oldest_ ORDER BY epoch LIMIT 1"
 IS_UNRESOLVED = "IF NOT FOUND OR cut_ IS DISTINCT FROM committed_cut THEN"
-BEGIN_BATCH = "transaction = Transaction(self._session.connection, taken.transaction,"
+CALL = "transaction.call(Part(claim.header, records))"
 
 MUTATIONS = {
     # --- storing ---
@@ -101,15 +101,18 @@ MUTATIONS = {
     "batch_is_not_locked": Mutation(
         ["pause_worker_in_batch"],
         ("schema.sql", "DESC LIMIT 1 FOR UPDATE SKIP LOCKED", "DESC LIMIT 1"),
-        ("schema.sql", "INTO STRICT header_, records_;", """INTO header_, records_;
-    header_ := coalesce(header_, '');
-    records_ := coalesce(records_, '');""")),
-    "delete_is_committed_before_the_function": Mutation(
+        ("schema.sql", "SET next_byte = next_byte WHERE", "SET next_byte = 0 WHERE false AND"),
+        ("schema.sql", "INTO STRICT part_, byte_, header_, pid, records_;", """INTO part_;
+        SELECT next_part, next_byte INTO part_, byte_ FROM weft_batches
+            WHERE epoch = epoch_ AND attachment = attachment_ AND part = 0;"""),
+        ("schema.sql", "RAISE 'the claimed batch", "RAISE DEBUG 'the claimed batch")),
+    "progress_is_committed_before_the_function": Mutation(
         ["kill_worker_in_batch"],
-        ("_worker.py", BEGIN_BATCH, """parts = list(parts)
-        self._session.fetch(f"SELECT weft_finish('{taken.transaction}'); COMMIT")
-        (number,) = self._session.fetch("SET TRANSACTION READ WRITE; SELECT pg_current_xact_id()")
-        transaction = Transaction(self._session.connection, number,""")),
+        ("_calls.py", CALL, f"""self._commit(transaction, claim, end, further)
+            self._session.fetch("SET TRANSACTION READ WRITE")
+            {CALL}
+            self._session.connection.commit()
+            return 'advanced'""")),
     "locked_epoch_is_skipped": Mutation(
         ["pause_worker_in_batch"],
         ("schema.sql", FIND_OLDEST, FIND_OLDEST.replace("ORDER", "AND part = 0 ORDER")
@@ -122,8 +125,11 @@ MUTATIONS = {
         ("schema.sql", "WITH pending AS", """UPDATE weft_commits SET oldest = greatest(oldest, (
         SELECT min(epoch) FROM weft_batches WHERE epoch >= oldest_)) WHERE epoch = epoch_;
     WITH pending AS""")),
-    "own_parts_are_reversed": Mutation(
-        ["pause_worker"], ("_worker.py", "return own.parts", "return own.parts[::-1]")),
-    "stored_parts_are_reversed": Mutation(
-        ["kill_worker_in_batch"], ("_worker.py", "range(taken.parts)", "range(taken.parts)[::-1]")),
+    "copy_is_used_from_its_own_progress": Mutation(
+        ["pause_worker"], ("_claim.py", "copy._replace(place=place)", "copy")),
+    "rest_of_a_part_is_skipped": Mutation(
+        ["pause_worker"], ("_claim.py", "if end < len(claim.records)", "if False")),
+    "good_record_after_a_bad_one_is_kept_twice": Mutation(
+        ["pause_worker"], ("_transaction.py", "weft_check_constraints('{self._number}'); ROLLBACK",
+                           "weft_finish('{self._number}'); COMMIT")),
 }

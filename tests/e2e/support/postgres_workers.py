@@ -36,7 +36,15 @@ def function(batch, db):
     while not os.path.exists(f"{stage}.released"):
         time.sleep(0.02)
 """
+GRANT = ("GRANT SELECT, INSERT, UPDATE, DELETE ON weft_format, weft_stages, weft_batches, "
+         "weft_commits, weft_inserts, weft_failed TO {0}")
 TOKEN = "0123456789abcdef" * 4
+
+
+def python(*arguments, path=PYTHONPATH, **options):
+    return subprocess.run([sys.executable, *arguments], capture_output=True, text=True, timeout=60,
+                          env={**os.environ, "PYTHONPATH": os.pathsep.join(path)}, check=False,
+                          **options)
 
 
 class Worker:
@@ -93,12 +101,12 @@ class PostgresTest(ClusterTest):
         return self.cluster.node(number, **{
             "node.data_dir": data, "checkpoint.expect": self.nodes_count, **settings}).start()
 
-    def worker(self, code="", options="", node=None, database=None, stage=STAGE):
+    def worker(self, code="", options="", node=None, database=None, stage=STAGE, library=None):
         """Starts a worker. `code` may define `function`, and `options` are further arguments."""
         program = (f"{PROLOGUE}{textwrap.dedent(code)}\n"
                    f"weft.postgres.process(stage, database, function, {options})\n")
         worker = Worker(self.cluster.dir, node or self.nodes[0], program, stage,
-                        database or self.postgres.url())
+                        database or self.postgres.url(), library=library)
         self.addCleanup(worker.kill)
         self.workers.append(worker)
         return worker

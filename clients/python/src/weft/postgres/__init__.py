@@ -6,7 +6,7 @@
         for line in batch.text():
             db.execute("INSERT INTO lines VALUES (%s)", (line,))
 
-    weft.postgres.process("lines", "postgresql://db/shop", store)
+    weft.postgres.process("lines", "postgresql://db/shop", store, on_error="retry")
 
 Such a worker keeps nothing on its own disk, so any worker can take over from any other. This module
 needs psycopg 3.2 or later, and PostgreSQL 14 or later. [PostgreSQL workers](postgres.md) has the
@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import math
 import threading
-from typing import Optional
+from typing import Literal, Optional
 
 try:
     import psycopg  # noqa: F401
@@ -29,52 +29,68 @@ from .._client import Node, connect
 from .._committing import Options
 from .._protocol import SinkStream
 from . import _failed
+from ._calls import Rules
 from ._database import Address, Database
+from ._pace import RECORDS_MAX
 from ._transaction import Function
-from ._worker import Limits, Worker
+from ._worker import Worker
 
 __all__ = ["process", "retry_failed"]
 
 
 def process(stage: str, database: Address, function: Function, *, max_failed: int = 0,
+            on_error: Literal["raise", "retry"] = "raise",
+            temporary: tuple[type[Exception], ...] = (), max_records: Optional[int] = None,
             batch_timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
             commit_interval: float = INTERVAL_S, stop: Optional[threading.Event] = None,
             node: Optional[Node] = None) -> None:
     """Calls `function(batch, db)` for the batches of a stage, until the worker is stopped.
 
     `batch` is a [`Batch`](#weftbatch). `db` is a psycopg connection inside a transaction, which the
-    function must not end. The changes that it makes there are committed exactly once for each
-    record. Records with the same key are processed in the order in which their source sent them,
-    and never by two workers at once. Any worker may receive any key, so keep all state in the
-    database.
+    function must not end. The changes that it makes through `db`, and no others, are committed
+    exactly once for each record. Records with the same key are processed in the order in which
+    their source sent them, and never by two workers at once. Any worker may receive any key, so
+    keep all state in the database.
 
     Temporary database errors are logged and retried. If `function` raises any other exception, its
-    transaction is rolled back and the exception is raised here.
+    transaction is rolled back, and by default the exception is raised here.
 
     - `database` is a libpq connection string, or a function that returns a new connection and may
       be called from any thread.
     - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage may
       set aside in the table `weft_failed`, instead of raising the function's exception.
+    - `on_error="retry"` logs and reports the function's exception instead of raising it, and tries
+      again. The worker keeps storing new records meanwhile, so use this in a service.
+    - `temporary` lists further exceptions that are retried and blame no record, such as
+      `(ConnectionError, TimeoutError)`.
+    - `max_records` limits the number of records in one call.
     - `batch_timeout` is the number of seconds after which the workers tell the server to terminate
-      a transaction, whose batch is then tried again. Give all workers the same value and the same
-      database user.
+      a transaction, which is then tried again with fewer records. Give all workers the same value
+      and the same database user.
     - `max_bytes` limits the size of the stage's unprocessed batches, by default to 4 GiB. Above it,
       the sources wait until half of that size is left, and `weft info` shows this reason.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
       seconds.
-    - `stop` is an event. When it is set, the call completes the running batch and returns. In the
+    - `stop` is an event. When it is set, the worker completes the running call and returns. In the
       main thread, SIGTERM and Ctrl-C do the same, unless the program handles them itself. A second
-      signal rolls the batch back.
+      signal rolls the call back.
     - `node` is a result of `weft.connect()`, and by default the local node."""
     _check(stage, function)
     if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
         raise ValueError(f"batch_timeout is {batch_timeout}, and must be None or between 0.001 and "
                          "86400 seconds")
-    limits = Limits(check_number("max_failed", max_failed, 0),
-                    check_number("max_bytes", max_bytes, 1), batch_timeout or math.inf)
+    if on_error not in ("raise", "retry"):
+        raise ValueError(f'on_error is {on_error!r}, and must be "raise" or "retry"')
+    kinds = tuple(temporary) if isinstance(temporary, (tuple, list)) else (temporary,)
+    if not all(isinstance(kind, type) and issubclass(kind, Exception) for kind in kinds):
+        raise TypeError(f"temporary is {temporary!r}, and must be a tuple of exception classes")
+    records = RECORDS_MAX if max_records is None else check_number("max_records", max_records, 1)
+    rules = Rules(function, check_number("max_failed", max_failed, 0), records,
+                  batch_timeout or math.inf, kinds, on_error == "retry")
+    max_bytes = check_number("max_bytes", max_bytes, 1)
     interval_ms, target = interval_ms_of(commit_interval), Database(database)
     options = Options((node or connect()).path, stage, 0, interval_ms)
-    Worker(options, target, function, limits, stop or threading.Event()).run()
+    Worker(options, target, rules, max_bytes, stop or threading.Event()).run()
 
 
 def retry_failed(stage: str, database: Address, function: Function) -> int:

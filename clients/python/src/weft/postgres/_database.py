@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import importlib.resources
+import logging
+import math
 import os
 import re
 import socket
@@ -24,23 +26,32 @@ if TYPE_CHECKING:
 FORMAT = 1  # The version of the tables in schema.sql.
 SERVER_VERSION_MIN = 140000
 ERROR_CHARACTERS = 2000  # A longer error is truncated in reports and in the table weft_failed.
+UPGRADE_AGAIN_S = 30.0  # The pause between two attempts to upgrade the tables.
+PASSWORD_S = 20.0  # A password that is rejected for this long ends the worker.
 # These parameters make a connection fail within about ten seconds if the server's machine vanishes.
 _DEFAULTS = {"connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "1",
              "keepalives_count": "4", "tcp_user_timeout": "9000",
              "fallback_application_name": "weft"}
 # A lost connection, a deadlock or serialization failure, a lack of resources, a shutdown, and the
-# timeouts that end a session.
-_TEMPORARY_STATES = ("08", "40", "53", "57P", "25P03", "25P04")
+# timeouts for a transaction, a lock and a statement.
+_TEMPORARY_STATES = ("08", "40", "53", "57P", "25P03", "25P04", "55P03", "57014")
 # A replica rejects a write with the first state, and SET TRANSACTION READ WRITE with the second.
 _REPLICA_STATES = ("25006", "0A000")
-# libpq reports no SQLSTATE for a rejected connection, so class 53 is known only by its text.
-_SERVER_IS_FULL = ("too many", "connection slots", "no more connections")
+# libpq reports no SQLSTATE for a rejected connection, so its cause is known only by its text.
+_FULL_OR_STANDBY = ("too many", "connection slots", "no more connections", "read-only", "standby")
+_WRONG_PASSWORD = ("authentication failed", "no password supplied")
+# A copy that was made with pg_dump or from a template has the same id, but other OIDs.
+_IDENTIFY = """
+    SELECT max(version), hashtextextended(min(to_jsonb(f) ->> 'id') || min(tableoid) || ' ' ||
+        (SELECT oid FROM pg_database WHERE datname = current_database()), 0) FROM weft_format f"""
 # libpq would take a password with an unescaped "@" or "/" for a part of the name of the host or
 # the database, which appear in messages and reports.
 _AMBIGUOUS_URL = re.compile(r"postgres(ql)?://[^@/]*[@/][^?]*@")
 
 Connection: TypeAlias = psycopg.Connection[Any]
 Address = Union[str, Callable[[], Connection]]
+
+_log = logging.getLogger("weft")
 
 
 def read_schema() -> str:
@@ -67,7 +78,7 @@ def has_temporary_state(error: BaseException) -> bool:
 
 def is_temporary(error: psycopg.Error) -> bool:
     """Classifies an error of one of the library's own statements. These statements may also meet a
-    timeout that was set for the role, or a server that has become a read-only replica."""
+    server that has become a read-only replica."""
     return (isinstance(error, psycopg.OperationalError)
             or has_state(error, _TEMPORARY_STATES + _REPLICA_STATES))
 
@@ -84,18 +95,29 @@ def _parse(address: str) -> dict[str, Any]:
 class Database:
     """The user's database. All threads of a worker share this object."""
 
-    def __init__(self, address: Address) -> None:
+    def __init__(self, address: Address, may_alter: bool = True) -> None:
         self._parameters: dict[str, Any] = {}
         if isinstance(address, str):
             self._parameters = {**_DEFAULTS, **_parse(address)}
+            if "," in self._parameters.get("host", ""):
+                self._parameters.setdefault("target_session_attrs", "read-write")
         elif not callable(address):
             raise TypeError("database must be a connection string, or a function that returns a "
                             f"new connection, and not {type(address).__name__}")
         self._address = address
         self._password = self._parameters.get("password", "")
+        self._may_alter = may_alter
+        self.tables_id = 0  # This is 0 while the tables are unknown, or those of release 0.5.
+        self.upgrade_at = 0.0  # When a new connection next tries to upgrade the tables.
+        self._upgrade_error = ""
+        self._password_deadline = math.inf
         self._has_connected = False
         self._returned: weakref.WeakSet[Connection] = weakref.WeakSet()
         self._set_name(*(self._parameters.get(key, "") for key in ("host", "port", "dbname")))
+
+    @property
+    def is_upgraded(self) -> bool:
+        return self.tables_id != 0
 
     def _set_name(self, host: str, port: object, name: str) -> None:
         self.name = f"postgresql://{host}{f':{port}' if port else ''}/{name}"
@@ -113,7 +135,19 @@ class Database:
 
     def connect(self) -> Connection:
         """Returns a new connection, which must be passed to `prepare`."""
-        return self._connect() if self._has_connected else self._connect_first()
+        try:
+            connection = self._connect() if self._has_connected else self._connect_first()
+        except psycopg.OperationalError as error:
+            # A restart may bring a new password. A worker must outlast any other refusal, because
+            # only a running worker can notice a restore.
+            is_wrong = any(text in str(error) for text in _WRONG_PASSWORD)
+            deadline = min(self._password_deadline, time.monotonic() + PASSWORD_S)
+            self._password_deadline = deadline if is_wrong else math.inf
+            if is_wrong and time.monotonic() >= deadline:
+                raise self.failure(error) from error
+            raise
+        self._password_deadline = math.inf
+        return connection
 
     def prepare(self, connection: Connection) -> None:
         """Puts a new connection into autocommit mode, and makes sure that the tables exist."""
@@ -163,15 +197,35 @@ class Database:
                             f", but Weft needs version {SERVER_VERSION_MIN // 10000} or later")
         if fetch(connection, "SELECT to_regclass('weft_format')::text")[0] is None:
             self._create_tables(connection)
-        (version,) = fetch(connection, "SELECT max(version) FROM weft_format")
+        version, tables_id = fetch(connection, _IDENTIFY)
         if version != FORMAT:
             raise WeftError(f"Weft's tables in {self.name} have format {version}, but this library "
                             f"supports only format {FORMAT}; upgrade the library")
+        if tables_id is None and self._may_alter and time.monotonic() >= self.upgrade_at:
+            self._upgrade_tables(connection)
+            _, tables_id = fetch(connection, _IDENTIFY)
+        self.tables_id = 0 if tables_id is None else tables_id % (1 << 52) or 1
 
-    def _create_tables(self, connection: Connection) -> None:
+    def _upgrade_tables(self, connection: Connection) -> None:
         try:
             fetch(connection, read_schema())
-        except (errors.UniqueViolation, errors.DuplicateTable, errors.DuplicateObject):
+        except psycopg.Error as error:
+            connection.rollback()
+            self.upgrade_at = time.monotonic() + UPGRADE_AGAIN_S
+            if self._upgrade_error != (text := self.describe(error)):
+                self._upgrade_error = text
+                _log.warning("cannot upgrade Weft's tables in %s: %s; the worker continues with "
+                             "them as they are, until it succeeds or their owner runs "
+                             '`python3 -m weft.postgres | psql "$DATABASE_URL"`', self.name, text)
+
+    def _create_tables(self, connection: Connection) -> None:
+        if not self._may_alter:
+            raise WeftError(f"{self.name} does not know any stage, because it has none of Weft's "
+                            "tables; check its name and the search_path")
+        try:
+            fetch(connection, read_schema())
+        except (errors.UniqueViolation, errors.DuplicateTable, errors.DuplicateObject,
+                errors.DeadlockDetected):
             connection.rollback()  # Another worker was faster.
         except (errors.InsufficientPrivilege, errors.InvalidSchemaName) as error:
             raise WeftError(f"cannot create Weft's tables in {self.name}: {self.describe(error)}; "
@@ -182,7 +236,7 @@ class Database:
 def _is_rejected(error: psycopg.OperationalError) -> bool:
     """Returns True if the server that has refused a connection is accepting connections."""
     failed = error.pgconn
-    if failed is None or any(text in str(error) for text in _SERVER_IS_FULL):
+    if failed is None or any(text in str(error) for text in _FULL_OR_STANDBY):
         return False
     address = conninfo.make_conninfo(
         host=os.fsdecode(failed.host), port=os.fsdecode(failed.port), user=os.fsdecode(failed.user),
@@ -190,16 +244,22 @@ def _is_rejected(error: psycopg.OperationalError) -> bool:
     return bool(pq.PGconn.ping(os.fsencode(address)) == pq.Ping.OK)
 
 
-def fetch(connection: Connection, statement: Any, values: Optional[Sequence[object]] = None,
-          is_binary: bool = False) -> tuple[Any, ...]:
-    """Returns the first row of the last result, or an empty tuple. Without `values`, the text may
-    consist of several statements. The user's row and cursor factories are not applied."""
+def fetch_all(connection: Connection, statement: Any, values: Optional[Sequence[object]] = None,
+              is_binary: bool = False) -> list[tuple[Any, ...]]:
+    """Returns the rows of the last result. Without `values`, the text may consist of several
+    statements. The user's row and cursor factories are not applied."""
     cursor = psycopg.Cursor(connection, row_factory=tuple_row)
     cursor.execute(statement, values, prepare=False, binary=is_binary)
     while cursor.nextset():
         pass
     has_rows = cursor.pgresult is not None and cursor.pgresult.ntuples > 0
-    return (cursor.fetchone() if has_rows else None) or ()
+    return list(cursor.fetchall()) if has_rows else []
+
+
+def fetch(connection: Connection, statement: Any, values: Optional[Sequence[object]] = None,
+          is_binary: bool = False) -> tuple[Any, ...]:
+    """Like `fetch_all`, but returns the first row, or an empty tuple."""
+    return next(iter(fetch_all(connection, statement, values, is_binary)), ())
 
 
 class Session:
@@ -235,6 +295,14 @@ class Session:
             yield self.connection
         finally:
             self.busy_since = None
+
+    def roll_back(self) -> None:
+        """Ends a transaction, in whatever state the user's function has left the connection."""
+        if self.connection.pgconn.transaction_status != pq.TransactionStatus.ACTIVE:
+            with contextlib.suppress(psycopg.Error):
+                self.connection.rollback()
+                return
+        self.close()
 
     def abort(self) -> None:
         """Makes the running statement and all later statements fail."""

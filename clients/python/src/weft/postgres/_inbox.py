@@ -11,7 +11,6 @@ make sure that each record is in the rows of only one committed cut:
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import logging
 import math
@@ -27,10 +26,9 @@ from .._storage import Ask, AtLimit, Backlog
 from ._database import Connection, Database, Session, fetch
 
 PART_BYTES = 16 << 20  # A row is full when its records have reached this size.
-HELD_BYTES = 64 << 20  # The memory for committed batches beyond the oldest two.
-HELD_MAX = 256  # The most committed batches that are kept in memory.
 SURVEY_S = 0.4  # The shortest pause between two surveys. The sink adds a little to it.
-SURVEY_BATCH_S = 0.00005  # A survey reads every batch, so each batch lengthens the pause.
+SURVEY_BATCH_S = 0.00005  # Each batch that a survey has read lengthens the pause.
+RANGE_EPOCHS = 128  # The size of the ranges of weft_survey_from.
 SWEEP_S = 60.0
 # weft_sweep deletes a worker's latest insert after 30 days, so the worker forgets it earlier.
 REMEMBER_S = 29 * 86400
@@ -47,8 +45,8 @@ class Part(NamedTuple):
     records: bytes  # The records are encoded (_encoded.py).
 
 
-class Held(NamedTuple):
-    """A batch of this worker whose records are still in memory."""
+class _Marked(NamedTuple):
+    """A batch of this worker that awaits its outcome."""
 
     epoch: int
     cut: int
@@ -57,7 +55,7 @@ class Held(NamedTuple):
 
 
 class _Survey(NamedTuple):
-    """The result of weft_survey."""
+    """The result of weft_survey_from. The last two fields are absent from weft_survey."""
 
     history: Optional[str] = None
     is_stopped: Optional[bool] = None
@@ -69,6 +67,26 @@ class _Survey(NamedTuple):
     first_epoch: Optional[int] = None  # The epoch of the oldest committed batch.
     failed: int = 0
     unresolved: Sequence[str] = ()
+    head: Optional[int] = None  # The epoch of the oldest row.
+    ranges: Sequence[Sequence[int]] = ()
+
+
+class _Ranges:
+    """Remembers the middle of the backlog, so that a survey has to read only its two ends."""
+
+    def __init__(self) -> None:
+        self.from_epoch = 0  # No committed batch can be added before this epoch.
+        self._totals: dict[int, Sequence[int]] = {}
+
+    def complete(self, survey: _Survey) -> _Survey:
+        head = math.inf if survey.head is None else survey.head
+        self._totals = {first: totals for first, totals in self._totals.items()
+                        if head < first < self.from_epoch}
+        self._totals.update((first, totals) for first, *totals in survey.ranges)
+        settled = min([survey.epoch or 0, *(int(cut.split()[0]) for cut in survey.unresolved)])
+        self.from_epoch = max(self.from_epoch, settled - settled % RANGE_EPOCHS)
+        return survey._replace(batches=sum(batches for batches, _ in self._totals.values()),
+                               size=sum(size for _, size in self._totals.values()))
 
 
 class _Oldest:
@@ -89,9 +107,9 @@ class _Oldest:
 
 def stopped_error(stage: str, database: Database) -> WeftError:
     return WeftError(
-        f"{database.name} has lost batches of stage {stage}, because it was restored or has failed "
-        "over to a replica that lagged; send the missing records again, and to continue, run "
-        f"SELECT weft_resume('{stage}')")
+        f"{database.name} has lost batches of stage {stage} or regained old ones, because it was "
+        "restored or has failed over to a replica that lagged; send any missing records again, and "
+        f"to continue, run SELECT weft_resume('{stage}')")
 
 
 def _configure(connection: Connection) -> None:
@@ -104,8 +122,8 @@ class Inbox:
     """Implements `Storage`. Other workers leave rows behind at any time, so there is always
     something to settle, and the sink surveys the table twice a second.
 
-    The sink's thread appends to `held`, and the program's thread removes from it. Other threads
-    only read the remaining attributes."""
+    The program's thread writes `reached`, `call_s` and `watched_pid`, and the sink's thread writes
+    all other attributes."""
 
     must_settle = True
 
@@ -113,7 +131,11 @@ class Inbox:
         self.session = Session(database, _configure)
         self.name = database.name
         self.worker = secrets.randbits(52)  # A JSON number cannot hold more.
-        self.held: collections.deque[Held] = collections.deque()
+        self.latest = (0, 0)  # The epochs of this worker's last two committed batches.
+        self.reached = 0  # The batches up to this epoch no longer wait for this worker.
+        self.call_s = 0.0  # How long the function has recently needed for a successful call.
+        self.watched_pid: Optional[int] = None  # The server's process for a record that is slow.
+        self.blocked_at = -math.inf  # When that process was last seen waiting for a lock.
         self.sightings = 0  # Counts the surveys that have found committed batches.
         self.survey = _Survey()
         self.history = ""  # The history of the cluster, once it has been checked.
@@ -122,15 +144,21 @@ class Inbox:
         self._timeout_s = timeout_s
         self._backlog: Optional[Backlog] = None
         self._oldest = _Oldest()
+        self._ranges = _Ranges()
         self._survey_at = self._sweep_at = 0.0
         self._checked: Optional[_Survey] = None  # The survey that the history check is examining.
         self._inserts = 0
         self._inserted = (0, -math.inf)  # The number and time of the latest successful insert.
-        self._attachment = 0
+        self.attachment = 0
         self._header = ""
         self._full: list[Part] = []  # The uncommitted records that precede `_frames`.
         self._frames = bytearray()
-        self._marked: Optional[Held] = None
+        self._marked: Optional[_Marked] = None
+
+    @property
+    def destination(self) -> int:
+        """Identifies the tables, or is 0 if they have no id."""
+        return self.session.database.tables_id
 
     def lock(self) -> None:
         """Does nothing, because all workers share the database."""
@@ -145,6 +173,7 @@ class Inbox:
         """Closes the connection after an error, and forgets what was read through it."""
         self.session.close()
         self._backlog = self._checked = None
+        self._ranges = _Ranges()
         self._survey_at = 0.0
 
     def _run(self, statement: str, *values: object) -> tuple[Any, ...]:
@@ -166,10 +195,8 @@ class Inbox:
         """Surveys the stage if that is due."""
         if time.monotonic() < self._survey_at:
             return
-        self.survey = survey = _Survey(*self._run("SELECT * FROM weft_survey(%s, %s, %s, %s)",
-                                                  self.history, self.worker, self._previous_insert))
+        self.survey = survey = self._take_survey()
         self.name = self.session.database.name  # Only a connection reveals the complete name.
-        self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
         self._backlog = Backlog(survey.batches, survey.size, self._oldest.update(survey),
                                 survey.failed)
         if survey.is_stopped:
@@ -179,6 +206,19 @@ class Inbox:
                                                         float(self._timeout_s))[0]:
             _log.warning("ended a transaction of stage %s that had exceeded the batch_timeout",
                          self._stage)
+        if (pid := self.watched_pid) and self._run("SELECT %s, pg_blocking_pids(%s)", pid)[1]:
+            self.blocked_at = time.monotonic()
+
+    def _take_survey(self) -> _Survey:
+        with self.session.timed():  # Only a connection reveals the state of the tables.
+            is_upgraded = self.session.database.is_upgraded
+        values = self.history, self.worker, self._previous_insert
+        survey = _Survey(*(
+            self._run("SELECT * FROM weft_survey_from(%s, %s, %s, %s, %s)", *values,
+                      self._ranges.from_epoch) if is_upgraded
+            else self._run("SELECT * FROM weft_survey(%s, %s, %s, %s)", *values)))
+        self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
+        return self._ranges.complete(survey) if is_upgraded else survey
 
     def has_made_room(self) -> bool:
         return self.survey.size <= self._max_bytes // 2
@@ -188,7 +228,7 @@ class Inbox:
 
     @property
     def is_behind(self) -> bool:
-        return len(self.held) >= 2
+        return self.latest[0] > self.reached
 
     # --- the history check ---
 
@@ -229,7 +269,7 @@ class Inbox:
     # --- attachments and their records ---
 
     def begin(self, node: int) -> None:
-        self._attachment = secrets.randbits(63)
+        self.attachment = secrets.randbits(63)
         self._header = ""
 
     def end_check(self, history: str) -> None:
@@ -270,11 +310,11 @@ class Inbox:
                             f"epoch {self._marked.epoch}")
         self._end_part()
         if self._full:
-            self._marked = Held(mark.epoch, mark.checkpoint, self._attachment, self._full)
+            self._marked = _Marked(mark.epoch, mark.checkpoint, self.attachment, self._full)
             self._full = []
             self._insert(self._marked)
 
-    def _insert(self, batch: Held) -> None:
+    def _insert(self, batch: _Marked) -> None:
         self._inserts += 1
         with self.session.timed() as connection:
             is_atomic = connection.autocommit and len(batch.parts) == 1
@@ -297,17 +337,10 @@ class Inbox:
         self._marked = None
         if outcome.state == "committed":
             self._record_commit(marked.epoch, marked.cut)
-            self._hold(marked)
+            self.latest = self.latest[1], marked.epoch
         else:
             self._full[:0] = marked.parts
             self._record_abort(marked.epoch, marked.cut)
-
-    def _hold(self, batch: Held) -> None:
-        """A batch that does not fit is read back from the database when its turn comes."""
-        batches = [*self.held.copy(), batch]
-        size = sum(len(part.records) for each in batches[2:] for part in each.parts)
-        if size <= HELD_BYTES and len(batches) <= HELD_MAX:
-            self.held.append(batch)
 
     def _record_commit(self, epoch: int, cut: int) -> None:
         if not self._run("SELECT weft_record_commit(%s, %s, %s, %s)",

@@ -1,4 +1,4 @@
-"""Calls the user's function inside the transaction that deletes its batch.
+"""Calls the user's function inside the transaction that consumes its records.
 
 The function must leave that transaction open. Three checks keep a function that does not from
 storing anything: the trigger weft_guard fails its COMMIT, any transaction that it begins afterwards
@@ -7,23 +7,19 @@ is read-only, and weft_finish verifies the transaction's id."""
 from __future__ import annotations
 
 import inspect
-import io
-import itertools
-from typing import Any, Callable, Iterator
+from typing import Any, Callable
 
 import psycopg
-from psycopg import pq, sql
+from psycopg import adapt, errors, generators, pq, sql
 
-from .._batch import Batch
-from .._files import read_records
-from .._protocol import WeftError
-from ._database import Connection, Session, fetch, has_state, has_temporary_state
+from .._batch import Batch, MemoryBatch
+from ._database import Connection, causes, fetch, has_state, has_temporary_state
 from ._inbox import Part
 
 Function = Callable[[Batch, Connection], object]
 
-# The guard's error, a write in a read-only transaction, and the loss of the library's savepoint.
-_ENDED_STATES = ("WF001", "25006", "3B001")
+# The guard's error, and a write in a read-only transaction.
+_ENDED_STATES = ("WF001", "25006")
 _ENDED = ("the function has ended the transaction of its batch, so nothing was stored; it must not "
           "commit, roll back, close the connection, or run SET CONSTRAINTS ALL IMMEDIATE")
 _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to recover from an "
@@ -31,7 +27,7 @@ _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to 
 
 
 class Temporary(Exception):
-    """The function has met a temporary error of the database, which is this exception's cause."""
+    """The function has met a temporary error, which is this exception's cause."""
 
 
 class BadBatch(Exception):
@@ -42,14 +38,8 @@ class BadBatch(Exception):
         self.error = error
 
 
-class _MemoryBatch(Batch):
-    def __init__(self, number: int, part: Part) -> None:
-        super().__init__(number, [])
-        self._part = part
-
-    def _read_files(self) -> list[Iterator[list[bytes]]]:
-        records = read_records(io.BytesIO(self._part.records), f"batch {self.number}")
-        return [itertools.chain([[self._part.header]], records)]
+class Misuse(Exception):
+    """The function itself is wrong, so no record is to blame. The user receives a WeftError."""
 
 
 def configure(connection: Connection) -> None:
@@ -58,26 +48,43 @@ def configure(connection: Connection) -> None:
     connection.read_only = True
 
 
-def begin(session: Session, function: str, *values: object) -> tuple[Any, ...]:
-    """Begins a transaction that may write, and returns the result of an SQL function in it."""
-    statement = sql.SQL("SET TRANSACTION READ WRITE; SELECT * FROM {}({})").format(
-        sql.Identifier(function), sql.SQL(", ").join(map(sql.Literal, values)))
-    return session.fetch(statement)
+def literals(connection: Connection, *values: object) -> str:
+    return ", ".join(sql.quote(value, connection) for value in values)
+
+
+def begin(connection: Connection, function: str, *values: object) -> tuple[Any, ...]:
+    """Begins a transaction that may write, and returns the result of an SQL function in it. A
+    cursor would spend a round trip on a BEGIN of its own."""
+    encoding = connection.info.encoding
+    connection.pgconn.send_query(
+        "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; "
+        "SELECT set_config('weft.role', current_setting('role'), true); "
+        f"SELECT * FROM {function}({literals(connection, *values)})".encode(encoding))
+    results = connection.wait(generators.execute(connection.pgconn))
+    for result in results:
+        if result.status == pq.ExecStatus.FATAL_ERROR:
+            error = errors.error_from_result(result, encoding)
+            raise error if error.sqlstate else psycopg.OperationalError(str(error))
+    loader = adapt.Transformer(connection)
+    loader.set_pgresult(results[-1])
+    return tuple(loader.load_row(0, list) or ())
 
 
 class Transaction:
     """An open transaction that has taken records of an epoch. After any exception but BadBatch, the
     caller must close the connection."""
 
-    def __init__(self, connection: Connection, number: str, epoch: int, function: Function) -> None:
+    def __init__(self, connection: Connection, number: str, epoch: int, function: Function,
+                 temporary: tuple[type[Exception], ...] = ()) -> None:
         self.connection = connection
         self.epoch = epoch
         self._number = int(number)
         self._function = function
+        self._temporary = temporary
 
     def call(self, part: Part) -> None:
         try:
-            result = self._function(_MemoryBatch(self.epoch, part), self.connection)
+            result = self._function(MemoryBatch(self.epoch, *part), self.connection)
         except Exception as error:
             raise self._classify(error) from error
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
@@ -87,21 +94,17 @@ class Transaction:
         if self.connection.broken:
             raise Temporary from psycopg.OperationalError("the connection was lost")
         if status != pq.TransactionStatus.INTRANS:
-            raise WeftError(_SWALLOWED if status == pq.TransactionStatus.INERROR else _ENDED)
+            raise Misuse(_SWALLOWED if status == pq.TransactionStatus.INERROR else _ENDED)
 
-    def try_call(self, part: Part) -> None:
-        """Like `call`, but also checks deferred constraints, and leaves the transaction as it was
-        if it raises BadBatch."""
-        fetch(self.connection, "SAVEPOINT weft")
-        try:
-            self.call(part)
-            self._run(f"SELECT weft_check_constraints('{self._number}'); RELEASE weft")
-        except BadBatch:
-            self._run("ROLLBACK TO weft; RELEASE weft")
-            raise
+    def check_and_roll_back(self) -> None:
+        """Raises what `commit` would raise, but changes nothing."""
+        self._run(f"SELECT weft_check_constraints('{self._number}'); ROLLBACK")
 
-    def commit(self) -> None:
-        self._run(f"SELECT weft_finish('{self._number}'); COMMIT")
+    def commit(self, *statements: str) -> None:
+        """The statements run as the worker, even if the function has set another role."""
+        finish = (f"SELECT weft_finish('{self._number}'), "
+                  "set_config('role', current_setting('weft.role'), true)")
+        self._run("; ".join([finish, *statements, "COMMIT"]))
 
     def _run(self, statements: str) -> None:
         """Runs statements that may fail because of something that the function has done."""
@@ -111,10 +114,11 @@ class Transaction:
             raise self._classify(error) from error
 
     def _classify(self, error: Exception) -> Exception:
-        if self.connection.broken or has_temporary_state(error):
+        if (self.connection.broken or has_temporary_state(error)
+                or any(isinstance(cause, self._temporary) for cause in causes(error))):
             return Temporary()
         if self.connection.closed or has_state(error, _ENDED_STATES):
-            return WeftError(_ENDED)
+            return Misuse(_ENDED)
         if has_state(error, "25P02"):
-            return WeftError(_SWALLOWED)
+            return Misuse(_SWALLOWED)
         return BadBatch(error)

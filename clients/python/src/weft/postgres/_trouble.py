@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import random
 import time
+from typing import Optional
 
 from .._reporter import Reporter
 
@@ -27,13 +28,14 @@ class Trouble:
         self._pause_s = 0.0  # This is 0 unless the activity is failing.
         self._logged = ("", 0.0)
 
-    def add(self, text: str) -> float:
+    def add(self, text: str, error: Optional[BaseException] = None) -> float:
         """Returns the pause before the next attempt. It is random, so that workers that have
-        deadlocked do not meet again."""
+        deadlocked do not meet again. The traceback of `error` is logged too."""
         self._reporter.add_failure(self._activity, text)
         if text != self._logged[0] or time.monotonic() >= self._logged[1] + LOG_AGAIN_S:
             self._logged = text, time.monotonic()
-            _log.warning("the worker of stage %s is retrying: %s", self._stage, text)
+            _log.warning("the worker of stage %s is retrying: %s", self._stage, text,
+                         exc_info=error)
         self._pause_s = min(2 * self._pause_s or FIRST_PAUSE_S, PAUSE_MAX_S)
         return self._pause_s * _chance.uniform(0.5, 1)
 

@@ -1,7 +1,7 @@
 """The program's side of a PostgreSQL worker: takes committed batches, and calls the function.
 
-    the program           Worker ─► Transaction ─► weft_take ─┐
-                             ▲ held batches                   ▼
+    the program           Worker ─► Calls ─► Claims ──────────┐
+                             ▲ new commits                    ▼
     the sink's thread     InboxSink ─► Inbox ─────────────► the tables of schema.sql
     the reporter's thread Reporter
     the watchdog's thread Watchdog
@@ -11,19 +11,18 @@ is started while a committed batch of an earlier epoch remains, which keeps each
 order. The row lock fences a worker that wakes up from a pause, so nobody has to decide whether a
 worker is dead.
 
-A worker searches the table only when it holds a batch of its own, or when its sink's survey has
+A worker searches the table only when its sink has stored a batch, or when the sink's survey has
 seen committed batches."""
 
 from __future__ import annotations
 
 import contextlib
-import logging
 import math
 import signal
 import threading
 import time
 from types import FrameType
-from typing import Any, Iterable, Iterator, NamedTuple, Optional
+from typing import Any, Iterator, Optional
 
 import psycopg
 
@@ -34,35 +33,19 @@ from .._reporter import Reporter
 from .._shared import Shared
 from .._threads import Wakeup
 from . import _failed, _transaction
+from ._calls import Calls, Rules
 from ._database import Database, Session, is_temporary
-from ._inbox import Held, Inbox, Part, stopped_error
+from ._inbox import Inbox, stopped_error
 from ._sink import InboxSink
-from ._transaction import BadBatch, Function, Temporary, Transaction
+from ._transaction import BadBatch, Misuse, Temporary
 from ._trouble import Trouble
 from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
+MAKE_WHOLE_S = 3.0
+_BUSY_STATES = ("finished", "advanced", "searching")  # The results of `Calls.call`.
 _DEFAULT_HANDLERS: dict[int, Any] = {signal.SIGTERM: signal.SIG_DFL,
                                      signal.SIGINT: signal.default_int_handler}
-
-_log = logging.getLogger("weft")
-
-
-class Limits(NamedTuple):
-    max_failed: int
-    max_bytes: int
-    timeout_s: float
-
-
-class _Taken(NamedTuple):
-    """The result of weft_take."""
-
-    state: str
-    epoch: int
-    cut: str
-    attachment: int
-    parts: int
-    transaction: str
 
 
 class _Interrupted(KeyboardInterrupt):
@@ -70,17 +53,20 @@ class _Interrupted(KeyboardInterrupt):
 
 
 class Worker:
-    def __init__(self, options: Options, database: Database, function: Function, limits: Limits,
+    def __init__(self, options: Options, database: Database, rules: Rules, max_bytes: int,
                  stop: threading.Event) -> None:
         self._stage = options.stage
         self._database = database
-        self._function = function
-        self._limits = limits
+        self._is_retrying = rules.is_retrying
         self._stop = stop
         self._session = Session(database, _transaction.configure)
-        self._inbox = inbox = Inbox(database, options.stage, limits.max_bytes, limits.timeout_s)
+        # The wait for other workers does not count towards the batch_timeout.
+        self._inbox = inbox = Inbox(database, options.stage, max_bytes,
+                                    rules.timeout_s + 2 * rules.patience_s)
+        self._calls = Calls(self._session, options.stage, inbox, rules)
         self._reporter = Reporter(options.path, options.stage, self._subject, inbox.backlog)
         self._trouble = Trouble(self._reporter, "processing", options.stage)
+        self._function_trouble = Trouble(self._reporter, "calling", options.stage)
         self._changed = Wakeup()
         self._shared = Shared(0)
         self._shared.on_change = self._changed.notify
@@ -88,7 +74,7 @@ class Worker:
         self._sink_thread = threading.Thread(target=sink.run, name="weft-batches", daemon=True)
         self._watchdog = Watchdog(options.stage, self._reporter, inbox.session, self._check_stop)
         self._is_stopping = False
-        self._batch_began: Optional[float] = None  # This is None between two batches.
+        self._is_calling = False
         left_to_parent.add(self)
 
     def _subject(self) -> dict[str, Any]:
@@ -110,7 +96,7 @@ class Worker:
                 self._reporter.fail(_failed.describe_fatal(self._database, error))
                 raise
             finally:
-                self._batch_began = None
+                self._is_calling = False
                 self._close()
                 self._reporter.stop(is_final=not has_failed)
 
@@ -122,6 +108,16 @@ class Worker:
             self._sink_thread.join(SINK_STOP_S)
             self._inbox.session.abort()
             self._sink_thread.join(SINK_STOP_S)
+        if self._calls.has_left_progress and self._database.is_upgraded:
+            thread = threading.Thread(target=self._make_whole, daemon=True)
+            thread.start()
+            thread.join(MAKE_WHOLE_S)
+
+    def _make_whole(self) -> None:
+        """The next worker may be of release 0.5, which cannot continue a batch."""
+        with contextlib.suppress(Exception), contextlib.closing(
+                Session(self._database, lambda connection: None)) as session:
+            session.fetch("SELECT weft_make_whole(%s)", (self._stage,))
 
     @contextlib.contextmanager
     def _handling_signals(self) -> Iterator[None]:
@@ -146,13 +142,13 @@ class Worker:
     def _on_signal(self, number: int, frame: Optional[FrameType]) -> None:
         was_stopping, self._is_stopping = self._is_stopping, True
         self._changed.notify()
-        if was_stopping and self._batch_began is not None:
-            self._batch_began = None  # If the database hangs, the watchdog now ends the wait.
+        if was_stopping and self._is_calling:
+            self._is_calling = False  # If the database hangs, the watchdog now ends the wait.
             raise _Interrupted
 
     def _check_stop(self) -> None:
         """Called by the watchdog. It ends a wait for the database that belongs to no batch."""
-        if self._is_stopping and self._batch_began is None:
+        if self._is_stopping and not self._is_calling:
             self._session.abort()
         if self._stop.is_set():
             self._is_stopping = True
@@ -168,102 +164,86 @@ class Worker:
             if self._shared.result is not None:
                 return self._finish_backlog()
             sightings = inbox.sightings
-            if not inbox.held and sightings == searched:
+            if inbox.latest[1] <= inbox.reached and sightings == searched:
                 self._changed.wait()
                 progress_at = time.monotonic()
                 continue
             state = self._try_next(math.inf)
             if state in ("empty", "unresolved"):
                 searched = sightings
-            elif state == "failed":
+            elif state in ("failed", "advanced", "searching"):
                 searched = -1
             if state != "unresolved":
                 progress_at = time.monotonic()
-            elif inbox.held:
+            elif inbox.latest[1] > inbox.reached:
                 self._changed.wait(poll_pause(time.monotonic() - progress_at))
 
     def _finish_backlog(self) -> None:
         """Processes the batches that were known to be committed when the sink failed, and then
         raises the sink's error. Later batches are the business of other workers."""
         error = self._shared.result.error if self._shared.result is not None else None
-        last = max([self._inbox.survey.epoch or 0, *(batch.epoch for batch in self._inbox.held)])
-        while last and not self._is_stopping and self._try_next(last) == "taken":
+        last = max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
+        while last and not self._is_stopping and self._try_next(last) in _BUSY_STATES:
             pass
         raise error or WeftError("the worker's sink has stopped")
 
     def _try_next(self, last_epoch: float) -> str:
-        """Like `_process_next`, but after a temporary error it pauses and returns "failed"."""
+        """Like `_process_next`, but after an error that it survives, it returns "failed"."""
         try:
             state = self._process_next(last_epoch)
-            self._trouble.end(is_certain=state in ("taken", "empty"))
+            has_succeeded = state in ("finished", "advanced")
+            self._trouble.end(is_certain=has_succeeded or state == "empty")
+            self._function_trouble.end(is_certain=has_succeeded)
             return state
         except BadBatch as bad:
             error: BaseException = bad.error
+        except Misuse as misuse:
+            error = WeftError(str(misuse))
+            error.__cause__ = misuse.__cause__
         except Temporary as temporary:
             return self._recover(temporary.__cause__ or temporary)
         except psycopg.Error as failure:
             if is_temporary(failure):
                 return self._recover(failure)
             raise self._database.failure(failure) from failure
-        raise error  # Outside the handler, the exception keeps its own context.
+        if not self._is_retrying:
+            raise error  # Outside the handler, the exception keeps its own context.
+        self._trouble.end(is_certain=True)
+        return self._pause(self._function_trouble, _failed.describe_fatal(self._database, error),
+                           error)
 
     def _recover(self, error: BaseException) -> str:
-        began, self._batch_began = self._batch_began, None
+        text = (self._database.describe(error) if isinstance(error, psycopg.Error)
+                else _failed.describe_fatal(self._database, error))
+        return self._pause(self._trouble,
+                           f"cannot process batches in {self._database.name}: {text}")
+
+    def _pause(self, trouble: Trouble, text: str, error: Optional[BaseException] = None) -> str:
+        self._is_calling = False
         self._session.close()
-        if self._is_stopping:
-            return "failed"
-        text = self._database.describe(error)
-        if began is not None and time.monotonic() - began >= self._limits.timeout_s:
-            text = f"a batch took longer than the batch_timeout of {self._limits.timeout_s:g} s"
-        until = time.monotonic() + self._trouble.add(
-            f"cannot process batches in {self._database.name}: {text}")
+        until = 0 if self._is_stopping else time.monotonic() + trouble.add(text, error)
         while not self._is_stopping and time.monotonic() < until:
             self._changed.wait(until - time.monotonic())
         return "failed"
 
-    # --- one batch ---
-
     def _process_next(self, last_epoch: float) -> str:
-        """Processes one batch if it can. Returns the state that weft_take has reported."""
-        held = self._inbox.held
-        own = held[0] if held else None
-        began = time.monotonic()
-        taken = _Taken(*_transaction.begin(self._session, "weft_take", self._stage,
-                                           own.epoch if own else 0, own.attachment if own else 0))
-        if taken.state == "stopped":
+        """Makes one call if it can. Returns its result, or else the state of weft_lock_batch."""
+        inbox, latest = self._inbox, self._inbox.latest[1]
+        if not self._database.is_upgraded and time.monotonic() >= self._database.upgrade_at:
+            self._session.close()
+        state, epoch = self._calls.lock()
+        if state == "stopped":
             raise stopped_error(self._stage, self._database)
-        if own is not None and (taken.state == "empty" or taken.epoch > own.epoch or (
-                taken.epoch == own.epoch and taken.state != "unresolved")):
-            held.popleft()  # The batch is being processed here or elsewhere, or it is gone.
-        if taken.state != "taken" or taken.epoch > last_epoch:
+        if state == "empty":
+            inbox.reached = latest
+        elif epoch > 0:
+            inbox.reached = min(latest, epoch - 1 if state == "unresolved" else epoch)
+        if state != "taken" or epoch > last_epoch:
             self._session.connection.rollback()
-            return "empty" if taken.state == "taken" else taken.state
-        self._batch_began = began
-        self._process(taken, self._parts_of(taken, own))
-        self._batch_began = None
-        self._reporter.finish_batch()
-        return taken.state
-
-    def _parts_of(self, taken: _Taken, own: Optional[Held]) -> Iterable[Part]:
-        """Another worker's parts are deleted and read one at a time, which bounds the memory."""
-        if own is not None and (own.epoch, own.attachment) == (taken.epoch, taken.attachment):
-            return own.parts
-        return (Part(*self._session.fetch(
-            "SELECT * FROM weft_take_part(%s, %s, %s, %s, %s)",
-            (self._stage, taken.epoch, taken.cut, taken.attachment, number), is_binary=True))
-            for number in range(taken.parts))
-
-    def _process(self, taken: _Taken, parts: Iterable[Part]) -> None:
-        transaction = Transaction(self._session.connection, taken.transaction, taken.epoch,
-                                  self._function)
-        bisection = _failed.Bisection(self._session, transaction, self._stage,
-                                      self._limits.max_failed)
-        for part in parts:
-            if self._limits.max_failed > 0:
-                bisection.process(part)
-            else:
-                transaction.call(part)
-        transaction.commit()
-        if bisection.errors:
-            _log.warning("moved %d of the records of stage %s to weft_failed, the first with %s",
-                         len(bisection.errors), self._stage, bisection.errors[0])
+            return "empty" if state == "taken" else state
+        self._is_calling = True
+        state = self._calls.call()
+        self._is_calling = False
+        if state != "searching":
+            self._reporter.finish_batch()
+        return state

@@ -1,0 +1,85 @@
+"""The tables and the workers of release 0.5 beside today's workers."""
+
+import signal
+import threading
+
+from support.machine import needs
+from support.postgres import PYTHONPATH
+from support.postgres_workers import GRANT, SharedPostgresTest, python
+from support.released import FIFTH, released_python
+
+PICKY = """
+weft.postgres._inbox.PART_BYTES = 1
+weft.postgres._database.UPGRADE_AGAIN_S = 1
+def function(batch, db):
+    store(batch, db)
+    assert b"bad" not in batch
+"""
+
+
+@needs("releases")
+class ReleasedWorkers(SharedPostgresTest):
+    def setUp(self):
+        super().setUp()
+        self.library = released_python(FIFTH, self.path("released"))
+        self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
+
+    def keep_sending(self, sent, stop):
+        import weft
+        with weft.connect(self.nodes[0].socket).source(self.name, key=lambda r: r[-1:]) as source:
+            while not stop.wait(0.1):
+                lines = [str(len(sent) + number) for number in range(20)]
+                source.send_many([*lines[:7], "bad", *lines[7:]])
+                source.wait_for_commit(60)
+                sent += lines
+
+    def working(self, worker):
+        mine = f"lines WHERE pid = {worker.process.pid}"
+        before = self.count(mine)
+        self.wait_until("the worker stores records", lambda: self.count(mine) > before + 30)
+        return worker
+
+    def stop(self, worker):
+        worker.signal(signal.SIGTERM)
+        self.assertEqual(worker.wait(), 0, worker.log())
+
+    def test_deployment_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
+        self.postgres.query("CREATE USER app PASSWORD 'word'; "
+                            f"GRANT ALL ON lines, lines_id_seq TO app; {GRANT.format('app')}")
+        url = self.postgres.url(user="app", password="word")
+        sent, stop = [], threading.Event()
+        source = threading.Thread(target=self.keep_sending, args=(sent, stop), daemon=True)
+        source.start()
+        self.addCleanup(stop.set)
+        old = self.working(self.worker(PICKY, "max_failed=9999", None, url, library=self.library))
+        new = self.working(self.worker(PICKY, "max_failed=9999, max_records=4", None, url))
+        self.expect_log(new, "python3 -m weft.postgres | psql")
+        owner = self.worker(PICKY, "max_failed=9999, max_records=4")
+        self.wait_until("the tables are upgraded",
+                        lambda: self.postgres.value("SELECT to_regproc('weft_claim')"))
+        for worker in (owner, old, new):
+            self.working(worker)
+        self.stop(owner)
+        self.stop(new)
+        self.postgres.query(f"SELECT weft_make_whole('{self.name}')")
+        self.working(old)
+        stop.set()
+        source.join()
+        self.wait_until("all are processed", lambda: self.count("weft_batches") == 0)
+        self.assertEqual(*(sorted(each, key=lambda r: r[-1]) for each in (self.lines(), sent)))
+        self.assertEqual(self.count("weft_failed"), len(sent) / 20)
+
+    def test_released_worker_gets_a_half_processed_batch_only_after_a_clean_stop(self):
+        code = """
+            def function(batch, db):
+                store(batch, db)
+                if b"b" in batch:
+                    os.kill(os.getpid(), signal.{})"""
+        killed = self.worker(code.format("SIGKILL"), "max_records=1, commit_interval=60")
+        self.send("abcd")
+        killed.wait()
+        self.worker(library=self.library)
+        self.assertEqual(self.postgres.value(f"SELECT state FROM weft_take('{self.name}', 0, 0)"),
+                         "locked")
+        self.assertEqual(self.worker(code.format("SIGTERM"), "max_records=1").wait(), 0)
+        self.expect_lines("abcd")
