@@ -28,14 +28,14 @@ from .._arguments import INTERVAL_S, MAX_BYTES, check_number, interval_ms_of
 from .._client import Node, connect
 from .._committing import Options
 from .._protocol import SinkStream
-from . import _failed
+from . import _failed, _inspection
 from ._calls import Rules
 from ._database import Address, Database
 from ._pace import RECORDS_MAX
 from ._transaction import Function
 from ._worker import Worker
 
-__all__ = ["process", "retry_failed"]
+__all__ = ["process", "retry_failed", "wait"]
 
 
 def process(stage: str, database: Address, function: Function, *, max_failed: int = 0,
@@ -91,6 +91,18 @@ def process(stage: str, database: Address, function: Function, *, max_failed: in
     interval_ms, target = interval_ms_of(commit_interval), Database(database)
     options = Options((node or connect()).path, stage, 0, interval_ms)
     Worker(options, target, rules, max_bytes, stop or threading.Event()).run()
+
+
+def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None:
+    """Returns when all records of the stage that were committed before the call have been
+    processed, even if more keep arriving. It needs no node, and only reads from the database.
+
+    Raises `TimeoutError` after `timeout` seconds. Raises `WeftError` if the stage has failed
+    records or is stopped, if no worker has ever stored a batch of it in this database, and if the
+    database is a replica or cannot be reached."""
+    if timeout is not None and not timeout >= 0:
+        raise ValueError(f"timeout is {timeout}, and must be None or at least 0 seconds")
+    _inspection.wait(stage, database, math.inf if timeout is None else timeout)
 
 
 def retry_failed(stage: str, database: Address, function: Function) -> int:

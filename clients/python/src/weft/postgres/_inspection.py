@@ -1,0 +1,128 @@
+"""Waits for the batches of a stage, and reads its records. Nothing here changes the database."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import threading
+import time
+from typing import Any, Iterator, NamedTuple
+
+import psycopg
+from psycopg.rows import tuple_row
+
+from .._committing import poll_pause
+from .._encoded import decode
+from .._protocol import WeftError
+from ._database import Address, Database, Session
+from ._inbox import stopped_error
+
+GRACE_S = 2.0  # The database may take this long to answer the last question before a timeout.
+
+# One snapshot must show both the batches and the failed records, because records move between them.
+# A row below the bound whose commit is not recorded is the late insert of an aborted cut.
+_STATE = """
+    SELECT is_stopped, (SELECT count(*) FROM weft_failed WHERE stage = s.stage),
+        (SELECT epoch FROM weft_batches b WHERE stage = s.stage
+         AND (epoch >= (SELECT weft_oldest(s.stage))
+              OR cut = (SELECT cut FROM weft_commits WHERE stage = s.stage AND epoch = b.epoch))
+         ORDER BY epoch LIMIT 1),
+        (SELECT max(epoch) FROM weft_batches WHERE stage = s.stage)
+    FROM weft_stages s WHERE stage = %s"""
+_WAITING = """
+    SELECT part, {progress}, header, records FROM weft_batches b WHERE stage = %s
+    AND cut = (SELECT cut FROM weft_commits WHERE stage = b.stage AND epoch = b.epoch)
+    ORDER BY epoch, cut, attachment, part"""
+
+
+class Record(NamedTuple):
+    header: bytes
+    data: bytes
+    error: str = ""
+
+
+@contextlib.contextmanager
+def _reading(address: Address) -> Iterator[Session]:
+    database = Database(address, may_alter=False)
+    with contextlib.closing(Session(database, lambda connection: None)) as session:
+        try:
+            yield session
+        except psycopg.Error as error:
+            raise database.failure(error) from error
+
+
+def _state(session: Session, stage: str) -> tuple[Any, ...]:
+    row = session.fetch(_STATE, (stage,))
+    if not row:
+        raise WeftError(f"{session.database.name} does not know stage {stage}, because no worker "
+                        "has stored a batch of it there; check both names")
+    return row
+
+
+def wait(stage: str, address: Address, timeout_s: float) -> None:
+    deadline = time.monotonic() + timeout_s
+    with _reading(address) as session:
+        timer = threading.Timer(min(timeout_s + GRACE_S, threading.TIMEOUT_MAX), session.abort)
+        timer.daemon = True
+        timer.start()
+        try:
+            if _wait(session, stage, deadline):
+                return
+        except psycopg.OperationalError:
+            if time.monotonic() < deadline + GRACE_S:
+                raise
+        finally:
+            timer.cancel()
+    raise TimeoutError(f"the records of stage {stage} were not processed within {timeout_s:g} s; "
+                       f"`weft stages {stage}` shows the cause")
+
+
+def _wait(session: Session, stage: str, deadline: float) -> bool:
+    """A batch is stored before it is committed, so the first snapshot shows the last epoch."""
+    if session.fetch("SELECT pg_is_in_recovery()")[0]:
+        raise WeftError(f"{session.database.name} is a replica, which may lack the latest batches; "
+                        "connect to the primary")
+    began, target = time.monotonic(), math.inf
+    while True:
+        is_stopped, failed, first, last = _state(session, stage)
+        if is_stopped:
+            raise stopped_error(stage, session.database)
+        if failed:
+            raise WeftError(f"the results of stage {stage} are incomplete, because {failed:,} of "
+                            "its records failed; `python3 -m weft.postgres failed` prints them")
+        target = last if target == math.inf else target
+        if first is None or first > target:
+            return True
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(poll_pause(time.monotonic() - began))
+
+
+def _rows(session: Session, statement: str, stage: str) -> Iterator[tuple[Any, ...]]:
+    """A named cursor bounds the memory, and tolerates a reader that pauses."""
+    with session.connection.transaction(), session.connection.cursor(
+            "weft", binary=True, row_factory=tuple_row) as cursor:
+        cursor.itersize = 4
+        yield from cursor.execute(statement.encode(), (stage,))
+
+
+def waiting(stage: str, address: Address) -> Iterator[Record]:
+    with _reading(address) as session:
+        _state(session, stage)
+        statement = _WAITING.format(
+            progress="next_part, next_byte" if session.database.is_upgraded else "0, 0")
+        next_part = next_byte = 0
+        for part, *progress, header, records in _rows(session, statement, stage):
+            if part == 0:
+                next_part, next_byte = progress
+            if part >= next_part:
+                rest = records[next_byte if part == next_part else 0:]
+                yield from (Record(header, record) for record in decode(rest)[0])
+
+
+def failed(stage: str, address: Address) -> Iterator[Record]:
+    with _reading(address) as session:
+        _state(session, stage)
+        yield from map(Record._make, _rows(
+            session, "SELECT header, record, error FROM weft_failed WHERE stage = %s ORDER BY id",
+            stage))
