@@ -1,7 +1,5 @@
 """How a PostgreSQL worker divides batches into calls, and keeps going when calls fail."""
 
-import re
-
 from support.postgres_workers import SharedPostgresTest
 
 NUMBERS = [str(number) for number in range(100)]
@@ -88,15 +86,16 @@ class Calls(SharedPostgresTest):
             def function(batch, db):
                 store(batch, db)
                 db.execute("SELECT pg_sleep(0.02)")
-                assert os.path.exists(f"{stage}.released"), "not repaired"
+                if not os.path.exists(f"{stage}.released"):
+                    raise ValueError("not repaired")
             """, "on_error='retry'")
         lines = [f"{number:04}" for number in range(400)]
         with weft.connect(self.nodes[0].socket).source(self.name) as source:
             for line in lines:
                 source.send(line)
                 source.wait_for_commit(60)
-        self.expect_report("AssertionError: not repaired")
-        self.assertTrue(re.search("is retrying: AssertionError.*\nTraceback", worker.log()))
+        self.expect_report("ValueError: not repaired")
+        self.assertIn("is retrying: ValueError: not repaired\nTraceback", worker.log())
         self.expect_metric("database_backlog_batches", 400)
         self.expect_metric("database_backlog_bytes", 3200)
         self.release()
@@ -115,7 +114,7 @@ class Calls(SharedPostgresTest):
         self.wait_until("the old commit is gone", lambda: self.count("weft_commits") == 1)
         self.postgres.query("INSERT INTO weft_batches TABLE dump; "
                             "INSERT INTO weft_commits SELECT stage, epoch, cut, epoch FROM dump")
-        self.expect_exit(worker, "regained old ones.*weft_resume")
+        self.expect_exit(worker, "added old batches.*weft_resume")
         self.postgres.query(f"SELECT weft_resume('{self.name}')")
         self.worker()
         self.expect_lines(["new", "old"])

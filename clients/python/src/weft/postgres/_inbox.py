@@ -107,9 +107,9 @@ class _Oldest:
 
 def stopped_error(stage: str, database: Database) -> WeftError:
     return WeftError(
-        f"{database.name} has lost batches of stage {stage} or regained old ones, because it was "
-        "restored or has failed over to a replica that lagged; send any missing records again, and "
-        f"to continue, run SELECT weft_resume('{stage}')")
+        f"{database.name} has lost batches of stage {stage}, because it was restored or has failed "
+        "over to a replica that lagged, or a restore has added old batches after newer ones; send "
+        f"any missing records again, and to continue, run SELECT weft_resume('{stage}')")
 
 
 def _configure(connection: Connection) -> None:
