@@ -130,6 +130,8 @@ target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_clients)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
+# With this seed, a node returns while the others keep reporting its sinks as lost.
+computing_test(sim_returning_node extended 5000 weft-sim --scenario files --row 1 --seed 8812185)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.

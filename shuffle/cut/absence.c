@@ -19,8 +19,11 @@ static bool is_endless(const struct shuffle_sink *sink)
 }
 
 /* Reports the node's sinks in the stages that have an endless sink here. A fixed partition stays
- * with its holder. */
-static void report_sinks(struct shuffle_streams *st, uint64_t node)
+ * with its holder.
+ *
+ * A sink that is placed later shows that the node has returned, which the leader's list says only
+ * with the next cut. Reporting each such sink would keep the leader from ever making that cut. */
+static void report_sinks(struct shuffle_streams *st, uint64_t node, struct shuffle_absence *a)
 {
     for (const struct shuffle_stored_placement *p = st->placements; p != NULL; p = p->next) {
         const struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(p->stage));
@@ -32,7 +35,9 @@ static void report_sinks(struct shuffle_streams *st, uint64_t node)
         for (size_t i = 0; i < shuffle_wire_sinks_count(&p->sinks); i++) {
             const struct shuffle_sink_id id = shuffle_wire_sink_at(&p->sinks, i);
 
-            if (id.node == node) {
+            if (id.node == node &&
+                    (a->state == SHUFFLE_NODE_MISSING || id.number <= a->last_sink)) {
+                a->last_sink = MAX(a->last_sink, id.number);
                 shuffle_demand_report_lost_sink(st, stage, &id);
             }
         }
@@ -75,7 +80,7 @@ static void review_member(struct shuffle_streams *st, struct shuffle_member_entr
         a->since_ms = st->now_ms;
     }
     if (a->state == SHUFFLE_NODE_LEFT_OUT) {
-        report_sinks(st, node->id); /* The first report may have gone to a former leader. */
+        report_sinks(st, node->id, a); /* The first report may have gone to a former leader. */
     }
     if (a->state != SHUFFLE_NODE_MISSING || shuffle_cut_is_undecided(&st->commit->cut)) {
         return;
@@ -84,9 +89,9 @@ static void review_member(struct shuffle_streams *st, struct shuffle_member_entr
         shuffle_streams_arm(st, a->since_ms + a->grace_ms);
         return;
     }
+    report_sinks(st, node->id, a);
     a->state = SHUFFLE_NODE_LEFT_OUT;
     a->grace_ms = MIN(MAX(2 * a->grace_ms, GRACE_MIN_MS), GRACE_MAX_MS);
-    report_sinks(st, node->id);
     evict_sinks(st, node->id);
     st->commit->checked_ms = 0;
 }

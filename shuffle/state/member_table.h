@@ -83,6 +83,7 @@ struct shuffle_absence {
     uint64_t generation;
     uint64_t since_ms; /* When the member last went missing. */
     uint64_t grace_ms;
+    uint64_t last_sink; /* the number of the node's newest placed sink when it was left out */
 };
 
 struct shuffle_member_entry {
