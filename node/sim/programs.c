@@ -540,6 +540,7 @@ size_t world_sink(struct world *w, const struct world_sink_options *o)
             .workers = o->number,
             .has_since = o->commits && o->sources != 0,
             .number = o->commits && o->partitions == 0 ? o->number : 0,
+            .destination = o->destination,
             .partition = o->partition,
             .partitions = o->partitions};
     char text[SHUFFLE_SINK_OPTIONS_BYTES];

@@ -28,13 +28,14 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_OTHER = 32, /* An earlier release has reported a wait without a code. */
     SHUFFLE_WAIT_NODE_NOT_READY = 33,
     SHUFFLE_WAIT_NO_SINK = 34,
-    SHUFFLE_WAIT_SINK_CANNOT_STORE = 35, /* There is no sink, because a sink's disk has failed. */
+    SHUFFLE_WAIT_SINK_CANNOT_STORE = 35, /* A sink's disk has failed, or its workers are away. */
     SHUFFLE_WAIT_MORE_SINKS = 36, /* The stage has too few sinks of the required kind. */
     SHUFFLE_WAIT_OPENING = 37, /* The stage's sinks are being placed or have not responded. */
     SHUFFLE_WAIT_SOURCE_NAME = 38,
     SHUFFLE_WAIT_PARTITION_HELD = 39, /* Another worker holds the partition. */
     SHUFFLE_WAIT_MORE_WORKERS = 40,
     SHUFFLE_WAIT_EARLIER_SOURCES = 41, /* The running sources do not send to this sink. */
+    SHUFFLE_WAIT_DESTINATION = 42, /* The stage belongs to PostgreSQL workers of other tables. */
 
     /* An exactly-once stage that cannot commit. */
     SHUFFLE_WAIT_CLUSTER = 48, /* The cluster cannot commit or has not decided yet. */

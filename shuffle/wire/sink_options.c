@@ -30,6 +30,21 @@ static struct bytes parse_partition(struct shuffle_sink_options *options, struct
     return name;
 }
 
+/* Parses the suffix @DESTINATION, and returns the rest of the name. PostgreSQL workers of release
+ * 0.5 have no such suffix, and are recognized by the way in which they write empty options. */
+static struct bytes parse_destination(struct shuffle_sink_options *options, struct bytes name)
+{
+    struct bytes digits = name;
+    struct bytes rest = bytes_cut(&digits, '@');
+
+    if (digits.size == name.size) {
+        options->may_use_database = bytes_equal_text(name, ".+0");
+        return name;
+    }
+    options->may_use_database = parse_number(options, digits, &options->destination);
+    return rest;
+}
+
 static void parse_worker(struct shuffle_sink_options *options, struct bytes rest)
 {
     struct bytes number;
@@ -57,7 +72,7 @@ struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct byte
         options.has_since = parse_number(&options, name, &options.since);
         break;
     case SHUFFLE_ROLE_WORKER:
-        parse_worker(&options, name);
+        parse_worker(&options, parse_destination(&options, name));
         break;
     case SHUFFLE_ROLE_PARTITION:
         parse_worker(&options, parse_partition(&options, name));
@@ -94,6 +109,9 @@ struct bytes shuffle_sink_options_format(uint8_t role, const struct shuffle_sink
     }
     if (options->ended != 0) {
         put_number(&w, "+", options->ended, "");
+    }
+    if (options->destination != 0) {
+        put_number(&w, "@", options->destination, "");
     }
     return writer_bytes(&w);
 }
