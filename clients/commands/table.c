@@ -283,9 +283,9 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "let its sources finish, and stop all its workers. Keys will belong to other partitions, "
         "so redistribute your workers' state and give them new directories. The progress of "
         "named sources is kept. The command also removes the backlogs and errors that stopped "
-        "programs of the stage have reported.\n\n"
-        "The exit code is 1 if the stage has neither partitions nor such reports, or if a worker "
-        "holds a partition.",
+        "programs of the stage have reported. If the stage's PostgreSQL workers have stopped, "
+        "other sinks may take over at once instead of after a minute.\n\n"
+        "The exit code is 1 if there is nothing to forget, or if a worker holds a partition.",
         "weft forget stage orders"},
     [CLI_BARRIER] = {"barrier", "", 0, 0, 12000, 0,
         "take a checkpoint of the cluster, and wait for the result",

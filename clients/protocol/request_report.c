@@ -25,6 +25,7 @@ static const struct request_report_field fields[] = {
         {"failures", REQUEST_REPORT_INFO, NUMBER(progress.failures)},
         {"failed_records", REQUEST_REPORT_INFO, NUMBER(progress.failed_records)},
         {"worker", REQUEST_REPORT_INFO, NUMBER(worker)},
+        {"destination", REQUEST_REPORT_INFO, NUMBER(destination)},
         {"status_ms", REQUEST_REPORT_STATUS, NUMBER(status_ms)},
         {"reported_failures", REQUEST_REPORT_STATUS, NUMBER(reported_failures)},
 };

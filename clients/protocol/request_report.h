@@ -32,6 +32,7 @@ struct request_report {
     struct bytes error_kind; /* "disk" or "program", or empty if there is no error. */
     struct request_progress progress;
     uint64_t worker; /* Distinguishes sinks that share a directory. It may be REQUEST_UNKNOWN. */
+    uint64_t destination; /* The id of a PostgreSQL worker's tables, or REQUEST_UNKNOWN. */
     uint64_t status_ms; /* The age of the request's `value`, or REQUEST_UNKNOWN. */
     /* How many of `failures` were in earlier reports of this process, or REQUEST_UNKNOWN. */
     uint64_t reported_failures;

@@ -10,6 +10,7 @@
 #include "base/deadline.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/backlog.h"
+#include "node/core/cluster/destinations.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/encrypt.h"
 #include "node/core/cluster/health.h"
@@ -186,6 +187,7 @@ void node_close(struct node *n)
     node_gathering_close(n);
     node_sampling_close(n);
     node_programs_close(n);
+    node_destinations_close(n);
     node_sources_close(n);
     node_events_close(n);
     node_commit_close(n);
@@ -444,6 +446,12 @@ void node_tick(struct node *n, uint64_t now_ms)
     placement_tick(&n->placement, now_ms);
     node_commit_tick(n);
     node_check_waits(n);
+    if (node_check_destinations(n) && n->options.checkpoint.has_disk) {
+        (void)node_value_changed(n, bytes_text(NODE_DESTINATIONS_KEY), true);
+    }
+    if (node_take_destinations_changed(n)) {
+        node_attach_waiting(n);
+    }
     node_check_backlog(n);
     node_store_sources(n, node_check_sources(n));
     node_check_keys(n);

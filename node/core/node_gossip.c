@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "node/core/cluster/backlog.h"
+#include "node/core/cluster/destinations.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/cluster_keys.h"
@@ -385,7 +386,8 @@ static bool is_urgent(const struct node *n, const struct gossip_member *m, struc
     }
     return m->is_self &&
            (bytes_equal_text(key, "weft:protocol") || bytes_equal_text(key, NODE_COMMITS_KEY) ||
-                   bytes_starts_with(key, bytes_text("weft:sinks")));
+                   bytes_starts_with(key, bytes_text("weft:sinks")) ||
+                   bytes_starts_with(key, bytes_text(NODE_DESTINATION_PREFIX)));
 }
 
 void node_on_gossip(struct node *n, const struct gossip_action *event)
@@ -427,6 +429,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         break;
     case GOSSIP_LIVE:
         on_liveness(n, m);
+        node_destinations_read_member(n, m);
         break;
     case GOSSIP_KEY:
         if (is_urgent(n, m, event->entry->node.key)) {
@@ -439,6 +442,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         }
         node_checkpoint_read_entry(n, m, event->entry);
         if (!m->is_self) {
+            node_destinations_read_entry(n, event->entry);
             node_backlog_read_entry(n, event->entry);
             node_gone_read_entry(n, m, event->entry);
         }

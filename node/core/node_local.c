@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "node/core/cluster/destinations.h"
 #include "node/core/cluster/sink_reports.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/source_names.h"
@@ -25,7 +26,7 @@ bool node_has_client_room(const struct node *n)
 static void send_state(struct node *n, uint32_t client, enum shuffle_state_code state,
         enum shuffle_reason_code code, const char *sentence)
 {
-    uint8_t payload[256];
+    uint8_t payload[SHUFFLE_REASON_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
 
     shuffle_wire_encode(
@@ -45,15 +46,22 @@ static void refuse_program(
     local_disconnect(&n->local, client);
 }
 
-/* A program cannot attach until the node is active. Its ATTACH frame and all later frames are
- * stored until then. */
-static void wait_until_active(
-        struct node *n, uint32_t client, const struct frame *frame, const char *sentence)
+/* Stores a program's ATTACH frame and all later frames until node_attach_waiting is called. The node
+ * keeps reading, so it notices if the program exits. */
+static void postpone_attach(struct node *n, uint32_t client, const struct frame *frame,
+        enum shuffle_reason_code code, const char *sentence)
 {
     n->local.clients[client].wait = LOCAL_WAIT_ACTIVE;
     local_stash(&n->local, client, frame);
+    send_state(n, client, SHUFFLE_STATE_WAITING, code, sentence);
+}
+
+/* A program cannot attach until the node is active. */
+static void wait_until_active(
+        struct node *n, uint32_t client, const struct frame *frame, const char *sentence)
+{
+    postpone_attach(n, client, frame, SHUFFLE_WAIT_NODE_NOT_READY, sentence);
     local_pause(&n->local, client, true);
-    send_state(n, client, SHUFFLE_STATE_WAITING, SHUFFLE_WAIT_NODE_NOT_READY, sentence);
 }
 
 /* An exactly-once sink that resumes an earlier run states the epoch at which that run began. Named
@@ -70,6 +78,7 @@ static void resume_earlier_run(
 static void attach_client(struct node *n, uint32_t client, const struct frame *frame)
 {
     struct shuffle_wire_attach attach;
+    struct shuffle_reason wait;
     struct error why;
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_ATTACH, frame->payload, &attach)) {
@@ -85,6 +94,8 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
          * its pause, all its streams are about to fail. */
         wait_until_active(n, client, frame,
                 "this node was paused, and is checking whether the others declared it dead");
+    } else if (!node_admit_sink(n, client, &attach, &wait)) {
+        postpone_attach(n, client, frame, wait.code, wait.text);
     } else {
         shuffle_streams_attach(&n->streams, n->now_ms, node_program_of(client), &attach);
         resume_earlier_run(n, client, &attach);

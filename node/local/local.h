@@ -82,7 +82,7 @@ enum local_role {
 /* What a client waits for. The comments refer to fields of struct local_client. */
 enum local_wait {
     LOCAL_WAIT_NONE,
-    LOCAL_WAIT_ACTIVE, /* Waits for the node to become active. Its frames are stashed. */
+    LOCAL_WAIT_ACTIVE, /* Waits until the node is active and admits it. Its frames are stashed. */
     LOCAL_WAIT_MEMBERS, /* Waits until `wait_number` members are live and active. */
     LOCAL_WAIT_LEFT, /* Waits until the node has left the cluster. */
     LOCAL_WAIT_CHECKPOINT, /* Waits for the outcome of the checkpoint that it requested. */
@@ -128,6 +128,13 @@ struct local_forget {
     bool was_voter[CONTROL_VOTERS_MAX];
 };
 
+/* What a sink has stated about its destination. */
+struct local_sink {
+    char stage[SHUFFLE_STAGE_MAX + 1]; /* Empty unless the client is a sink. */
+    bool may_use_database;
+    uint64_t tables; /* 0 if they are unknown. */
+};
+
 struct local_client {
     enum local_role role;
     struct local_list_link links[LOCAL_LISTS];
@@ -146,8 +153,9 @@ struct local_client {
     uint64_t checked_activity_seq; /* The value of `activity_seq` at `since_ms`. */
     struct inbox in;
     struct outbox out;
-    /* The frames that arrived before the node was active, or NULL. */
+    /* The frames that arrived before the client could attach, or NULL. */
     struct block *stash;
+    struct local_sink sink;
 
     /* The request that the client waits for. The use of the other fields depends on `wait`. */
     enum local_wait wait;

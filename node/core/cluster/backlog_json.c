@@ -13,6 +13,7 @@
 #include "base/text/read_json.h"
 #include "base/text/write_json.h"
 #include "clients/protocol/request_json.h"
+#include "node/core/cluster/destinations.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sink_reports.h"
 #include "node/core/state/output.h"
@@ -252,8 +253,20 @@ struct json_object *node_read_backlog(const struct node *n, const struct gossip_
     return rows;
 }
 
-/* Tells the streams which stages have a sink that cannot write to its disk, on any live node. */
-static void pass_on_disk_errors(struct node *n)
+/* A source that waits for PostgreSQL workers must not suggest starting another kind of sink. */
+static void add_absent_workers(const struct node *n, struct stage_reasons *faults)
+{
+    static const struct shuffle_reason why = {.code = SHUFFLE_WAIT_SINK_CANNOT_STORE,
+            .text = "the stage is read by PostgreSQL workers, and weft stages shows their state"};
+
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        stage_reasons_add(faults, bytes_text(n->destinations.items[i].stage), &why);
+    }
+}
+
+/* Tells the streams why a stage may lack sinks: a sink on a live node cannot write to its disk, or
+ * the stage's PostgreSQL workers are away. */
+static void pass_on_sink_faults(struct node *n)
 {
     struct stage_reasons faults = {.items = NULL};
     struct gossip_kv_cursor cursor = {.index = 0};
@@ -282,6 +295,7 @@ static void pass_on_disk_errors(struct node *n)
         }
         json_close(rows);
     }
+    add_absent_workers(n, &faults);
     shuffle_streams_set_sink_faults(&n->streams, &faults);
     stage_reasons_clear(&faults);
 }
@@ -295,7 +309,7 @@ void node_check_backlog(struct node *n)
     node_drop_outdated_reports(n);
     update_entry(n, NODE_BACKLOG_KEY, backlog_rank, &n->backlog.backlogs);
     update_entry(n, NODE_FAULTS_KEY, fault_rank, &n->backlog.faults);
-    pass_on_disk_errors(n);
+    pass_on_sink_faults(n);
 }
 
 /* --- forgetting --- */
@@ -345,6 +359,7 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     memcpy(order->stage, stage.data, stage.size);
     if (partition == REQUEST_UNKNOWN) {
         node_log(n, NODE_NOTICE, "stage %s was forgotten on request", order->stage);
+        node_forget_destination(n, stage);
     } else {
         node_log(n, NODE_NOTICE, "partition %" PRIu64 " of stage %s was forgotten on request",
                 partition, order->stage);

@@ -39,6 +39,11 @@ bool node_report_is_of_database(const struct node_report *report)
     return request_report_kind_is_database(bytes_text(report->kind));
 }
 
+bool node_may_be_same_tables(uint64_t a, uint64_t b)
+{
+    return a == b || a == 0 || b == 0;
+}
+
 static bool holds_records(const struct node_report *report)
 {
     return node_report_has_backlog(&report->progress) ||
@@ -48,7 +53,9 @@ static bool holds_records(const struct node_report *report)
 static bool needs_attention(const struct node *n, const struct node_report *report)
 {
     if (node_report_is_of_database(report)) {
-        return report->error[0] != '\0' && n->now_ms < report->received_ms + NODE_REPORT_EXPIRY_MS;
+        return report->progress.batches != REQUEST_UNKNOWN ||
+               (report->error[0] != '\0' &&
+                       n->now_ms < report->received_ms + NODE_REPORT_EXPIRY_MS);
     }
     return holds_records(report) || report->error[0] != '\0';
 }
@@ -93,9 +100,11 @@ struct request_report node_report_now(const struct node *n, const struct node_re
     request_report_set_error(&now, bytes_text(report->error), report->is_disk_error);
     now.progress = node_age_progress(report->progress, age_ms(n, report->received_ms));
     now.worker = report->worker;
-    if (node_report_is_of_database(report) && node_report_is_stale(n, report)) {
+    now.destination = report->tables != 0 ? report->tables : REQUEST_UNKNOWN;
+    /* A worker that was killed may have stored batches after its last report. */
+    if (node_report_is_of_database(report) && node_report_is_stale(n, report) &&
+            !report->is_final && now.progress.batches == 0) {
         now.progress.batches = now.progress.bytes = now.progress.oldest_ms = REQUEST_UNKNOWN;
-        now.progress.failed_records = REQUEST_UNKNOWN;
     }
     return now;
 }
@@ -119,7 +128,7 @@ struct node_stage_backlog node_sum_reports(
         now = node_report_now(n, report).progress;
         sum.failing |= report->error[0] != '\0' ? 1 : 0;
         if (node_report_is_of_database(report)) {
-            if (now.batches != REQUEST_UNKNOWN && report->received_ms >= newest_ms) {
+            if (report->progress.batches != REQUEST_UNKNOWN && report->received_ms >= newest_ms) {
                 sum.database = now;
                 newest_ms = report->received_ms;
             }
@@ -204,15 +213,22 @@ static bool evict_stale_report(struct node *n)
 }
 
 /* A sink that shares its directory may get another worker number when it restarts, so its first
- * report also replaces those that exited programs have left for the directory. */
+ * report also replaces those that exited programs have left for the directory. The backlog of a
+ * database stays until the new worker has measured it. */
 static void drop_predecessors(struct node_programs *table, const struct request *r)
 {
     for (size_t i = table->count; i-- > 0;) {
-        const struct node_report *report = &table->reports[i];
+        struct node_report *report = &table->reports[i];
 
         if (report->client == LOCAL_NO_CLIENT && bytes_equal_text(r->key, report->stage) &&
                 bytes_equal_text(r->report.directory, report->directory)) {
-            drop(table, i);
+            if (node_report_is_of_database(report) && holds_records(report) &&
+                    r->report.progress.batches == REQUEST_UNKNOWN) {
+                report->error[0] = '\0';
+                report->tables = 0; /* A restore may have changed the id. */
+            } else {
+                drop(table, i);
+            }
         }
     }
 }
@@ -305,6 +321,22 @@ static uint64_t new_failures(
     return failures > counted ? failures - counted : 0;
 }
 
+void node_supersede_reports(struct node *n, const char *stage, uint64_t tables, uint64_t age_min_ms)
+{
+    for (size_t i = 0; i < n->programs.count; i++) {
+        struct node_report *report = &n->programs.reports[i];
+        struct request_progress *progress = &report->progress;
+
+        if (node_report_is_stale(n, report) && node_report_is_of_database(report) &&
+                strcmp(report->stage, stage) == 0 &&
+                node_may_be_same_tables(report->tables, tables) &&
+                age_ms(n, report->received_ms) >= age_min_ms) {
+            progress->batches = progress->bytes = progress->oldest_ms = REQUEST_UNKNOWN;
+            progress->failed_records = REQUEST_UNKNOWN;
+        }
+    }
+}
+
 int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err)
 {
     const struct request_report *latest = &r->report;
@@ -328,8 +360,15 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     report->status_ms = known_or_zero(latest->status_ms);
     report->received_ms = n->now_ms;
     report->client = client;
+    report->tables = known_or_zero(latest->destination);
+    report->is_final = latest->is_final;
     log_change(n, report);
-    if (latest->is_final) {
+    if (node_report_is_of_database(report) && latest->progress.batches != REQUEST_UNKNOWN) {
+        node_supersede_reports(n, report->stage, report->tables, 0);
+        if (latest->is_final) {
+            report->error[0] = '\0'; /* The worker was stopped, and has not died of its error. */
+        }
+    } else if (latest->is_final) {
         drop(&n->programs, (size_t)(report - n->programs.reports));
     }
     return 0;
@@ -387,7 +426,7 @@ uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_
     return all[partition].holder.node;
 }
 
-static bool has_sink(const struct node *n, const char *stage)
+bool node_stage_has_sink(const struct node *n, const char *stage)
 {
     struct shuffle_stage_info own = {.stage = NULL};
 
@@ -416,13 +455,14 @@ static bool is_outdated(const struct node *n, const struct node_report *report)
     uint64_t holder = node_partition_holder(n, stage, report->progress.partition);
     bool is_partition_free = holder == 0 && all != NULL && report->progress.partition < all->count;
 
-    if (holder != 0 && holder != n->options.id) {
+    if ((holder != 0 && holder != n->options.id) ||
+            (report->client == LOCAL_NO_CLIENT && !needs_attention(n, report))) {
         return true;
     }
     return report->client == LOCAL_NO_CLIENT &&
            age_ms(n, report->received_ms) >= NODE_REPORT_EXPIRY_MS &&
            known_or_zero(report->progress.records) == 0 && !holds_records(report) &&
-           !report->is_disk_error && !is_partition_free && has_sink(n, report->stage);
+           !report->is_disk_error && !is_partition_free && node_stage_has_sink(n, report->stage);
 }
 
 void node_drop_outdated_reports(struct node *n)

@@ -7,8 +7,9 @@
  * partition moves to another node.
  *
  * The backlog of a worker with a database belongs to its stage, and any other worker can process
- * it. The newest such report of a stage therefore replaces the others' backlogs, and a stale report
- * has none. Its error stays for NODE_REPORT_EXPIRY_MS, so that an operator can see why it exited.
+ * it. A stale report therefore stays until a worker of the same tables reports a newer backlog, on
+ * any node. That also holds for an empty backlog, which overrides older reports on other nodes. An
+ * error stays for at least NODE_REPORT_EXPIRY_MS, so that an operator can see why the worker exited.
  *
  * A standby reports only so that it can be shown. It replaces no other report.
  *
@@ -29,6 +30,17 @@ enum {
 /* Stores the report in a `status` request, or drops it if it is final. Returns ERR_FULL if there is
  * no room. */
 int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err);
+
+/* Removes the backlog from the stale reports about these tables that are at least `age_min_ms` old,
+ * because a running worker reports it. */
+void node_supersede_reports(
+        struct node *n, const char *stage, uint64_t tables, uint64_t age_min_ms);
+
+/* Compares the ids of two workers' tables. The id 0 is unknown, and matches every id. */
+bool node_may_be_same_tables(uint64_t a, uint64_t b);
+
+/* Returns true if any live node has a sink of the stage. */
+bool node_stage_has_sink(const struct node *n, const char *stage);
 
 /* Adds to the stage's count of failures, which its sources and sinks share. */
 void node_count_failures(struct node *n, const char *stage, uint64_t failures);

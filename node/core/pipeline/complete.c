@@ -4,6 +4,7 @@
 
 #include "base/sort.h"
 #include "node/core/cluster/backlog.h"
+#include "node/core/cluster/destinations.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/pipeline/summary_json.h"
 
@@ -38,8 +39,8 @@ static void add_announced_sink(struct pipeline_view *view, uint64_t node,
         return; /* An at-most-once sink leaves nothing behind. */
     }
     stage = pipeline_view_stage(view, announced->stage);
-    if (stage == NULL || (presence != PIPELINE_SILENT && stage->has_database)) {
-        return; /* Neither does a worker that keeps its batches in a database. */
+    if (stage == NULL || (presence != PIPELINE_SILENT && stage->has_database_worker)) {
+        return; /* The other workers of a database take over a worker's batches. */
     }
     stage->is_exactly_once |= announced->commits;
     if (stage->sinks_count == 0 || stage->sinks[stage->sinks_count - 1].node != node) {
@@ -180,9 +181,11 @@ void pipeline_complete(struct pipeline_view *view, const struct node *n)
     add_broken_links(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {
         struct pipeline_stage *stage = view->stages[i];
+        const struct node_destination *d = node_find_destination(n, bytes_text(stage->name));
 
+        stage->has_database |= d != NULL;
         if (stage->has_database) {
-            pipeline_view_add_database(stage);
+            pipeline_view_add_database(stage, d != NULL ? d->lease.tables : 0);
         }
         if (stage->nodes_count > 0) {
             qsort(stage->nodes, stage->nodes_count, sizeof(stage->nodes[0]), sort_compare_id);

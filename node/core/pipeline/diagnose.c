@@ -26,6 +26,7 @@ enum fault {
     FAULT_UNKNOWN_BACKLOG,
     FAULT_BEHIND,
     FAULT_SOURCE,
+    FAULT_LEFT_BEHIND,
     FAULT_ERROR,
     FAULT_WAIT,
     FAULT_LAST_SINK,
@@ -55,6 +56,10 @@ static bool is_gone(enum pipeline_presence presence)
 
 static bool has_running_sink(const struct pipeline_stage *stage)
 {
+    /* Sinks of other kinds also report while they wait for such a stage. */
+    if (stage->has_database) {
+        return stage->has_database_worker || stage->total.sinks > 0;
+    }
     for (size_t i = 0; i < stage->sinks_count; i++) {
         if (!stage->sinks[i].is_stale && !stage->sinks[i].is_standby) {
             return true;
@@ -76,7 +81,9 @@ static enum fault fault_of(
         return FAULT_STRANDED;
     }
     if (sink->backlog.batches > 0 && sink->is_stale && sink->presence == PIPELINE_ANSWERED) {
-        return FAULT_ABANDONED;
+        /* The error of a running worker explains better why a database's backlog remains. */
+        return sink->is_database && stage->has_database_worker ? FAULT_LEFT_BEHIND
+                                                               : FAULT_ABANDONED;
     }
     if (has_error && (sink->is_stale || sink->is_database) && is_waiting) {
         return FAULT_DETACHED;
@@ -86,6 +93,9 @@ static enum fault fault_of(
     }
     if (has_error) {
         return FAULT_ERROR;
+    }
+    if (!has_sink && sink->is_database && !sink->has_backlog) {
+        return FAULT_LAST_SINK;
     }
     /* A free partition may belong to a finished job, but any other row shows that a sink was still
      * attached when its node died. */
@@ -296,11 +306,12 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
         say_batches(d, &sink->backlog);
         say(d, " stranded on it");
         break;
+    case FAULT_LEFT_BEHIND:
     case FAULT_ABANDONED:
         say_program(d, n, sink);
         say(d, " has stopped, and ");
         say_batches(d, &sink->backlog);
-        say(d, " stranded in its directory");
+        say(d, sink->is_database ? " waiting in its database" : " stranded in its directory");
         if (bytes_equal_text(sink->kind, "batches")) {
             say(d, "; the last batch that it read may already be processed");
         }
@@ -308,7 +319,10 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
         break;
     case FAULT_LAST_SINK:
         say_node(d, n, "", sink->node);
-        say(d, " is dead and may hold unprocessed batches, and no other node has a sink");
+        say(d, stage->has_database
+                        ? " has lost the last worker, and batches may be waiting in the database"
+                        : " is dead and may hold unprocessed batches, and no other node has a "
+                          "sink");
         break;
     case FAULT_UNKNOWN_BACKLOG:
         say_node(d, n, "", sink->node);
@@ -436,6 +450,8 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         describe_source(result, n, view, stage);
     } else if (found.fault == FAULT_WAIT) {
         describe_wait(result, n, view, &stage->wait);
+    } else if (stage->has_database && stage->has_unknown_backlog && !has_running_sink(stage)) {
+        say(result, "no worker is running, so the backlog in the database is unknown");
     }
     if (found.sink == NULL && found.fault != FAULT_SOURCE && stage->is_exactly_once &&
             stage->total.sources + stage->total.sinks > 0) {

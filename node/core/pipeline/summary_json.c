@@ -163,6 +163,7 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
             .directory = json_text(row, "directory"),
             .error = json_text(row, "error"),
             .is_database = request_report_kind_is_database(json_text(row, "kind")),
+            .tables = json_number(row, "destination"),
             .is_standby = bytes_equal_text(json_text(row, "kind"), NODE_REPORT_STANDBY),
             .has_worker = has_number(row, "worker"),
             .worker = json_number(row, "worker"),

@@ -8,6 +8,7 @@
 #include "base/macros.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
+#include "node/core/cluster/sink_reports.h"
 #include "shuffle/wire/reason.h"
 
 struct pipeline_view *pipeline_view_new(uint64_t now_ms)
@@ -25,13 +26,18 @@ static void free_text(struct bytes text)
     }
 }
 
+static void free_sink(const struct pipeline_sink *sink)
+{
+    free_text(sink->kind);
+    free_text(sink->to);
+    free_text(sink->directory);
+    free_text(sink->error);
+}
+
 static void free_stage(struct pipeline_stage *stage)
 {
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        free_text(stage->sinks[i].kind);
-        free_text(stage->sinks[i].to);
-        free_text(stage->sinks[i].directory);
-        free_text(stage->sinks[i].error);
+        free_sink(&stage->sinks[i]);
     }
     free(stage->sinks);
     free(stage->sources);
@@ -179,6 +185,7 @@ void pipeline_view_add_sink(
 
     if (sink->is_database) {
         stage->has_database = true;
+        stage->has_database_worker |= !sink->is_stale;
     } else if (!sink->is_standby) {
         add_backlog(stage, sink);
     }
@@ -197,24 +204,58 @@ void pipeline_view_add_sink(
     view->sink_rows++;
 }
 
-void pipeline_view_add_database(struct pipeline_stage *stage)
+static bool has_measured(const struct pipeline_sink *sink, uint64_t tables)
 {
-    struct pipeline_sink newest = {.age_ms = UINT64_MAX};
+    return sink->is_database && (sink->has_backlog || sink->has_failed_records) &&
+           node_may_be_same_tables(sink->tables, tables);
+}
+
+/* A running worker reports every change, so its report is newer than that of a stopped worker. */
+static const struct pipeline_sink *find_newest(const struct pipeline_stage *stage, uint64_t tables)
+{
+    static const struct pipeline_sink none = {.age_ms = UINT64_MAX, .is_stale = true};
+    const struct pipeline_sink *newest = &none;
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
         const struct pipeline_sink *sink = &stage->sinks[i];
 
-        if (sink->is_database && sink->has_backlog && sink->age_ms <= newest.age_ms) {
-            newest = *sink;
+        if (has_measured(sink, tables) &&
+                (sink->is_stale == newest->is_stale ? sink->age_ms <= newest->age_ms
+                                                    : newest->is_stale)) {
+            newest = sink;
         }
     }
-    for (size_t i = 0; i < stage->sinks_count; i++) {
-        if (stage->sinks[i].is_database && stage->sinks[i].has_backlog) {
-            stage->sinks[i].backlog = newest.backlog;
-            stage->sinks[i].failed_records = newest.failed_records;
-        }
-    }
+    return newest;
+}
+
+void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
+{
+    const struct pipeline_sink *newest_row = find_newest(stage, tables);
+    const struct pipeline_sink newest = *newest_row;
+    size_t kept = 0;
+
     add_backlog(stage, &newest);
+    stage->has_unknown_backlog |= newest.is_stale && newest.backlog.batches > 0;
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        struct pipeline_sink sink = stage->sinks[i];
+        bool is_newest = &stage->sinks[i] == newest_row;
+
+        if (!is_newest && has_measured(&sink, tables != 0 ? tables : newest.tables)) {
+            sink.has_backlog &= !sink.is_stale;
+            sink.backlog = sink.is_stale ? (struct pipeline_backlog){0} : newest.backlog;
+            sink.failed_records = sink.is_stale ? 0 : newest.failed_records;
+        } else if (!is_newest && sink.is_database && sink.is_stale &&
+                   (sink.backlog.batches > 0 || sink.failed_records > 0)) {
+            add_backlog(stage, &sink); /* The stage has moved, and left these records behind. */
+        }
+        if (sink.is_database && sink.is_stale && !pipeline_sink_needs_attention(&sink) &&
+                (!is_newest || sink.has_backlog)) {
+            free_sink(&sink);
+        } else {
+            stage->sinks[kept++] = sink;
+        }
+    }
+    stage->sinks_count = kept;
 }
 
 void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,

@@ -53,6 +53,7 @@ struct pipeline_sink {
     struct bytes directory;
     struct bytes error;
     bool is_database; /* The backlog is shared with the stage's other workers of this kind. */
+    uint64_t tables; /* The id of that database's tables, or 0 if it is unknown. */
     bool is_standby; /* The program is waiting to take over from another program. */
     bool has_worker;
     uint64_t worker; /* Distinguishes the sinks that share a directory or a database. */
@@ -109,6 +110,7 @@ struct pipeline_stage {
     struct pipeline_backlog backlog; /* The total of the known backlogs. */
     bool has_unknown_backlog;
     bool has_database; /* A worker of the stage keeps its batches in a database. */
+    bool has_database_worker; /* Such a worker is running. */
     bool has_failed_records; /* If this is false, `failed_records` is unknown. */
     uint64_t failed_records;
     uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
@@ -162,8 +164,9 @@ void pipeline_view_add_sink(
         struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_sink *sink);
 
 /* Adds the backlog of the stage's database to the totals, once all sinks have been added. The
- * newest report of it replaces the backlog in the rows of the other running workers. */
-void pipeline_view_add_database(struct pipeline_stage *stage);
+ * newest report of it replaces the backlog in the rows of the other running workers, and the rows of
+ * stopped workers remain only if they add something. `tables` is the stage's destination, or 0. */
+void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables);
 
 /* Returns true if the sink has a backlog, an error or failed records, or is missing. */
 bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);

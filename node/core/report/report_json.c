@@ -68,6 +68,8 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     json_object_object_add(object, "partitions", json_object_new_boolean(true));
     /* This tells the client that the request `status` accepts reports. */
     json_add_flag(object, "reports", true);
+    /* This tells the client that ATTACH accepts a destination. */
+    json_add_flag(object, "destinations", true);
     return json_finish(object);
 }
 

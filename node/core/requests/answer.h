@@ -34,17 +34,5 @@ bool node_is_waiting(const struct node *n, uint32_t client, enum local_wait wait
  * clients, answers the call with an error and returns false. */
 bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, uint32_t call);
 
-/* These two functions convert between client numbers, which start at 0, and the program numbers of
- * the streams, which start at 1 because 0 means no program. */
-static inline uint32_t node_program_of(uint32_t client)
-{
-    return client + 1;
-}
-
-static inline uint32_t node_client_of(uint32_t program)
-{
-    return program - 1;
-}
-
 /* Makes the waiting requests to forget something due for their next attempt at once. */
 void node_schedule_forgetting(struct node *n);

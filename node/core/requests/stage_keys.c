@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "node/core/cluster/backlog.h"
+#include "node/core/cluster/destinations.h"
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "shuffle/endpoint/open_send.h"
@@ -139,13 +140,24 @@ bool node_continue_forgetting_partitions(struct node *n, uint32_t client)
 {
     struct commit_partition_forget *forget = &n->local.clients[client].forget_partitions;
     struct bytes stage = bytes_text(forget->stage);
+    const struct node_destination *destination = node_find_destination(n, stage);
+    bool has_workers = destination != NULL && destination->lease.state >= NODE_LEASE_RUNNING;
     bool is_done = false;
     struct error err;
     int code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
 
-    if (code == ERR_NOT_FOUND && forget->is_whole_stage && node_knows_stale_report(n, stage)) {
-        is_done = true; /* The stage has no partitions, so only its reports are forgotten. */
-    } else if (code != 0) {
+    if (code == ERR_NOT_FOUND && forget->is_whole_stage) {
+        /* The stage has no partitions, so only its reports and its destination are forgotten. */
+        if (has_workers && n->now_ms < forget->refuse_ms) {
+            return true; /* The workers may have exited just now. */
+        }
+        if (has_workers) {
+            (void)error_set(&err, code,
+                    "PostgreSQL workers of stage %s are running; stop them first", forget->stage);
+        }
+        is_done = node_knows_stale_report(n, stage) || (destination != NULL && !has_workers);
+    }
+    if (code != 0 && !is_done) {
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
     }

@@ -218,11 +218,13 @@ struct node_report {
     uint64_t key; /* Identifies the report: a hash of its stage, whole path and worker. */
     char directory[NODE_DIRECTORY_BYTES];
     uint64_t worker; /* REQUEST_UNKNOWN if the report has no such field. */
+    uint64_t tables; /* The field `destination` of a PostgreSQL worker, or 0 if it is unknown. */
     char kind[NODE_KIND_BYTES];
     char to[SHUFFLE_STAGE_MAX + 1];
     char status[NODE_REPORT_TEXT_BYTES];
     char error[NODE_REPORT_TEXT_BYTES]; /* Empty unless the program is failing. */
     bool is_disk_error;
+    bool is_final; /* A PostgreSQL worker has sent this report as it stopped. */
     struct request_progress progress; /* The ages are those at `received_ms`. */
     uint64_t status_ms; /* The age of `status` at `received_ms`. */
     uint64_t received_ms;
@@ -245,6 +247,38 @@ struct node_programs {
     size_t count;
     struct node_reported_stage *stages;
     size_t stages_count;
+};
+
+/* Nodes gossip these numbers. Each state from NODE_LEASE_HELD on keeps other sinks waiting. */
+enum node_lease_state {
+    NODE_LEASE_RELEASED = 0,
+    NODE_LEASE_HELD = 1, /* No worker is running, but a worker has run recently. */
+    NODE_LEASE_RUNNING = 2, /* A worker is running, whether or not it is attached. */
+    NODE_LEASE_REPORTING = 3, /* A running worker also knows the backlog. */
+};
+
+/* The right of some tables to all records of a stage (cluster/destinations.h). */
+struct node_lease {
+    uint64_t tables; /* The id of the tables, or 0 if no worker has stated it. */
+    uint64_t epoch; /* The latest epoch when the lease began. */
+    enum node_lease_state state;
+};
+
+struct node_destination {
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    struct node_lease lease;
+    /* When this node stops holding the lease. It is 0 if the node has seen no worker since the
+     * stage was forgotten. */
+    uint64_t until_ms;
+    /* The lease was read from disk. It may be outdated, so it binds no other node. */
+    bool is_restored;
+};
+
+struct node_destinations {
+    struct node_destination *items;
+    size_t count;
+    uint64_t check_ms;
+    bool has_changed; /* A waiting sink may now be admitted. */
 };
 
 /* The holder of a source name, or a source that has failed without holding a name. */

@@ -142,6 +142,7 @@ struct node {
 
     /* cluster/: each part belongs to the file of the same name, unless it says otherwise. */
     struct node_backlog backlog;
+    struct node_destinations destinations;
     struct node_encryption encryption;
     struct node_gone_members gone;
     struct node_health health;
@@ -205,6 +206,18 @@ struct node {
     struct node_loop_stats loop;
     struct node_process_stats process;
 };
+
+/* These two functions convert between client numbers, which start at 0, and the program numbers of
+ * the streams, which start at 1 because 0 means no program. */
+static inline uint32_t node_program_of(uint32_t client)
+{
+    return client + 1;
+}
+
+static inline uint32_t node_client_of(uint32_t program)
+{
+    return program - 1;
+}
 
 const char *node_state_name(enum node_state state);
 

@@ -264,6 +264,39 @@ TEST(pipeline_shows_nothing_stranded_when_a_worker_of_a_database_is_lost)
     story_end(w);
 }
 
+TEST(pipeline_shows_what_the_last_worker_of_a_database_has_left)
+{
+    static const struct {
+        const char *report;
+        const char *state;
+        const char *part;
+    } steps[] = {
+            {DATABASE(1) BACKLOG, "\"stalled\"", "waiting in its database"},
+            {DATABASE(2) NO_BACKLOG ",\"is_final\":true", "\"idle\"", "{\"batches\":0,"},
+            {DATABASE(3) BACKLOG ",\"is_final\":true", "\"stalled\"", "\"is_partial\":true"},
+            {DATABASE(4) NO_BACKLOG ",\"failed_records\":2,\"is_final\":true", "\"failing\"",
+                    "weft_failed"},
+            {DATABASE(5) NO_BACKLOG ",\"failed_records\":0", "\"stalled\"", "\"backlog\":null"},
+    };
+    struct world *w = begin_with_disks(2, NULL);
+
+    for (size_t i = 0; i < COUNT_OF(steps); i++) {
+        world_kill_program(w, report(w, 1 + i % 2, "s", steps[i].report));
+        world_run(w, 70000);
+        assert_contains(expect_answer(w, 1, STAGE("s"), 0, steps[i].state), steps[i].part);
+    }
+    story_end(w);
+}
+
+TEST(pipeline_shows_a_worker_of_a_database_that_retries_as_failing)
+{
+    struct world *w = begin_with_disks(1, NULL);
+
+    report(w, 1, "s", DATABASE(1) BACKLOG ",\"error\":\"KeyError\",\"error_ms\":7000");
+    assert_contains(expect_answer(w, 1, STAGE("s"), 0, "\"failing\",\"cause\""), ": KeyError");
+    story_end(w);
+}
+
 TEST(pipeline_prefers_the_error_of_a_database_to_the_wait_that_it_causes)
 {
     struct world *w = begin_with_disks(2, NULL);

@@ -351,17 +351,18 @@ TEST(backlog_of_a_database_has_metrics_of_its_own_and_is_not_gossiped)
     story_end(w);
 }
 
-TEST(report_of_a_database_loses_its_backlog_with_its_worker_and_its_error_after_a_minute)
+TEST(report_of_a_database_stays_until_a_worker_of_the_same_tables_knows_the_backlog)
 {
-    struct world *w = begin_with_disks(1, NULL);
+    struct world *w = begin_with_disks(2, NULL);
 
-    world_kill_program(w, begin_reporting(w, 1, DATABASE("\"batches\":41")));
-    world_run(w, 10);
-    assert_false(has_programs(w, 1));
-    world_kill_program(w, begin_reporting(w, 1, DATABASE("\"batches\":41,\"error\":\"bad\"")));
-    world_run(w, NODE_REPORT_EXPIRY_MS - 1000);
-    assert_contains(expect_answer(w, 1, INFO, 0, "\"error\":\"bad\""), "\"batches\":null");
-    world_run(w, 1000);
+    world_kill_program(w, begin_reporting(w, 1, DATABASE("\"destination\":7,\"batches\":41")));
+    (void)begin_reporting(w, 2, DATABASE("\"worker\":1,\"destination\":7"));
+    world_run(w, 2 * NODE_REPORT_EXPIRY_MS);
+    (void)begin_reporting(w, 2, DATABASE("\"worker\":2,\"destination\":6,\"batches\":0"));
+    world_run(w, SPREAD_MS);
+    expect_answer(w, 1, METRICS, 0, "weft_database_backlog_batches{stage=\"words\"} 41\n");
+    (void)begin_reporting(w, 2, DATABASE("\"worker\":3,\"destination\":7,\"batches\":0"));
+    world_run(w, SPREAD_MS);
     assert_false(has_programs(w, 1));
     story_end(w);
 }
