@@ -307,6 +307,11 @@ bool sink_is_standby(const struct weft_sink *s)
     return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_PARTITION_HELD;
 }
 
+bool sink_is_kept_out(const struct weft_sink *s)
+{
+    return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_DESTINATION;
+}
+
 enum lifecycle_loss sink_loss(const struct weft_sink *s)
 {
     return lifecycle_loss_of(s->is_left_out, s->stream.reason_code);

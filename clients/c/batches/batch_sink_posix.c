@@ -204,8 +204,10 @@ static int on_batch_event(void *context, const struct weft_event *event)
             status_reporter_stand_by(&s->reporter);
         }
         batch_sink_set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
+        atomic_store(&s->is_kept_out, sink_is_kept_out(s->sink));
         return 0;
     case WEFT_ATTACHED:
+        atomic_store(&s->is_kept_out, false);
         explain_attached(s);
         return 0;
     case WEFT_STARTED:

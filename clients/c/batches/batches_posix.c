@@ -163,6 +163,11 @@ struct status_reporter *batches_reporter(const struct weft_batches *b)
     return b == NULL || b->sink == NULL ? NULL : &b->sink->reporter;
 }
 
+bool batches_are_kept_out(const struct weft_batches *b)
+{
+    return b->sink != NULL && atomic_load(&b->sink->is_kept_out);
+}
+
 bool batches_are_over(const struct weft_batches *b)
 {
     return b != NULL && b->is_over;

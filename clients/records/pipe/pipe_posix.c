@@ -115,15 +115,22 @@ static bool is_still_owner(const struct pipe *p)
 /* Waits for the next batches. Returns WEFT_AGAIN if the thread must exit. */
 static int next_batches(const struct pipe *p, uint64_t *epoch)
 {
+    bool is_kept_out = false;
+    bool is_explained = false;
     int rc;
 
     while ((rc = weft_batches_next_all(p->dir.batches, epoch)) == WEFT_AGAIN) {
         struct weft_poll batches = weft_batches_poll(p->dir.batches);
         struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
 
+        if (is_kept_out && !is_explained) {
+            cmd_notice("%s", weft_batches_error(p->dir.batches));
+        }
+        is_explained = is_kept_out;
         if ((poll(fds, 2, FENCE_MS) == 0 && !is_still_owner(p)) || fds[1].revents != 0) {
             return WEFT_AGAIN;
         }
+        is_kept_out = batches_are_kept_out(p->dir.batches);
     }
     return rc;
 }

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import functools
+import logging
 import math
 import time
 from typing import Any, NamedTuple, Optional
@@ -323,6 +324,9 @@ class CommittingSink:
             self._reporter.activate()
         elif stream.is_standby:
             self._reporter.stand_by()
+        elif stream.is_kept_out:
+            logging.getLogger("weft").warning("the sink of stage %s is %s", self._options.stage,
+                                              stream.waits_for)
 
     def _store_input(self, stream: EncodedSinkStream) -> bool:
         """Returns True at the end of the input, and False if the sink may attach again at once."""

@@ -15,6 +15,7 @@ from ._protocol import MARK, WINDOW_BYTES, SinkStream
 _LENGTH = struct.Struct("<I")
 _PLACE = struct.Struct("<IQ")  # DATA and MARK begin with a stream and a count of earlier records.
 _PARTITION_HELD = 39  # The reason code of a sink whose partition another worker holds.
+_OTHER_DESTINATION = 42  # The reason code of a sink whose stage has another destination.
 _COUNTED_BYTES = 2048  # The records of a frame of up to this size are counted at once.
 
 
@@ -68,6 +69,11 @@ class EncodedSinkStream(SinkStream):
     def is_standby(self) -> bool:
         """True while the sink is waiting for a partition that another worker holds."""
         return not self.is_attached and self._reason_code == _PARTITION_HELD
+
+    @property
+    def is_kept_out(self) -> bool:
+        """True while the sink is waiting because the stage has another destination."""
+        return not self.is_attached and self._reason_code == _OTHER_DESTINATION
 
     def _handle_state(self, payload: bytes) -> None:
         super()._handle_state(payload)
