@@ -27,6 +27,23 @@ class WorkerReports(SharedPostgresTest):
         self.postgres.query("UPDATE weft_commits SET recorded = recorded + interval '1 hour'")
         self.expect_age(self.reports()[0]["oldest_ms"] + 1500)
 
+    def test_backlog_of_a_killed_worker_stays_until_it_is_processed(self):
+        worker = self.holder(["a"])
+        self.expect_age(1)
+        worker.kill()
+        self.expect_report("is waiting in its database", "cause")
+        self.worker()
+        self.wait_until("the stage has recovered", lambda: self.stage()["cause"] is None)
+
+    def test_stopped_worker_does_not_report_the_batch_that_it_finished_last(self):
+        worker = self.holder(["a"])
+        self.expect_age(1)
+        worker.process.terminate()
+        self.release()
+        self.assertEqual(worker.wait(), 0)
+        self.wait_until("no backlog is left", lambda: [
+            row["batches"] for row in self.reports()] == [0])
+
     def test_successor_replaces_the_report_of_a_crashed_worker(self):
         """The successor fails before it has connected, and so before it knows the database."""
         crashed = self.worker("def function(batch, db): raise KeyError('bad')", "max_failed=0")
