@@ -114,7 +114,7 @@ class Calls(SharedPostgresTest):
         self.wait_until("the old commit is gone", lambda: self.count("weft_commits") == 1)
         self.postgres.query("INSERT INTO weft_batches TABLE dump; "
                             "INSERT INTO weft_commits SELECT stage, epoch, cut, epoch FROM dump")
-        self.expect_exit(worker, "added old batches.*weft_resume")
+        self.expect_exit(worker, "out of order.*weft_resume")
         self.postgres.query(f"SELECT weft_resume('{self.name}')")
         self.worker()
         self.expect_lines(["new", "old"])

@@ -253,7 +253,7 @@ class DatabaseOutages(SharedPostgresTest):
                 store(batch, db)
                 print("holding")
                 os.kill(os.getpid(), signal.SIGSTOP)""", "batch_timeout=2")
-        self.send(["a"])
+        self.start_sending(["a"])  # The worker may freeze before the source has ended.
         self.expect_log(frozen, "holding")
         other = self.worker(options="batch_timeout=2")
         self.expect_lines(["a"])

@@ -50,7 +50,7 @@ class WorkerStops(SharedPostgresTest):
         worker.signal(signal.SIGTERM)
         self.expect_return(worker)
 
-    def test_stop_completes_the_running_batch_and_removes_the_report(self):
+    def test_stop_completes_the_running_batch_and_reports_the_rest(self):
         for done, (code, number) in enumerate(WAYS):
             self.new_stage()
             worker = self.worker(HOLDING + code)
@@ -65,7 +65,7 @@ class WorkerStops(SharedPostgresTest):
             self.release()
             self.expect_return(worker)
             self.assertEqual(self.lines(), ["a"] * (done + 1))
-            self.wait_until("the report is gone", lambda: not self.stage().get("sink_rows"))
+            self.expect_report("is waiting in its database", "cause")
 
     def test_second_signal_rolls_the_batch_back(self):
         worker = self.worker(INTERRUPTIBLE + HOLDING)

@@ -628,10 +628,12 @@ class SinkStream(Stream):
                  is_committing: bool = False, since: Optional[int] = None,
                  workers: int = 1, is_shared: bool = False, ended: int = 0,
                  partition: Optional[tuple[int, int]] = None,
-                 on_claim: Optional[Callable[[int], None]] = None, interval_ms: int = 0) -> None:
+                 on_claim: Optional[Callable[[int], None]] = None, interval_ms: int = 0,
+                 destination: Optional[int] = None) -> None:
         """With `is_shared`, several programs of a node may each have a committing sink. `ended` is
         then the number of sources that had ended when this sink last detached, and
         `interval_ms` is the commit interval that the sink wants, or 0 for the node's default.
+        Only a PostgreSQL worker has a `destination`, which is the id of its tables or 0.
 
         A sink with a `partition` calls `on_claim` before its first record, with the last epoch that
         committed records to the partition."""
@@ -639,7 +641,10 @@ class SinkStream(Stream):
         role = COMMITTING_SINK if is_committing else SINK
         name = "" if number is None else str(number)
         if is_shared:
-            role, name = SHARED_SINK, f"{name}.+{ended}"
+            role, name = SHARED_SINK, f"{name}.+{ended}" if name or ended else ""
+        if destination is not None:
+            # The node takes ".+0" for a PostgreSQL worker without an id, as in release 0.5.
+            name = f"@{destination}" if destination else ".+0"
         if partition is not None:
             role, name = PARTITION_SINK, f"{partition[0]}/{partition[1]}:{name}"
         super().__init__(role, stage, WHOLE, sources, on_mark, on_outcome, name)

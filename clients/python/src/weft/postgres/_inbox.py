@@ -108,8 +108,8 @@ class _Oldest:
 def stopped_error(stage: str, database: Database) -> WeftError:
     return WeftError(
         f"{database.name} has lost batches of stage {stage}, because it was restored or has failed "
-        "over to a replica that lagged, or a restore has added old batches after newer ones; send "
-        f"any missing records again, and to continue, run SELECT weft_resume('{stage}')")
+        "over, or it holds them out of order; send any missing records again, and "
+        f"run SELECT weft_resume('{stage}')")
 
 
 def _configure(connection: Connection) -> None:
@@ -208,6 +208,16 @@ class Inbox:
                          self._stage)
         if (pid := self.watched_pid) and self._run("SELECT %s, pg_blocking_pids(%s)", pid)[1]:
             self.blocked_at = time.monotonic()
+
+    def measure_last(self) -> None:
+        """Updates the backlog after the sink has stopped, because the last report stays."""
+        self._ranges, self._survey_at = _Ranges(), 0.0
+        try:
+            self.measure()
+        except Exception as error:
+            _log.debug("cannot measure the last backlog of stage %s: %s", self._stage, error)
+        finally:
+            self.session.close()
 
     def _take_survey(self) -> _Survey:
         with self.session.timed():  # Only a connection reveals the state of the tables.

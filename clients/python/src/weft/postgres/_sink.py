@@ -11,6 +11,7 @@ from typing import Any, Optional
 import psycopg
 
 from .._committing import BEGIN_S, CommittingSink, HistoryLost, NotReady, Options, Rejected
+from .._encoded import EncodedSinkStream
 from .._protocol import Mark, Outcome, WeftError
 from .._reporter import Reporter
 from .._shared import PAUSE_S, Closed, Shared
@@ -37,6 +38,7 @@ class InboxSink(CommittingSink):
         self._next_epoch = 0  # The epoch after the latest commit that this attachment has seen.
         self._undecided = (0, 0.0)  # The first undecided epoch, and since when rows have waited.
         self._has_hard_error = False
+        self._node_knows_destinations = False
 
     def _describe(self, error: BaseException) -> str:
         return _failed.describe_fatal(self._storage.session.database, error)
@@ -97,8 +99,13 @@ class InboxSink(CommittingSink):
         if answer["decided"] == "0":
             self._outcome(1, 0)  # This makes the node fetch the epochs, or the cluster decide one.
             raise NotReady("waiting for the node to learn the latest epoch")
+        self._node_knows_destinations = bool(answer.get("destinations"))
         self._expected_history = _history_of(answer)
         return answer
+
+    def _new_stream(self, **options: Any) -> EncodedSinkStream:
+        destination = self._storage.destination if self._node_knows_destinations else 0
+        return super()._new_stream(destination=destination, **options)
 
     def _ask(self, epoch: int, checkpoint: int, seconds: float) -> dict[str, Any]:
         answer = super()._ask(epoch, checkpoint, seconds)

@@ -42,7 +42,7 @@ from ._trouble import Trouble
 from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
-MAKE_WHOLE_S = 3.0
+LEAVE_S = 3.0  # How long a worker that stops waits for its last statements.
 _BUSY_STATES = ("finished", "advanced", "searching")  # The results of `Calls.call`.
 _DEFAULT_HANDLERS: dict[int, Any] = {signal.SIGTERM: signal.SIG_DFL,
                                      signal.SIGINT: signal.default_int_handler}
@@ -78,7 +78,8 @@ class Worker:
         left_to_parent.add(self)
 
     def _subject(self) -> dict[str, Any]:
-        return {"kind": "postgres", "directory": self._database.name, "worker": self._inbox.worker}
+        return {"kind": "postgres", "directory": self._database.name, "worker": self._inbox.worker,
+                "destination": self._inbox.destination}
 
     # --- starting and stopping ---
 
@@ -108,16 +109,18 @@ class Worker:
             self._sink_thread.join(SINK_STOP_S)
             self._inbox.session.abort()
             self._sink_thread.join(SINK_STOP_S)
-        if self._calls.has_left_progress and self._database.is_upgraded:
-            thread = threading.Thread(target=self._make_whole, daemon=True)
-            thread.start()
-            thread.join(MAKE_WHOLE_S)
+        thread = threading.Thread(target=self._leave_database, daemon=True)
+        thread.start()
+        thread.join(LEAVE_S)
 
-    def _make_whole(self) -> None:
+    def _leave_database(self) -> None:
         """The next worker may be of release 0.5, which cannot continue a batch."""
-        with contextlib.suppress(Exception), contextlib.closing(
-                Session(self._database, lambda connection: None)) as session:
-            session.fetch("SELECT weft_make_whole(%s)", (self._stage,))
+        if self._calls.has_left_progress and self._database.is_upgraded:
+            with contextlib.suppress(Exception), contextlib.closing(
+                    Session(self._database, lambda connection: None)) as session:
+                session.fetch("SELECT weft_make_whole(%s)", (self._stage,))
+        if not self._sink_thread.is_alive() and self._inbox.backlog(is_last=True) is not None:
+            self._inbox.measure_last()
 
     @contextlib.contextmanager
     def _handling_signals(self) -> Iterator[None]:
