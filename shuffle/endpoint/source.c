@@ -320,7 +320,12 @@ void shuffle_source_drain(
         (void)snprintf(reason, sizeof(reason), "node %llu is shutting down",
                 (unsigned long long)st->options.id);
         fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason, source->input.records);
+        return;
     }
+    /* A REASON without a STATE invites the program to end its input. Clients of releases 0.1 to 0.5
+     * ignore it. */
+    shuffle_notify(st, source->program.client, SHUFFLE_TAG_REASON,
+            &(struct shuffle_wire_reason){.code = SHUFFLE_REFUSED_SHUTTING_DOWN});
 }
 
 /* ---- links and members ---- */
