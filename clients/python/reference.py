@@ -18,8 +18,8 @@ WIDTH = 100
 # A method with no more than this docstring gets no heading, and its class shows its signature.
 ONLY_A_REFERRAL = re.compile(r"The asyncio version of \S+\.")
 # The most used names of a module come first. Any others follow in the order of the source.
-ORDER = ["connect", "Node", "Source", "Batches", "Batch", "Sink", "Keys", "Changes", "partition_of",
-         "WeftError", "NoNodeError", "StreamError", "LeftOutError"]
+ORDER = ["connect", "Node", "Producer", "Source", "Batches", "Batch", "Sink", "Keys", "Changes",
+         "partition_of", "WeftError", "NoNodeError", "StreamError", "LeftOutError"]
 # The same for the members of a class.
 MEMBER_ORDER = ["source", "batches", "sink", "send", "send_many", "wait_for_commit", "text",
                 "table", "csv", "lines", "get", "set", "delete", "list", "close"]
@@ -37,6 +37,7 @@ Most programs need only these calls:
 |---|---|
 | Connect to the local node | [`weft.connect()`](#weftconnect) |
 | Send records | [`node.source()`](#weftnodesource), then [`source.send()`](#weftsourcesend) |
+| Send records from a server | [`weft.Producer`](#weftproducer) |
 | Process records | [`node.batches()`](#weftnodebatches), then [`batch.text()`](#weftbatchtext) |
 | Process records with PostgreSQL | [`weft.postgres.process()`](#weftpostgresprocess) |
 

@@ -6,18 +6,21 @@
     with node.source("words") as source:
         source.send("loom")
 
-Get a `Node` from `connect()`, and all other objects from that node. You never call a constructor.
+Get a `Node` from `connect()`, and sources, sinks and batches from that node. A server that confirms
+each record to its own clients needs only a [`Producer`](#weftproducer).
 
 ## Timeouts
 
 Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when that time has
-passed. A call that times out or is cancelled loses nothing, and you can repeat it.
+passed. A call that times out or is cancelled loses nothing, and you can repeat it. The exception
+is [`Producer.send()`](#weftproducersend), where a second call sends a second record.
 
 | This timeout | Limits | Default |
 |---|---|---|
 | `connect(timeout=…)` | each request, such as `node.info()` | 30 seconds |
 | `node.source(timeout=…)` | the wait for sinks when the source opens | no limit |
 | `source.timeout = …` | each later call, and the end of the `with` block | no limit |
+| `Producer(timeout=…)` | each `send()`, and `close()` | 30 seconds |
 | `node.batches(timeout=…)` | the wait for each batch | no limit |
 | `node.sink(timeout=…)` | the wait for each record | no limit |
 
@@ -36,8 +39,9 @@ the block:
 
 ## Threads and processes
 
-Threads can share nodes, sources and sinks, but only one thread may iterate over a given `Batches`.
-After a fork, the child can keep using the node, and must open its own sources, sinks and batches.
+Threads can share nodes, producers, sources and sinks, but only one thread may iterate over a given
+`Batches`. After a fork, the child can keep using nodes and producers, and must open its own
+sources, sinks and batches.
 
 ## Ctrl-C and other signals
 
@@ -61,6 +65,7 @@ from ._batch import Batch
 from ._batches import Batches
 from ._client import Changes, Keys, Node, Sink, Source, connect
 from ._partition import partition_of
+from ._producer import Producer
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
 
 # This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
@@ -69,4 +74,5 @@ from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, We
 __version__ = "0.6.0+cluster"
 
 __all__ = ["Batch", "Batches", "Changes", "Keys", "LeftOutError", "Mark", "NoNodeError", "Node",
-           "Outcome", "Sink", "Source", "StreamError", "WeftError", "connect", "partition_of"]
+           "Outcome", "Producer", "Sink", "Source", "StreamError", "WeftError", "connect",
+           "partition_of"]

@@ -16,6 +16,7 @@ from ._released_texts import (
     FORMAT,
     PARTITION_COUNT,
     PARTITIONS_FULL,
+    SHUTTING_DOWN,
     UNPARTITIONED_SINK,
     refusal_code,
 )
@@ -125,7 +126,7 @@ def check_text(text: str) -> str:
 
 
 def hash_key(key: Union[bytes, str]) -> int:
-    return fastest_xxh3()(_to_bytes(key, "a key"))
+    return fastest_xxh3()(to_bytes(key, "a key"))
 
 
 def owner_fields(stage: str, key: Union[bytes, str]) -> dict[str, Any]:
@@ -213,6 +214,7 @@ class Stream:
         self.is_attached = False
         self.is_over = False
         self.reason = ""  # Why the stream has failed, or "" if it has not.
+        self.is_refused = False  # The node has refused to attach the stream.
         self.is_rejected = False  # The refusal is permanent, so attaching again would not help.
         self.waits_for = "the node has not answered yet"
         # The code in the latest REASON frame. A node sends one before each refusal, or never.
@@ -260,6 +262,7 @@ class Stream:
         elif payload[0] == WAITING:
             self.waits_for = text
         else:
+            self.is_refused = True
             self.is_rejected = self._refusal_code(payload) in _PERMANENT_REFUSALS
             raise self.fail(text)
 
@@ -274,7 +277,7 @@ class Stream:
                      Outcome(checkpoint, epoch, state, payload[_OUTCOME.size:].decode()))
 
 
-def _to_bytes(value: object, what: str = "a record") -> bytes:
+def to_bytes(value: object, what: str = "a record") -> bytes:
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, (bytes, bytearray, memoryview)):
@@ -360,6 +363,11 @@ class SourceStream(Stream):
     def is_exactly_once(self) -> bool:
         return bool(self.name) or self._mode == EXACTLY_ONCE
 
+    @property
+    def is_node_stopping(self) -> bool:
+        """True if the node has announced its shutdown, or has refused the source because of it."""
+        return self._reason_code == SHUTTING_DOWN
+
     def check_exactly_once(self) -> None:
         """Raises an error, without failing the source, if it cannot learn of commits."""
         if self.is_exactly_once:
@@ -378,7 +386,7 @@ class SourceStream(Stream):
         """Adds a copy of the record to the open frame. Full frames move to `output`."""
         if self.is_ending:
             raise WeftError(_AFTER_END)
-        body = record if type(record) is bytes else _to_bytes(record)
+        body = record if type(record) is bytes else to_bytes(record)
         head = self._head(body)
         size = len(head) + len(body)
         if self._packed_bytes + size > FRAME_BYTES:
@@ -394,7 +402,7 @@ class SourceStream(Stream):
         all records or none, and appends their number to `counts` in the same step."""
         if self.is_ending:
             raise WeftError(_AFTER_END)
-        bodies = [r if type(r) is bytes else _to_bytes(r) for r in records]
+        bodies = [r if type(r) is bytes else to_bytes(r) for r in records]
         heads = self._heads(bodies)
         size = sum(map(len, bodies), len(heads[0]) * len(heads))
         if size > self.record_bytes:
@@ -422,7 +430,7 @@ class SourceStream(Stream):
             return list(map(_LENGTH.pack, map(len, bodies)))
         if self._hash is None:
             return list(map(self._head, bodies))
-        keys = [k if type(k) is bytes else _to_bytes(k, "a key") for k in map(self._key, bodies)]
+        keys = [k if type(k) is bytes else to_bytes(k, "a key") for k in map(self._key, bodies)]
         return list(map(_HASHED.pack, map(self._hash, keys), map(len, bodies)))
 
     def _check_length(self, body: bytes) -> None:
@@ -437,7 +445,7 @@ class SourceStream(Stream):
             return _LENGTH.pack(len(body))
         key = self._key(body)
         if type(key) is not bytes:
-            key = _to_bytes(key, "a key")
+            key = to_bytes(key, "a key")
         if self._hash is not None:
             return _HASHED.pack(self._hash(key), len(body))
         at = body.find(key)

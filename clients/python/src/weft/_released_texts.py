@@ -6,7 +6,8 @@ examines the words of such a sentence. Its counterpart in C is shuffle/wire/rele
 from __future__ import annotations
 
 # The reason codes by which this library decides (docs/internals/local.md, "Reason codes").
-UNKNOWN, FORMAT, PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK = 0, 2, 7, 8, 9
+UNKNOWN, FORMAT, SHUTTING_DOWN = 0, 2, 3
+PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK = 7, 8, 9
 
 # Nodes report a full disk if the disk error of a sink contains these words.
 DISK_FULL = "is full"

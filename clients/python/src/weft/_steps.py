@@ -11,7 +11,6 @@ resumes too. A sink or a watch resumes if it was waiting, and fails if it was ha
 from __future__ import annotations
 
 import atexit
-import contextlib
 import operator
 import time
 import warnings
@@ -226,7 +225,7 @@ class SourceSteps(Attached):
         self.stream = stream
         self._must_be_closed = True
         self._status = SourceStatus(path, stream.stage, stream.name)
-        # A wake-up function for each thread that is waiting for a commit.
+        # A wake-up function for each thread or task that is waiting for a commit.
         self.commit_waiters: set[Callable[[], None]] = set()
         _sources.add(self)
 
@@ -318,13 +317,6 @@ class SourceSteps(Attached):
     def commit_timeout_message(self, count: int) -> str:
         return (f"timed out: {self.waits_for}; {self.stream.describe_commits(count)}, and the "
                 "others may still be committed")
-
-    def await_commit(self, count: int) -> Steps[None]:
-        """Sends all records, and waits until the first `count` are committed."""
-        while not self.is_committed(count):
-            self.stream.flush()
-            with contextlib.suppress(StreamError):  # `is_committed` raises a more precise error.
-                yield from self._until(lambda: self.stream.acknowledged() >= count)
 
     def _until(self, is_done: Callable[[], bool]) -> Steps[None]:
         while True:

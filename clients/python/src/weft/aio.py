@@ -8,7 +8,7 @@
 
 A call that is cancelled or times out loses nothing, and the next call resumes the operation.
 But if a source's `async with` block is cancelled, or its end times out, the source fails, and its
-records may or may not have been delivered.
+records may or may not have been delivered. Repeating `Producer.send()` sends a second record.
 
 Sources and sinks attach to their stage when you enter `async with`, or on their first call. A call
 that times out raises `asyncio.TimeoutError`, which is the same as `TimeoutError` since Python 3.11.
@@ -18,6 +18,7 @@ and batches."""
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import inspect
 import math
 import os
@@ -46,6 +47,7 @@ from ._batch import Batch
 from ._batches import BatchReader
 from ._blocking import deadline_of
 from ._link import Link, socket_path
+from ._producer import Call, Sender
 from ._protocol import (
     KeyOf,
     Mark,
@@ -125,6 +127,28 @@ async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> 
     except BaseException:
         stop_waiting()
         raise
+
+
+async def _wait_for_event(event: asyncio.Event, seconds: float) -> None:
+    """Waits for at most `seconds`. Before Python 3.12, asyncio.wait_for would ignore a cancellation
+    that coincides with the event."""
+    timer = asyncio.get_running_loop().call_later(seconds, event.set)
+    try:
+        await event.wait()
+    finally:
+        timer.cancel()
+
+
+def _setter_for_threads(event: asyncio.Event) -> Callable[[], None]:
+    """Returns a function with which another thread can set the event."""
+    loop = asyncio.get_running_loop()
+
+    def notify() -> None:
+        # This event loop may be closed, and the program may resume in another loop.
+        with contextlib.suppress(RuntimeError):
+            loop.call_soon_threadsafe(event.set)
+
+    return notify
 
 
 # --- requests ---
@@ -284,6 +308,37 @@ async def _read(steps: _steps.SourceSteps) -> None:
     except Exception as error:  # It comes from a callback or from a signal handler.
         steps.stream.interrupt(error)
         steps.close()
+    finally:
+        steps.wake_commit_waiters()
+
+
+class Producer:
+    """The asyncio version of [`weft.Producer`](#weftproducer). It can be created before an event
+    loop runs, and the tasks of any number of loops may share it."""
+
+    def __init__(self, stage: str, *, path: Optional[str] = None, timeout: float = 30.0) -> None:
+        self.timeout = timeout
+        self._sender = Sender(self, stage, path)
+
+    async def send(self, record: Record, key: Optional[Record] = None,
+                   timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Producer.send`](#weftproducersend). The record of a
+        cancelled call may still be committed."""
+        done = asyncio.Event()
+        call = Call(record, key, _setter_for_threads(done))
+        deadline = deadline_of(self.timeout if timeout is None else timeout)
+        try:
+            self._sender.submit(call)
+            await _wait_for_event(done, deadline - time.monotonic())
+            self._sender.conclude(call, asyncio.TimeoutError)
+        finally:
+            self._sender.withdraw(call)
+
+    async def close(self, timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Producer.close`](#weftproducerclose)."""
+        self._sender.close()
+        await asyncio.to_thread(self._sender.join, self.timeout if timeout is None else timeout,
+                                asyncio.TimeoutError)
 
 
 class Source:
@@ -444,8 +499,31 @@ class Source:
         needs no thread."""
         deadline, count = self._deadline(timeout), self._stream.count
         await self._attach(deadline)
-        await _run(self._steps.await_commit(count), deadline,
-                   lambda: self._steps.commit_timeout_message(count))
+        await asyncio.sleep(0)  # Let the records of other tasks share the frame.
+        changed = asyncio.Event()
+
+        def notify() -> None:
+            if self._stream.acknowledged() >= count or not self._steps.link:
+                changed.set()
+
+        # Only the reading task waits for the link, or each frame would wake every waiting task.
+        try:
+            self._steps.commit_waiters.add(notify)
+            while not self._steps.is_committed(count):
+                if self._stream.sent < count:
+                    self._steps.flush_now()
+                self._steps.receive_now()
+                if self._steps.is_committed(count):
+                    return
+                left = deadline - time.monotonic()
+                if left <= 0:
+                    raise asyncio.TimeoutError(self._steps.commit_timeout_message(count))
+                if self._reading is None or self._reading.done():  # Its event loop has ended.
+                    self._reading = asyncio.create_task(_read(self._steps))
+                changed.clear()
+                await _wait_for_event(changed, left)
+        finally:
+            self._steps.commit_waiters.discard(notify)
 
     async def close(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Source.close`](#weftsourceclose)."""
@@ -585,16 +663,8 @@ class Batches:
     async def __anext__(self) -> Batch:
         self._reader.check()
         deadline = deadline_of(self.timeout)
-        loop = asyncio.get_running_loop()
         changed = asyncio.Event()
-
-        def notify() -> None:
-            try:
-                loop.call_soon_threadsafe(changed.set)
-            except RuntimeError:
-                pass  # This event loop is closed, but the program may resume in another loop.
-
-        self._reader.shared.on_change = notify
+        self._reader.shared.on_change = _setter_for_threads(changed)
         await self._run_in_thread(self._reader.remove_previous, is_optional=True)
         while True:
             changed.clear()
@@ -609,13 +679,7 @@ class Batches:
             left = deadline - time.monotonic()
             if left <= 0:
                 raise asyncio.TimeoutError(self._reader.timeout_message())
-            # Before Python 3.12, asyncio.wait_for ignores a cancellation that coincides with the
-            # event. The cancelled call would then take a batch that no one processes.
-            timer = loop.call_later(min(left, 3600), changed.set)
-            try:
-                await changed.wait()
-            finally:
-                timer.cancel()
+            await _wait_for_event(changed, left)
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Batches.close`](#weftbatchesclose)."""
