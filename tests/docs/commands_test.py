@@ -33,7 +33,8 @@ from support import machine, postgres
 TIMEOUT_S = 400
 SKIPPED = 77
 # A page whose commands contain one of these words has that need (tests/e2e/support/machine.py).
-NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL": "postgresql"}
+NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL": "postgresql",
+         "gunicorn": "flask"}
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
                    r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 
@@ -136,6 +137,8 @@ def main(weft: str, page: str) -> int:
                            PYTHONPATH=str(ROOT / "clients/python/src"))
         if "postgresql" in needs:
             start_postgres(directory, environment, cleanups)
+        if "flask" in needs:
+            environment["PYTHONPATH"] += f"{os.pathsep}{ROOT}/build/flask"
         problems = run(steps, scratch, environment)
         if problems:
             stderr = (scratch / "stderr").read_text(encoding="utf-8", errors="replace")

@@ -22,7 +22,7 @@ from support.released import RELEASES
 CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x20000, 0x10000000, 0x40000000
 PYTHON = shlex.quote(sys.executable)
 # The folders below build/ into which `./dev test` unpacks programs.
-UNPACKED = ["*/usr/*bin", "postgresql-*/usr/lib/postgresql/*/bin", "duckdb/duckdb_cli"]
+UNPACKED = ["*/usr/*bin", "postgresql-*/usr/lib/postgresql/*/bin", "duckdb/duckdb_cli", "flask/bin"]
 
 
 @dataclasses.dataclass
@@ -65,6 +65,7 @@ NEEDS = {
                        "postgresql"),
     "prometheus": Need("Prometheus", "command -v prometheus && command -v promtool", "prometheus"),
     "browser": Need("Chromium and its driver", "command -v chromedriver", "chromium-driver"),
+    "flask": Need("Flask and Gunicorn", "test -d build/flask", "flask"),
     "readers": Need("polars, pyarrow, pandas and DuckDB", "test -d build/readers", "readers"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)
