@@ -38,4 +38,5 @@ if __name__ == "__main__":
     create_table(os.environ["DATABASE_URL"])
     node = weft.connect()
     signal.signal(signal.SIGTERM, signal.SIG_DFL)  # This lets `process` install its own handler.
-    weft.postgres.process("orders", os.environ["DATABASE_URL"], add_orders, node=node)
+    weft.postgres.process("orders", os.environ["DATABASE_URL"], add_orders, node=node,
+                          on_error="retry")
