@@ -64,6 +64,7 @@ struct weft_source {
     struct position unsent;
     uint32_t node_flags; /* The flags of the node's GRANT, and of this source's latest GRANT. */
     uint32_t sent_flags;
+    bool is_hurried;
     bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
     bool has_name;
     bool node_stores_positions;
@@ -386,6 +387,7 @@ static void queue_flags_if_changed(struct weft_source *s)
     uint8_t payload[SHUFFLE_GRANT_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
 
+    flags |= s->is_hurried ? s->node_flags & SHUFFLE_GRANT_HURRY : 0;
     if (flags != s->sent_flags && s->input == SOURCE_INPUT_OPEN) {
         s->sent_flags = flags;
         shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.flags = flags});
@@ -917,6 +919,14 @@ int weft_source_set_position(struct weft_source *s, const void *position, size_t
 {
     return lock_source(s) ? unlock_source(s, set_position(s, bytes_of(position, size)))
                           : WEFT_ERROR;
+}
+
+void source_hurry(struct weft_source *s, bool is_hurried)
+{
+    if (lock_source(s)) {
+        s->is_hurried = is_hurried;
+        (void)unlock_source(s, WEFT_OK);
+    }
 }
 
 void source_put_position(struct weft_source *s, struct bytes position)

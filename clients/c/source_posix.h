@@ -24,3 +24,6 @@ bool source_lacks_sink(const struct weft_source *s);
 
 /* Spares the event function the epochs that commit nothing of this source. */
 void source_omit_empty_commits(struct weft_source *s);
+
+/* While this is set, the source's records and positions do not await the commit interval. */
+void source_hurry(struct weft_source *s, bool is_hurried);

@@ -174,6 +174,7 @@ void shuffle_cut_on_source_grant(
         struct shuffle_source *source, const struct shuffle_wire_grant *grant)
 {
     source->cut.wants_own_marks = (grant->flags & SHUFFLE_GRANT_OWN_MARKS) != 0;
+    source->cut.is_hurried = (grant->flags & SHUFFLE_GRANT_HURRY) != 0;
 }
 
 void shuffle_cut_set_unread(struct shuffle_source *source, bool is_unread)
@@ -213,9 +214,9 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
 static bool is_quiet(const struct shuffle_streams *st, const struct shuffle_cut *cut,
         const struct shuffle_source *s)
 {
-    return cut->only_stages.count > 0 && s->cut.first_epoch != 0 && !s->cut.has_changes &&
-           s->cut.records == s->input.records && s->cut.positions == s->name.reported_positions &&
-           !shuffle_source_has_read_all(s) && s->cut.placement_epoch == s->placement.epoch &&
+    return cut->only_stages.count > 0 && s->cut.first_epoch != 0 &&
+           !shuffle_source_has_changes(s) && !shuffle_source_has_read_all(s) &&
+           s->cut.placement_epoch == s->placement.epoch &&
            st->now_ms >= s->stage->source_failed_ms + FAILED_MS;
 }
 

@@ -85,7 +85,11 @@ static enum need find_source_need(
                     source->stage->kept_bytes >= shuffle_outstream_room(st, source->stage) / 2)) {
         need = NOW;
     }
-    return shuffle_source_has_read_all(source) && !shuffle_route_is_spilled(source) ? NOW : need;
+    return (shuffle_source_has_read_all(source) ||
+                   (source->cut.is_hurried && shuffle_source_has_changes(source))) &&
+                           !shuffle_route_is_spilled(source)
+                   ? NOW
+                   : need;
 }
 
 /* A sink with an open stream requests nothing, because the source's node does so. */

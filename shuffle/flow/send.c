@@ -116,7 +116,8 @@ static void notify_record_max(struct shuffle_streams *st, const struct shuffle_s
             .limit = source->mode->is_exactly_once ? SHUFFLE_GRANT_EXACTLY_ONCE
                                                    : SHUFFLE_GRANT_AT_MOST_ONCE,
             .record_max = st->record_max,
-            .flags = source->mode->is_exactly_once ? SHUFFLE_GRANT_OWN_MARKS : 0,
+            .flags = source->mode->is_exactly_once ? SHUFFLE_GRANT_OWN_MARKS | SHUFFLE_GRANT_HURRY
+                                                   : 0,
     };
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {

@@ -113,6 +113,7 @@ struct shuffle_source_cut {
     uint64_t placement_epoch; /* the placement under which the source last sent marks */
     uint64_t checksum; /* what those marks add to the checksum of an epoch */
     bool wants_own_marks; /* the client has no use for a cut without changes */
+    bool is_hurried; /* the client cannot continue until its changes are committed */
     bool is_unread; /* the client has left earlier frames unread */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
     struct shuffle_pending_outcomes held_by; /* undecided checkpoints that have held the source */
@@ -211,3 +212,10 @@ struct shuffle_source *shuffle_source_with_mode(
 
 /* Changes the state. An established source never returns to WAITING or OPENING. */
 void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_state state);
+
+/* True if the client has sent records or a position that are not committed. */
+static inline bool shuffle_source_has_changes(const struct shuffle_source *source)
+{
+    return source->cut.has_changes || source->cut.records != source->input.records ||
+           source->cut.positions != source->name.reported_positions;
+}

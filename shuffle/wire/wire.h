@@ -257,6 +257,9 @@ enum shuffle_grant_flag {
     /* To a source's program: it may send GRANT. From that program: it needs no mark and no outcome
      * of an epoch that commits nothing of its source. */
     SHUFFLE_GRANT_OWN_MARKS = 2,
+    /* To a source's program: it may set this flag. From that program: its records and positions
+     * should be committed at once. */
+    SHUFFLE_GRANT_HURRY = 4,
 };
 
 /* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and
