@@ -42,6 +42,13 @@ void source_status_running(struct source_status *status)
     }
 }
 
+void source_status_trouble(const struct source_status *status, bool is_loss, const char *text)
+{
+    if (status != NULL && status->is_enabled) {
+        report(status, is_loss ? REQUEST_SOURCE_LOSING : REQUEST_SOURCE_WAITING, text);
+    }
+}
+
 void source_status_end(struct source_status *status, const char *error)
 {
     if (status == NULL || !status->is_enabled) {

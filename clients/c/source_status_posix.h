@@ -28,6 +28,9 @@ void source_status_enable(struct source_status *status, const char *socket);
 /* Reports, at most once, that a named source has been granted its name. */
 void source_status_running(struct source_status *status);
 
+/* Reports that a running source has lost input, or else that it cannot read its input now. */
+void source_status_trouble(const struct source_status *status, bool is_loss, const char *text);
+
 /* Reports that the source has failed, or that it has stopped if `error` is NULL. Call this before
  * closing the source's connection. Only the first call has an effect. */
 void source_status_end(struct source_status *status, const char *error);

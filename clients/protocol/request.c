@@ -56,6 +56,8 @@ const char *request_source_state_name(enum request_source_state state)
             [REQUEST_SOURCE_RUNNING] = "running",
             [REQUEST_SOURCE_STOPPED] = "stopped",
             [REQUEST_SOURCE_FAILED] = "failed",
+            [REQUEST_SOURCE_WAITING] = "waiting",
+            [REQUEST_SOURCE_LOSING] = "losing",
     };
 
     return (size_t)state < COUNT_OF(states) ? states[state] : NULL;

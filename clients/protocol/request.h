@@ -47,6 +47,8 @@ enum request_source_state {
     REQUEST_SOURCE_RUNNING,
     REQUEST_SOURCE_STOPPED,
     REQUEST_SOURCE_FAILED,
+    REQUEST_SOURCE_WAITING,
+    REQUEST_SOURCE_LOSING,
 };
 
 struct request_source {

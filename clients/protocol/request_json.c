@@ -180,7 +180,8 @@ static int read_source(struct request *r, struct json_object *object, struct err
             return read_digits(object, "run", &r->source.run, err);
         }
     }
-    return error_set(err, ERR_INVALID, "\"state\" must be running, stopped or failed");
+    return error_set(
+            err, ERR_INVALID, "\"state\" must be running, waiting, losing, stopped or failed");
 }
 
 static int read_fields(struct request *r, struct json_object *object, struct error *err)

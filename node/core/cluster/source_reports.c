@@ -228,8 +228,9 @@ void node_drop_adopted_sources(struct node *n, uint64_t node, uint64_t session)
 
 static bool has_recovered(const struct node *n, const struct node_source *source)
 {
-    return is_attached(n, source) && (n->now_ms >= source->changed_ms + NODE_SOURCE_RECOVERY_MS ||
-                                             name_of(n, source)->records > source->records);
+    return is_attached(n, source) && n->now_ms >= source->error_kept_ms &&
+           (n->now_ms >= source->changed_ms + NODE_SOURCE_RECOVERY_MS ||
+                   name_of(n, source)->records > source->records);
 }
 
 void node_expire_sources(struct node *n)
@@ -277,6 +278,21 @@ static void store_failure(struct node *n, struct node_source *source, const stru
     }
 }
 
+/* A wait is reported again while it lasts. It counts once, and does not hide a loss. */
+static void store_trouble(struct node *n, struct node_source *source, const struct request *r)
+{
+    bool is_loss = r->source.state == REQUEST_SOURCE_LOSING;
+    uint64_t kept_ms = n->now_ms + (is_loss ? NODE_SOURCE_LOSS_MS : NODE_SOURCE_RECOVERY_MS);
+
+    if (is_loss || n->now_ms >= source->error_kept_ms) {
+        node_count_failures(n, source->stage, 1);
+    }
+    if (kept_ms >= source->error_kept_ms) {
+        source->error_kept_ms = kept_ms;
+        set_error(source, r->source.error, n->now_ms);
+    }
+}
+
 /* A program may learn late that it has lost its name, so only the run that reported "running" can
  * change the entry of the holder. */
 void node_store_source_status(struct node *n, const struct request *r)
@@ -296,6 +312,13 @@ void node_store_source_status(struct node *n, const struct request *r)
         if (is_same_run) {
             holder->is_watched = false;
             holder->error[0] = '\0';
+            holder->error_kept_ms = 0;
+        }
+        break;
+    case REQUEST_SOURCE_WAITING:
+    case REQUEST_SOURCE_LOSING:
+        if (is_local) {
+            store_trouble(n, holder, r);
         }
         break;
     case REQUEST_SOURCE_FAILED:

@@ -30,6 +30,8 @@ enum {
     /* A source that returns keeps its error until it commits a record or has run for this long, so
      * that a source which fails at every start does not look healthy in between. */
     NODE_SOURCE_RECOVERY_MS = 5000,
+    /* A loss is shown for this long, so that an alert can fire. */
+    NODE_SOURCE_LOSS_MS = 600000,
 };
 
 /* The states of a source, in ascending order of precedence when nodes disagree. */

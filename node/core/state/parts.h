@@ -296,6 +296,7 @@ struct node_source {
     char error[NODE_REPORT_TEXT_BYTES];
     uint64_t failing_since_ms; /* The first failure of a series. Valid only if there is an error. */
     uint64_t error_logged_ms;
+    uint64_t error_kept_ms; /* Until then, a running source keeps its error. */
 };
 
 /* The table of sources (cluster/source_reports.c and cluster/source_reports_json.c). */
