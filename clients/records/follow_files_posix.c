@@ -73,11 +73,9 @@ static int is_serious(const char *path, int error)
     return error != ENOENT && error != ENOTDIR;
 }
 
-static int list_files(void *context, follow_add_function *add, void *listing, struct error *err)
+static int list_matches(
+        const char *pattern, follow_add_function *add, void *listing, struct error *err)
 {
-    const struct follow_directory *d = context;
-    char *usual = pattern_of(d->files.path);
-    const char *pattern = d->files.has_pattern ? d->options->rotated : usual;
     glob_t found = {0};
     int rc = glob(pattern, GLOB_NOSORT, is_serious, &found);
 
@@ -96,8 +94,42 @@ static int list_files(void *context, follow_add_function *add, void *listing, st
                                                  "directory's permissions",
                                                  pattern);
     globfree(&found);
-    free(usual);
     return rc;
+}
+
+static int list_files(void *context, follow_add_function *add, void *listing, struct error *err)
+{
+    static const char *const endings[] = {"", ".gz", ".zst"};
+    const struct follow_directory *d = context;
+    size_t capacity = strlen(d->files.path) + sizeof(".zst");
+    char *pattern = d->files.is_dated ? xmalloc(capacity) : pattern_of(d->files.path);
+    int rc = d->files.has_pattern ? 0 : list_matches(pattern, add, listing, err);
+
+    for (size_t i = 0; rc == 0 && d->files.is_dated && i < COUNT_OF(endings); i++) {
+        (void)snprintf(pattern, capacity, "%s%s", d->files.path, endings[i]);
+        rc = list_matches(pattern, add, listing, err);
+    }
+    free(pattern);
+    return rc == 0 && d->options->rotated != NULL
+                   ? list_matches(d->options->rotated, add, listing, err)
+                   : rc;
+}
+
+/* A path is a pattern if it has a wildcard after its longest part that exists. */
+static bool is_pattern(const char *path)
+{
+    char *part = memcpy(xmalloc(strlen(path) + 1), path, strlen(path) + 1);
+    struct stat st;
+    size_t size;
+
+    while (part[0] != '\0' && lstat(part, &st) != 0) {
+        char *slash = strrchr(part, '/');
+
+        *(slash == NULL ? part : slash) = '\0';
+    }
+    size = strlen(part);
+    free(part);
+    return strpbrk(path + size, "*?[") != NULL;
 }
 
 static int stat_path(void *context, struct follow_stat *result, struct error *err)
@@ -116,11 +148,18 @@ static int stat_path(void *context, struct follow_stat *result, struct error *er
     return 0;
 }
 
-static void print_report(void *context, bool is_problem, const char *text)
+static void print_report(void *context, enum follow_level level, const char *text)
 {
-    const struct follow_directory *d = context;
+    struct follow_directory *d = context;
+    uint64_t hash = hash_xxh3(bytes_text(text));
 
-    d->print(d->context, is_problem, text);
+    if (hash != d->wait_hash) {
+        d->print(d->context, level != FOLLOW_NOTICE, text);
+    }
+    d->wait_hash = level == FOLLOW_WAIT ? hash : 0;
+    if (level >= FOLLOW_WAIT) {
+        source_status_trouble(d->status, level == FOLLOW_LOSS, text);
+    }
 }
 
 /* --- one file --- */
@@ -219,8 +258,11 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
                                  file->name)
                        : 0;
     }
+    /* A first line that merely does not look like JSON or CSV is a bad line like any other. */
     if (send_input_are_checked(options) &&
-            send_input_find_magic(bytes_of(begin, size), false, options, &magic) == MAGIC_FOUND) {
+            (options->skips_bad ? magic_find(bytes_of(begin, size), false, false, &magic)
+                                : send_input_find_magic(bytes_of(begin, size), false, options,
+                                          &magic)) == MAGIC_FOUND) {
         return error_set(err, ERR_INVALID, "%.300s %s", file->name, magic->what);
     }
     return 0;
@@ -260,8 +302,11 @@ static void stat_file(void *handle, struct follow_stat *result)
 
 void follow_directory_init(struct follow_directory *d)
 {
+    bool is_dated = is_pattern(d->options->paths[0]);
+
     d->files = (struct follow_files){.path = d->options->paths[0],
-            .has_pattern = d->options->rotated != NULL,
+            .has_pattern = d->options->rotated != NULL || is_dated,
+            .is_dated = is_dated,
             .context = d,
             .list = list_files,
             .stat_path = stat_path,

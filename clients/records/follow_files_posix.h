@@ -1,6 +1,7 @@
 /* The files of a followed log on a real file system (clients/records/follow/follow_files.h). */
 #pragma once
 
+#include "clients/c/source_status_posix.h"
 #include "clients/records/follow/follow_files.h"
 #include "clients/records/send_input_options_posix.h"
 
@@ -11,7 +12,9 @@ struct follow_directory {
     int stop_fd;
     void (*print)(void *context, bool is_problem, const char *text);
     void *context;
+    struct source_status *status; /* NULL until the source has started. */
+    uint64_t wait_hash; /* The latest wait that was printed. */
 };
 
-/* Sets the field `files`. The caller sets all other fields first. */
+/* Sets the field `files`. The caller sets the fields before `status` first. */
 void follow_directory_init(struct follow_directory *d);

@@ -7,6 +7,7 @@
 #include "base/xmalloc.h"
 #include "clients/c/source_posix.h"
 #include "clients/protocol/client_posix.h"
+#include "clients/records/follow/follow_watch.h"
 
 int send_follow_open(struct send_follow *s, struct send_input *input, struct error *err)
 {
@@ -21,7 +22,7 @@ int send_follow_open(struct send_follow *s, struct send_input *input, struct err
 
 void send_follow_close(struct send_follow *s)
 {
-    follow_report_skipped(&s->follow);
+    follow_watch_skipped(&s->follow);
     follow_close(&s->follow);
     free(s->header);
 }
@@ -39,6 +40,7 @@ int send_follow_begin(struct send_follow *s, struct error *err)
         return error_set(err, ERR_INVALID,
                 "this node cannot store the position in a file; upgrade it to follow a file");
     }
+    s->directory.status = source_status_of(source);
     return follow_resume(&s->follow, bytes_of(position.data, position.size), skip,
             weft_source_record_max(source), err);
 }
@@ -108,6 +110,7 @@ int send_follow_send(struct send_follow *s, struct error *err)
         }
     }
     s->is_idle = status == FOLLOW_IDLE;
+    source_hurry(input->source, follow_wants_commit(&s->follow));
     if (rc != 0) {
         return rc;
     }

@@ -1,38 +1,41 @@
 #include "clients/records/follow/follow.h"
 
 #include <inttypes.h>
-#include <stdio.h>
+#include <string.h>
 
 #include "base/macros.h"
-#include "base/text/format.h"
+#include "clients/records/follow/follow_watch.h"
 
 enum {
     SEARCH_MS = 1000, /* The time between two searches while the live file does not change. */
-    CHECK_MS = 1000,
+    RETRY_MS = 100, /* The same, after a search that has failed or has left a doubt. */
+    SAMPLES = 2,
 };
 
-static void report(const struct follow *f, bool is_problem, const char *format, ...)
-        __attribute__((format(printf, 3, 4)));
-
-static void report(const struct follow *f, bool is_problem, const char *format, ...)
+/* Returns FOLLOW_IDLE after a failed search or read, and its error once it has lasted too long. */
+static int tolerate(
+        struct follow *f, uint64_t now_ms, uint64_t limit_ms, int rc, const struct error *err)
 {
-    struct error text;
-    va_list arguments;
+    struct follow_searching *s = &f->searching;
 
-    va_start(arguments, format);
-    (void)vsnprintf(text.text, sizeof(text.text), format, arguments);
-    va_end(arguments);
-    f->log.files->report(f->log.files->context, is_problem, text.text);
+    s->failing_ms = s->failing_ms == 0 ? now_ms : s->failing_ms;
+    s->failure = *err;
+    s->due_ms = now_ms + MIN(now_ms - s->failing_ms, RETRY_MS);
+    return now_ms < s->failing_ms + limit_ms ? FOLLOW_IDLE : rc;
 }
 
-/* Returns FOLLOW_IDLE after a failed search, and the search's error once it has lasted too long. */
-static int tolerate(struct follow *f, uint64_t now_ms, int rc)
+static struct follow_stat live_of(const struct follow_listing *l)
 {
-    if (f->trouble_ends_ms == 0) {
-        f->trouble_ends_ms = now_ms + FOLLOW_TROUBLE_MS;
-    }
-    f->search_ms = now_ms;
-    return now_ms < f->trouble_ends_ms ? FOLLOW_IDLE : rc;
+    return l->count > 0 && l->entries[l->count - 1].kind == FOLLOW_LIVE
+                   ? l->entries[l->count - 1].stat
+                   : (struct follow_stat){.inode = 0};
+}
+
+/* Returns the place at the beginning of a file. */
+static struct follow_place beginning_of(uint64_t head, uint64_t modified_ns)
+{
+    return (struct follow_place){
+            head, 0, follow_window_hash(&(struct follow_window){.size = 0}), modified_ns};
 }
 
 /* --- life cycle --- */
@@ -49,11 +52,19 @@ int follow_init(struct follow *f, const struct follow_files *files, struct rows 
             .state = FOLLOW_READING};
     rows_begin(rows, files->path);
     rc = follow_listing_read(&l, &f->log, err);
-    for (size_t i = 0; i < l.count && !l.entries[i].is_live; i++) {
-        f->modified_ns = MAX(f->modified_ns, l.entries[i].stat.modified_ns);
+    f->live = live_of(&l);
+    for (size_t i = l.count - (f->live.inode != 0 ? 1 : 0); i-- > 0;) {
+        struct follow_file file;
+
+        f->reading.modified_ns = MAX(f->reading.modified_ns, l.entries[i].stat.modified_ns);
+        if (f->previous.place.head == 0 && follow_listing_open(&l, i, &file, NULL) == 0) {
+            f->previous.place = beginning_of(file.head, file.stat.modified_ns);
+            follow_file_close(&f->log, &file);
+        }
     }
-    if (rc == 0 && (l.count == 0 || !l.entries[l.count - 1].is_live)) {
-        report(f, false, "waiting for %s, which does not exist yet", files->path);
+    if (rc == 0 && f->live.inode == 0) {
+        follow_watch_report(
+                f, FOLLOW_NOTICE, "waiting for %s, which does not exist yet", files->path);
     }
     follow_listing_close(&l);
     return rc;
@@ -61,9 +72,9 @@ int follow_init(struct follow *f, const struct follow_files *files, struct rows 
 
 void follow_close(struct follow *f)
 {
-    follow_file_close(&f->log, &f->file);
-    follow_file_close(&f->log, &f->next);
-    follow_file_close(&f->log, &f->previous);
+    follow_file_close(&f->log, &f->reading.file);
+    follow_file_close(&f->log, &f->leaving.next.file);
+    follow_file_close(&f->log, &f->previous.file);
 }
 
 int follow_resume(
@@ -71,8 +82,8 @@ int follow_resume(
 {
     f->line_max = line_max;
     if (position.size == 0 && skip == 0) {
-        if (f->modified_ns != 0) {
-            report(f, false,
+        if (f->reading.modified_ns != 0) {
+            follow_watch_report(f, FOLLOW_NOTICE,
                     "nothing is committed under this name yet, so the files that were "
                     "rotated before now are not sent");
         }
@@ -89,6 +100,8 @@ int follow_resume(
                 "beginning",
                 f->log.files->path);
     }
+    f->previous = (struct follow_previous){
+            .place = beginning_of(f->stored.previous_head, 0), .size = f->stored.previous_size};
     f->skip = skip;
     f->state = FOLLOW_SEEKING;
     return 0;
@@ -98,13 +111,13 @@ int follow_resume(
 
 static struct follow_place place_of_offset(const struct follow *f)
 {
-    return (struct follow_place){
-            f->file.head, f->offset, follow_window_hash(&f->before_offset), f->modified_ns};
+    return (struct follow_place){f->reading.file.head, f->reading.offset,
+            follow_window_hash(&f->reading.before_offset), f->reading.modified_ns};
 }
 
 static uint64_t parsed_offset(const struct follow *f)
 {
-    return f->offset - input_unread(&f->rows->input).size;
+    return f->reading.offset - input_unread(&f->rows->input).size;
 }
 
 /* A position lies at the beginning of a file or after its first record, and never inside a line
@@ -112,17 +125,20 @@ static uint64_t parsed_offset(const struct follow *f)
 struct bytes follow_position(const struct follow *f, uint8_t memory[static FOLLOW_POSITION_BYTES])
 {
     const struct input *in = &f->rows->input;
-    struct follow_window window = f->before_buffer;
+    struct follow_window window = f->reading.before_buffer;
     struct follow_position position = {.settings = follow_position_settings(f->log.rows),
             .line_max = (uint32_t)f->line_max,
-            .place = {f->file.head, parsed_offset(f), 0, f->modified_ns},
+            .place = {f->reading.file.head, parsed_offset(f), 0, f->reading.modified_ns},
             .lines = input_line(in) - 1,
-            .previous_head = f->previous.head,
-            .previous_size = f->previous_size};
-    bool is_between_records = f->has_passed_head ? !in->is_skipping && f->rows->lines_to_skip == 0
-                                                 : parsed_offset(f) == f->file.begin;
+            .previous_head = f->previous.size > 0 ? f->previous.place.head : 0,
+            .previous_size = f->previous.size,
+            .is_finished = f->state == FOLLOW_FINISHED};
+    bool is_between_records = f->reading.has_passed_head
+                                      ? !in->is_skipping && f->rows->lines_to_skip == 0
+                                      : parsed_offset(f) == f->reading.file.begin;
 
-    if (f->state < FOLLOW_READING || f->skip > 0 || f->file.handle == NULL || !is_between_records) {
+    if (f->state < FOLLOW_READING || f->skip > 0 || f->reading.file.handle == NULL ||
+            !is_between_records) {
         return bytes_text("");
     }
     follow_window_add(&window, bytes_of(in->data, in->start));
@@ -130,230 +146,222 @@ struct bytes follow_position(const struct follow *f, uint8_t memory[static FOLLO
     return follow_position_encode(&position, memory);
 }
 
-/* --- reports --- */
-
-void follow_report_skipped(struct follow *f)
-{
-    uint64_t total = f->bad_lines + f->rows->skipped;
-    uint64_t count = total - f->reported_lines;
-    char texts[2][FORMAT_TEXT_BYTES];
-
-    if (count > 0) {
-        report(f, true, "skipped %s line%s (%s since the start)%s%s", format_count(count, texts[0]),
-                count == 1 ? "" : "s", format_count(total, texts[1]),
-                f->latest_bad.text[0] == '\0' ? " that exceeded the size limit"
-                : count == 1                  ? ": "
-                                              : "; the latest: ",
-                f->latest_bad.text);
-    }
-    f->reported_lines = total;
-    f->latest_bad.text[0] = '\0';
-}
-
-/* Reports lines that were appended to the previous file after the follower had left it. */
-static void check_previous(struct follow *f)
-{
-    const struct follow_files *files = f->log.files;
-    struct follow_stat stat;
-    uint64_t late = 0;
-    uint8_t buffer[4096];
-    size_t size;
-    char count[FORMAT_TEXT_BYTES];
-
-    if (f->previous.handle == NULL) {
-        return;
-    }
-    files->stat(f->previous.handle, &stat);
-    while (files->read(f->previous.handle, f->previous_size + late, buffer, sizeof(buffer), &size,
-                   NULL) == 0 &&
-            size > 0) {
-        late += size;
-    }
-    if (late > 0) {
-        report(f, true,
-                "gap: %s bytes were appended to the previous file of %.200s after byte %" PRIu64
-                ", too late to be sent; make the program reopen its log after each rotation",
-                format_count(late, count), files->path, f->previous_size);
-        f->previous_size += late;
-    }
-    if (stat.is_deleted || stat.is_compressed) {
-        follow_file_close(&f->log, &f->previous);
-    }
-}
-
 /* --- changing the file --- */
 
 static void begin_file(struct follow *f, struct follow_file *file)
 {
-    f->file = *file;
+    f->reading = (struct follow_reading){.file = *file,
+            .offset = file->begin,
+            .modified_ns = file->stat.modified_ns,
+            .begun_ns = file->stat.modified_ns,
+            .is_original = file->head == f->previous.place.head};
     file->handle = NULL;
-    f->offset = f->file.begin;
-    f->modified_ns = f->file.stat.modified_ns;
-    f->before_offset.size = f->before_buffer.size = 0;
-    f->has_passed_head = f->was_truncated = false;
-    f->fruitless_listing = f->search_ms = 0;
+    f->searching = (struct follow_searching){.due_ms = 0};
+    f->state = FOLLOW_READING;
     f->is_position_due = true;
-    rows_begin(f->rows, f->file.name);
+    rows_begin(f->rows, f->reading.file.name);
     rows_forget_columns(f->rows);
 }
 
-/* Continues without a file. The next file is the first one that was modified after `modified_ns`. */
-static void abandon_file(struct follow *f)
+/* The current file has more to read after all. */
+static void keep_reading(struct follow *f)
 {
-    follow_file_close(&f->log, &f->file);
-    follow_file_close(&f->log, &f->next);
-    rows_begin(f->rows, f->log.files->path);
-    f->skip = 0;
-    f->fruitless_listing = f->search_ms = 0;
-    f->state = FOLLOW_READING;
+    follow_file_close(&f->log, &f->leaving.next.file);
+    f->state = MIN(f->state, FOLLOW_READING);
 }
 
 static int move_to_next_file(struct follow *f)
 {
-    check_previous(f);
-    follow_file_close(&f->log, &f->previous);
-    f->previous = f->file.handle != NULL ? f->file : (struct follow_file){.handle = NULL};
-    f->previous_size = f->offset;
-    if (f->next_warning.text[0] != '\0') {
-        report(f, true, "%s", f->next_warning.text);
+    struct follow_found *next = &f->leaving.next;
+
+    if (f->reading.file.head != 0) {
+        follow_watch_previous(f);
+        follow_file_close(&f->log, &f->previous.file);
+        f->previous =
+                (struct follow_previous){f->reading.file, place_of_offset(f), f->reading.offset};
     }
-    if (!f->next.is_live) {
-        report(f, false, "sending the rotated file %s", f->next.name);
+    if (next->loss.text[0] != '\0') {
+        follow_watch_report(f, FOLLOW_LOSS, "%s", next->loss.text);
     }
-    begin_file(f, &f->next);
+    if (!next->file.is_live) {
+        follow_watch_report(f, FOLLOW_NOTICE, "sending the rotated file %s", next->file.name);
+    }
+    f->skip = 0;
+    begin_file(f, &next->file);
+    return FOLLOW_AGAIN;
+}
+
+/* Handles a committed position that is in none of the files. */
+static int handle_gap(struct follow *f, uint64_t now_ms, struct error *err)
+{
+    const char *path = f->log.files->path;
+    bool is_finished = f->stored.is_finished && f->skip == 0;
+    int rc = tolerate(f, now_ms, FOLLOW_TROUBLE_MS,
+            error_set(err, ERR_NOT_FOUND,
+                    "the committed position is neither in %.150s nor in a rotated file; if that "
+                    "file is elsewhere, add --rotated PATTERN, or add --accept-gap to continue "
+                    "with the "
+                    "newer files",
+                    path),
+            err);
+
+    if (rc == FOLLOW_IDLE || !(is_finished || f->options.accepts_gap)) {
+        return rc;
+    }
+    follow_watch_report(f, FOLLOW_LOSS, "%s of %.200s; continuing with the newer files",
+            is_finished ? "possible gap: the last file that was sent has expired, and so may have "
+                          "later files"
+                        : "gap: the committed position is in none of the files",
+            path);
+    f->reading = (struct follow_reading){.modified_ns = f->stored.place.modified_ns};
+    f->searching = (struct follow_searching){.due_ms = 0};
+    rows_begin(f->rows, path);
+    if (f->previous.place.head == f->stored.place.head) {
+        f->previous.place.head = 0; /* A banner does not identify the previous file. */
+    }
+    f->skip = 0;
     f->state = FOLLOW_READING;
     return FOLLOW_AGAIN;
 }
 
-/* Handles a committed position that is in none of the files. `err` may describe a file that could
- * not be read. */
-static int handle_gap(struct follow *f, struct error *err)
+/* Continues in the file that holds the follower's place. */
+static void continue_in(struct follow *f, const struct follow_listing *l, struct follow_file *file)
 {
-    const struct error unreadable = *err;
-    const char *path = f->log.files->path;
-
-    if (f->options.accepts_gap) {
-        report(f, true,
-                "gap: the committed position is in none of the files of %.200s; continuing with "
-                "the files that were modified after it",
-                path);
-        f->modified_ns = f->stored.place.modified_ns;
-        f->file.head = 0;
-        abandon_file(f);
-        return FOLLOW_AGAIN;
+    if (f->state != FOLLOW_SEEKING) {
+        follow_file_close(&f->log, &f->reading.file);
+        f->reading.file = *file;
+        keep_reading(f);
+        return;
     }
-    return error_set(err, ERR_NOT_FOUND,
-            "the committed position is neither in %.150s nor in a rotated file%s%.150s; if that "
-            "file is elsewhere, add --rotated PATTERN, or add --accept-gap to continue with the "
-            "newer files",
-            path, unreadable.text[0] == '\0' ? "" : " that can be read: ", unreadable.text);
+    begin_file(f, file);
+    f->reading.begun_ns = f->stored.place.modified_ns;
+    f->reading.is_original |=
+            f->stored.is_finished || file->stat.modified_ns == f->stored.place.modified_ns;
+    f->state = f->stored.place.offset > file->begin ? FOLLOW_PRIMING : FOLLOW_READING;
+    if (f->previous.place.head != file->head) {
+        (void)follow_search_place(l, &f->previous.place, 0, &f->previous.file);
+    }
+    follow_watch_report(f, FOLLOW_NOTICE, "resuming at line %" PRIu64 " of %s",
+            f->stored.lines + f->skip + 1, file->name);
 }
 
-static int seek(struct follow *f, uint64_t now_ms, struct error *err)
+/* The first of several doubtful files is kept, because it may have gone out of sight since. */
+static void begin_leaving(struct follow *f, uint64_t now_ms, struct follow_found *found)
 {
-    struct follow_listing l;
-    struct follow_file found;
-    int rc = follow_listing_read(&l, &f->log, err);
-
-    if (rc == 0) {
-        rc = follow_search_place(&l, &f->stored.place, &found, err);
+    if (f->state == FOLLOW_LEAVING && found->is_doubtful && found->is_lost &&
+            f->leaving.next.is_lost) {
+        follow_file_close(&f->log, &found->file);
+        return;
     }
-    if (rc == 1) {
-        begin_file(f, &found);
-        f->state = f->stored.place.offset > f->file.begin ? FOLLOW_PRIMING : FOLLOW_READING;
-        if (f->stored.previous_head != f->file.head) {
-            (void)follow_search_head(&l, f->stored.previous_head, &f->previous);
-        }
-        f->previous.head = f->stored.previous_head;
-        f->previous_size = f->stored.previous_size;
-        report(f, false, "resuming at line %" PRIu64 " of %s", f->stored.lines + f->skip + 1,
-                f->file.name);
+    if (f->state != FOLLOW_LEAVING || found->file.stat.inode != f->leaving.next.file.stat.inode) {
+        f->leaving.found_ms = now_ms;
     }
-    follow_listing_close(&l);
-    if (rc < 0) {
-        return tolerate(f, now_ms, rc);
-    }
-    if (rc == 0 && tolerate(f, now_ms, ERR_NOT_FOUND) == FOLLOW_IDLE) {
-        return FOLLOW_IDLE;
-    }
-    f->trouble_ends_ms = 0;
-    return rc == 1 ? FOLLOW_AGAIN : handle_gap(f, err);
+    follow_file_close(&f->log, &f->leaving.next.file);
+    f->leaving.next = *found;
+    f->state = FOLLOW_LEAVING;
 }
 
-/* Continues in the copy of a truncated file, if the copy contains all that has been read. */
-static int handle_truncation(struct follow *f, uint64_t now_ms, struct error *err)
+static struct follow_end end_of(const struct follow *f)
 {
-    const struct follow_place place = place_of_offset(f);
-    struct follow_listing l;
-    struct follow_file copy;
-    int rc = follow_listing_read(&l, &f->log, err);
+    const struct follow_reading *r = &f->reading;
+    struct follow_end end = {
+            .place = f->state == FOLLOW_SEEKING ? f->stored.place : place_of_offset(f),
+            .previous = f->previous.place,
+            .previous_size = f->previous.size,
+            .start = bytes_of(r->start, r->start_size),
+            .begun_ns = r->begun_ns,
+            .was_live = r->file.is_live,
+            .is_original = r->is_original,
+            .accepts_gap = f->options.accepts_gap};
 
-    if (rc == 0) {
-        rc = follow_search_place(&l, &place, &copy, err);
+    if (r->file.handle != NULL) {
+        f->log.files->stat(r->file.handle, &end.stat);
     }
-    follow_listing_close(&l);
-    if (rc < 0) {
-        return tolerate(f, now_ms, rc);
+    if (f->state == FOLLOW_SEEKING && !f->stored.is_finished &&
+            end.place.head != end.previous.head && f->searching.failing_ms != 0 &&
+            f->searching.due_ms > f->searching.failing_ms + SEARCH_MS) {
+        end.place.modified_ns = 0; /* The file's time may have been set back. */
     }
-    f->trouble_ends_ms = 0;
-    report(f, true,
-            "%.150s was truncated, so lines that were written just before may be lost%s%.150s; "
-            "rotate it by renaming instead",
-            f->file.name, rc == 1 ? "; continuing in its copy " : "", rc == 1 ? copy.name : "");
-    if (rc == 1) {
-        follow_file_close(&f->log, &f->file);
-        f->file = copy;
-    } else if (f->state == FOLLOW_PRIMING) {
-        follow_close(f);
-        f->state = FOLLOW_SEEKING;
-    } else {
-        abandon_file(f);
-        f->was_truncated = true;
-    }
-    return FOLLOW_AGAIN;
-}
-
-/* Returns true if the live file has changed since the previous call. */
-static bool look_at_live_file(struct follow *f)
-{
-    const struct follow_stat before = f->live;
-
-    if (f->log.files->stat_path(f->log.files->context, &f->live, NULL) != 0) {
-        f->live = (struct follow_stat){.inode = 0};
-    }
-    return before.inode != f->live.inode || before.size != f->live.size ||
-           before.modified_ns != f->live.modified_ns;
+    return end;
 }
 
 /* A search may have to decompress a whole file, so it is repeated only if a file has changed. */
-static int search_next_file(struct follow *f, uint64_t now_ms, struct error *err)
+static int search(struct follow *f, uint64_t now_ms, struct error *err)
 {
-    const struct follow_end end = {.place = place_of_offset(f),
-            .inode = f->file.handle != NULL ? f->file.stat.inode : 0,
-            .was_truncated = f->was_truncated,
-            .accepts_gap = f->options.accepts_gap};
+    const struct follow_end end = end_of(f);
+    struct follow_found found = {.is_lost = false};
     struct follow_listing l;
     int rc = follow_listing_read(&l, &f->log, err);
+    uint64_t sizes_hash = l.sizes_hash;
 
-    if (rc == 0 && l.sizes_hash != f->fruitless_listing) {
-        rc = follow_search_next(&l, &end, &f->next, &f->next_warning, err);
+    f->live = live_of(&l);
+    if (rc == 0 && sizes_hash != f->searching.fruitless_listing) {
+        rc = follow_search(&l, &end, &found, err);
     }
-    f->fruitless_listing = rc == 0 ? l.sizes_hash : 0;
+    if (rc == FOLLOW_FOUND_SAME) {
+        continue_in(f, &l, &found.file);
+    }
     follow_listing_close(&l);
-    if (rc < 0) {
-        return tolerate(f, now_ms, rc);
+    if (rc == FOLLOW_FOUND_SAME) {
+        return FOLLOW_AGAIN;
     }
-    f->trouble_ends_ms = 0;
-    f->found_ms = now_ms;
-    f->search_ms = rc == 1 ? now_ms : now_ms + SEARCH_MS;
-    return rc == 1 ? FOLLOW_AGAIN : FOLLOW_IDLE;
+    if (rc < 0) {
+        return tolerate(
+                f, now_ms, found.is_doubtful ? FOLLOW_COMPRESSION_MS : FOLLOW_TROUBLE_MS, rc, err);
+    }
+    if (f->state == FOLLOW_SEEKING) {
+        follow_file_close(&f->log, &found.file);
+        return handle_gap(f, now_ms, err);
+    }
+    if (rc == FOLLOW_FOUND_NOTHING) {
+        f->searching = (struct follow_searching){.due_ms = now_ms + SEARCH_MS,
+                .fruitless_listing = sizes_hash,
+                .empty_inode = f->live.inode};
+        return FOLLOW_IDLE;
+    }
+    /* Nothing can lie before a live file that was already the only candidate while it was empty. */
+    if (f->state == FOLLOW_FINISHED && found.is_lost && found.file.is_live &&
+            found.file.stat.inode == f->searching.empty_inode &&
+            now_ms < f->searching.due_ms + SEARCH_MS) {
+        found = (struct follow_found){.file = found.file};
+    }
+    f->searching = (struct follow_searching){.due_ms = now_ms + RETRY_MS};
+    begin_leaving(f, now_ms, &found);
+    return FOLLOW_AGAIN;
+}
+
+/* Looks at the live file. Only a listing can show whether a dated file is still the live one. */
+static bool is_search_due(struct follow *f, uint64_t now_ms)
+{
+    const struct follow_files *files = f->log.files;
+    const struct follow_stat before = f->live;
+
+    if (files->is_dated || f->searching.failing_ms != 0) {
+        return now_ms >= f->searching.due_ms;
+    }
+    if (files->stat_path(files->context, &f->live, NULL) != 0) {
+        f->live = (struct follow_stat){.inode = 0};
+    }
+    if (f->state == FOLLOW_LEAVING) {
+        return f->leaving.next.is_doubtful && now_ms >= f->searching.due_ms;
+    }
+    return (f->reading.file.handle == NULL || f->live.inode != f->reading.file.stat.inode) &&
+           (now_ms >= f->searching.due_ms || before.inode != f->live.inode ||
+                   before.size != f->live.size || before.modified_ns != f->live.modified_ns);
 }
 
 /* If the next file has itself been rotated, the program has long left this one. */
-static bool is_finished(const struct follow *f, uint64_t now_ms)
+static bool may_leave(const struct follow *f, uint64_t now_ms)
 {
-    return f->file.handle == NULL || f->file.stat.is_compressed || !f->next.is_live ||
-           now_ms >= f->found_ms + FOLLOW_QUIET_MS;
+    const struct follow_file *file = &f->reading.file;
+    const struct follow_found *next = &f->leaving.next;
+
+    if (next->is_doubtful) {
+        return now_ms >= f->leaving.found_ms + FOLLOW_TROUBLE_MS && f->searching.failing_ms == 0;
+    }
+    return file->handle == NULL || file->stat.is_compressed ||
+           next->file.stat.inode != f->live.inode ||
+           now_ms >= f->leaving.found_ms + FOLLOW_QUIET_MS;
 }
 
 /* Handles a file that ends before its committed records do, for example after a power failure. New
@@ -361,13 +369,13 @@ static bool is_finished(const struct follow *f, uint64_t now_ms)
 static int handle_lost_records(struct follow *f, struct error *err)
 {
     int rc = error_set(err, ERR_NOT_FOUND, "%.300s has lost its last %" PRIu64 " committed records",
-            f->file.name, f->skip);
+            f->reading.file.name, f->skip);
     const struct error what = *err;
 
     if (!f->options.accepts_gap) {
         return error_set(err, rc, "%.400s; add --accept-gap to continue at its end", what.text);
     }
-    report(f, true, "%.400s; continuing at its end", what.text);
+    follow_watch_report(f, FOLLOW_LOSS, "%.400s; continuing at its end", what.text);
     f->skip = 0;
     return FOLLOW_AGAIN;
 }
@@ -375,28 +383,35 @@ static int handle_lost_records(struct follow *f, struct error *err)
 /* Decides what to do when the file has nothing more to read. */
 static int handle_end(struct follow *f, uint64_t now_ms, bool is_committed, struct error *err)
 {
-    bool has_rest = input_unread(&f->rows->input).size > 0;
+    bool is_open = f->reading.file.handle != NULL;
+    bool has_rest = is_open && input_unread(&f->rows->input).size > 0;
 
-    if (f->skip > 0 && (!has_rest || f->state == FOLLOW_FINISHING)) {
+    if (is_open && f->skip > 0 && (!has_rest || f->state == FOLLOW_COMMITTING)) {
+        /* The file may be a copy that is still growing. */
+        if (!f->reading.file.is_live && now_ms < f->read_ms + FOLLOW_TROUBLE_MS) {
+            return FOLLOW_IDLE;
+        }
         return handle_lost_records(f, err);
     }
-    if (f->next.handle == NULL) {
-        bool has_changed = look_at_live_file(f);
-        bool is_rotated = f->file.handle == NULL || f->live.inode != f->file.stat.inode;
-
-        return is_rotated && (has_changed || now_ms >= f->search_ms)
-                       ? search_next_file(f, now_ms, err)
-                       : FOLLOW_IDLE;
+    if (f->state == FOLLOW_COMMITTING) {
+        return is_committed ? move_to_next_file(f) : FOLLOW_IDLE;
     }
-    if (!is_finished(f, now_ms) || !is_committed) {
-        return FOLLOW_IDLE;
-    }
-    if (f->state == FOLLOW_READING && has_rest) {
-        rows_end(f->rows);
-        f->state = FOLLOW_FINISHING;
+    if (f->state == FOLLOW_LEAVING && is_committed && may_leave(f, now_ms)) {
+        if (has_rest) {
+            rows_end(f->rows);
+        }
+        f->state = FOLLOW_COMMITTING;
         return FOLLOW_AGAIN;
     }
-    return move_to_next_file(f);
+    if (is_search_due(f, now_ms)) {
+        return search(f, now_ms, err);
+    }
+    if (f->state == FOLLOW_READING && is_open && !has_rest && f->searching.failing_ms == 0 &&
+            f->live.inode != f->reading.file.stat.inode && now_ms >= f->read_ms + FOLLOW_QUIET_MS) {
+        f->state = FOLLOW_FINISHED;
+        return FOLLOW_POSITION;
+    }
+    return FOLLOW_IDLE;
 }
 
 /* --- reading --- */
@@ -406,65 +421,119 @@ static int is_intact(struct follow *f, struct error *err)
 {
     const struct follow_place place = place_of_offset(f);
 
-    if (f->file.stat.is_compressed) {
+    if (f->reading.file.stat.is_compressed) {
         return 1;
     }
-    return f->offset == f->file.begin ? follow_file_has_same_head(&f->log, &f->file, err)
-                                      : follow_file_contains(&f->log, &f->file, &place, err);
+    return f->reading.offset == f->reading.file.begin
+                   ? follow_file_has_same_head(&f->log, &f->reading.file, err)
+                   : follow_file_contains(&f->log, &f->reading.file, &place, err);
 }
 
-/* Leaves out everything between the first record and the stored position. */
+/* Leaves out everything between the first records and the stored position. */
 static int jump_to_position(struct follow *f, struct error *err)
 {
     int rc;
 
     rows_jump(f->rows, f->stored.lines);
-    f->offset = f->stored.place.offset;
-    rc = follow_file_read_window(&f->log, &f->file, f->offset, &f->before_offset, err);
+    f->reading.offset = f->stored.place.offset;
+    rc = follow_file_read_window(
+            &f->log, &f->reading.file, f->reading.offset, &f->reading.before_offset, err);
     if (rc < 0) {
         return rc;
     }
-    f->before_buffer = f->before_offset;
-    f->has_passed_head = true;
+    f->reading.before_buffer = f->reading.before_offset;
+    f->reading.has_passed_head = true;
     f->state = FOLLOW_READING;
-    if (rc == 0 || follow_window_hash(&f->before_offset) != f->stored.place.window) {
+    if (rc == 0 || follow_window_hash(&f->reading.before_offset) != f->stored.place.window) {
         follow_close(f); /* The file has been truncated since it was found. */
         f->state = FOLLOW_SEEKING;
     }
     return FOLLOW_AGAIN;
 }
 
+/* Closes a file that was truncated, or whose compression is incomplete, which leads to a search. */
+static int drop_file(struct follow *f, uint64_t now_ms, int rc, struct error *err)
+{
+    if (rc < 0 && !f->reading.file.stat.is_compressed) {
+        return rc;
+    }
+    follow_file_close(&f->log, &f->reading.file);
+    keep_reading(f);
+    f->searching.due_ms = f->searching.fruitless_listing = 0;
+    if (rc < 0) {
+        return tolerate(f, now_ms, FOLLOW_COMPRESSION_MS, rc, err);
+    }
+    if (f->state == FOLLOW_PRIMING) {
+        follow_close(f);
+        f->state = FOLLOW_SEEKING;
+    }
+    follow_watch_report(f, FOLLOW_WARNING,
+            "%.150s was truncated, so lines that were written just before may be lost; "
+            "rotate it by renaming instead",
+            f->reading.file.name);
+    return FOLLOW_AGAIN;
+}
+
+static void add_bytes(struct follow_reading *r, struct bytes next)
+{
+    if (r->offset == r->file.begin + r->start_size) {
+        size_t size = MIN(next.size, sizeof(r->start) - r->start_size);
+
+        memcpy(r->start + r->start_size, next.data, size);
+        r->start_size += size;
+    }
+    follow_window_add(&r->before_offset, next);
+    r->offset += next.size;
+}
+
 static int read_more(struct follow *f, uint64_t now_ms, bool is_committed, struct error *err)
 {
     const struct follow_files *files = f->log.files;
+    struct follow_reading *r = &f->reading;
     struct input *in = &f->rows->input;
     struct follow_stat stat;
     uint8_t *room;
     size_t size;
     int rc;
 
-    if (f->file.handle == NULL || f->state == FOLLOW_FINISHING) {
+    if (r->file.handle == NULL || f->state == FOLLOW_COMMITTING) {
         return handle_end(f, now_ms, is_committed, err);
     }
-    follow_window_add(&f->before_buffer, bytes_of(in->data, in->start));
+    follow_window_add(&r->before_buffer, bytes_of(in->data, in->start));
     room = input_room(in, &size);
-    files->stat(f->file.handle, &stat);
-    rc = files->read(f->file.handle, f->offset, room, INPUT_READ_BYTES, &size, err);
+    files->stat(r->file.handle, &stat);
+    rc = files->read(r->file.handle, r->offset, room, INPUT_READ_BYTES, &size, err);
     rc = rc == 0 ? is_intact(f, err) : rc;
     if (rc != 1) {
-        return rc < 0 ? rc : handle_truncation(f, now_ms, err);
+        return drop_file(f, now_ms, rc, err);
     }
-    f->modified_ns = stat.modified_ns;
+    r->modified_ns = stat.modified_ns;
     if (size == 0) {
         return f->state == FOLLOW_PRIMING ? jump_to_position(f, err)
                                           : handle_end(f, now_ms, is_committed, err);
     }
     rows_filled(f->rows, size);
-    follow_window_add(&f->before_offset, bytes_of(room, size));
-    f->offset += size;
+    add_bytes(r, bytes_of(room, size));
     f->read_ms = now_ms;
-    follow_file_close(&f->log, &f->next); /* The file is not quiet, so the wait begins again. */
+    f->searching.failing_ms = f->searching.fruitless_listing = 0;
+    keep_reading(f);
     return FOLLOW_AGAIN;
+}
+
+/* Without a header, the first row sets the number of columns. A rotation may have cut that row, so
+ * a second row with more fields corrects the number, unless bad lines stop the follower. */
+static bool adopt_columns(struct follow *f, struct row *row)
+{
+    struct record_key_finder *keys = &f->rows->keys;
+
+    if (f->reading.samples != 1 || f->rows->error != ROWS_BAD_KEY ||
+            keys->options.kind != RECORD_KEY_CSV || record_key_has_header(keys) ||
+            !(f->options.skips_bad || f->state == FOLLOW_PRIMING || f->skip > 0)) {
+        return false;
+    }
+    keys->columns = row->record.fields;
+    return record_key_find(keys, row->record.body, row->record.fields, &row->key) ==
+           RECORD_KEY_FOUND;
 }
 
 /* An earlier command has already dealt with the bad lines among its committed records. */
@@ -480,7 +549,7 @@ static int handle_bad_line(struct follow *f, int rc, struct error *err)
         return error_set(err, rc, "%.450s; add --skip-bad to skip and report such lines", bad.text);
     }
     rows_skip_error(f->rows);
-    f->has_passed_head = true;
+    f->reading.has_passed_head = true;
     if (is_new) {
         f->bad_lines++;
         f->latest_bad = bad;
@@ -490,9 +559,15 @@ static int handle_bad_line(struct follow *f, int rc, struct error *err)
 
 static int handle_record(struct follow *f, struct error *err)
 {
-    f->has_passed_head = true;
+    const struct record_key_finder *keys = &f->rows->keys;
+
+    f->reading.has_passed_head = true;
+    if (f->reading.samples < SAMPLES &&
+            (keys->options.kind != RECORD_KEY_CSV || keys->columns > 0 || keys->last <= 1)) {
+        f->reading.samples++;
+    }
     if (f->state == FOLLOW_PRIMING) {
-        return jump_to_position(f, err);
+        return f->reading.samples == SAMPLES ? jump_to_position(f, err) : FOLLOW_AGAIN;
     }
     if (f->skip > 0) {
         f->skip--;
@@ -503,7 +578,7 @@ static int handle_record(struct follow *f, struct error *err)
 
 bool follow_is_streaming(const struct follow *f)
 {
-    return f->state == FOLLOW_READING && f->has_passed_head && f->skip == 0 &&
+    return f->state == FOLLOW_READING && f->reading.has_passed_head && f->skip == 0 &&
            !f->is_position_due && f->rows->lines_to_skip == 0;
 }
 
@@ -511,7 +586,8 @@ bool follow_is_streaming(const struct follow *f)
 static int prepare(struct follow *f, uint64_t now_ms, struct error *err)
 {
     if (f->state == FOLLOW_SEEKING) {
-        return seek(f, now_ms, err);
+        follow_watch_check(f, now_ms);
+        return now_ms >= f->searching.due_ms ? search(f, now_ms, err) : FOLLOW_IDLE;
     }
     if (f->state == FOLLOW_PRIMING && parsed_offset(f) >= f->stored.place.offset) {
         return jump_to_position(f, err);
@@ -536,16 +612,12 @@ int follow_next(
     }
     rc = rows_next(f->rows, row, err);
     if (rc < 0) {
-        return handle_bad_line(f, rc, err);
+        return adopt_columns(f, row) ? handle_record(f, err) : handle_bad_line(f, rc, err);
     }
     if (rc != ROWS_MORE) {
         return rc == ROWS_HEADER ? FOLLOW_HEADER : handle_record(f, err);
     }
-    if (now_ms >= f->check_ms) {
-        f->check_ms = now_ms + CHECK_MS;
-        follow_report_skipped(f);
-        check_previous(f);
-    }
+    follow_watch_check(f, now_ms);
     return read_more(f, now_ms, is_committed, err);
 }
 

@@ -18,7 +18,7 @@
  *
  * After every read, the bytes before it are read again. If they have changed, the file was
  * truncated, even if it has since grown beyond the offset. The follower then discards that read,
- * and continues in the copy that `copytruncate` has made.
+ * closes the file, and searches for a file that holds its place (follow_search.h).
  *
  * Files are accessed only through follow_files.h. Times are monotonic milliseconds. */
 #pragma once
@@ -27,7 +27,9 @@
 
 enum {
     FOLLOW_QUIET_MS = 1000,
-    FOLLOW_TROUBLE_MS = 3000, /* A search that fails is repeated for this long. */
+    FOLLOW_TROUBLE_MS = 3000, /* A failed or doubtful search is repeated for this long. */
+    FOLLOW_COMPRESSION_MS = 60000, /* A compressed file may stay incomplete for this long. */
+    FOLLOW_WAIT_MS = 10000, /* A wait is reported when it has lasted this long. */
     FOLLOW_POLL_MS = 40, /* The longest time between two looks at an idle file. */
 };
 
@@ -39,14 +41,67 @@ enum follow_status {
     FOLLOW_POSITION, /* The owner must pass follow_position to the node before any other record. */
 };
 
-/*   SEEKING ──► PRIMING ──► READING ◄──► FINISHING
+/*                             ┌───────────── the next file begins ─────────────┐
+ *                             ▼                                                │
+ *   SEEKING ──► PRIMING ──► READING ◄──► FINISHED ──► LEAVING ──► COMMITTING ──┘
+ *                             ▲                          ▲
+ *                             └──────────────────────────┘
  *
- * A follower without a position begins in READING, without a file. */
+ * New bytes lead back to READING. A follower without a position begins there, without a file. */
 enum follow_state {
-    FOLLOW_SEEKING, /* It is looking for the file that contains `place`. */
-    FOLLOW_PRIMING, /* It is reading that file's header and first record, to learn the columns. */
+    FOLLOW_SEEKING, /* It is looking for the file that holds the stored position. */
+    FOLLOW_PRIMING, /* It is reading that file's header and first records, to learn the columns. */
     FOLLOW_READING,
-    FOLLOW_FINISHING, /* It has ended the last line of the file, and awaits the commit. */
+    FOLLOW_FINISHED, /* The file is rotated and quiet, but no later file has a record. */
+    FOLLOW_LEAVING, /* The next file is known, and the program may still write to this one. */
+    FOLLOW_COMMITTING, /* It has ended the last line of the file, and awaits the commit. */
+};
+
+/* The file that is being read. All fields are reset when another file begins. */
+struct follow_reading {
+    /* It is closed before the first file, and after a truncation or a failed read. */
+    struct follow_file file;
+    uint64_t offset; /* Where the next read begins. */
+    uint64_t modified_ns; /* The file's modification time before the latest read. */
+    uint64_t begun_ns; /* Its earliest known modification time. */
+    struct follow_window before_offset;
+    struct follow_window before_buffer; /* The bytes that precede the buffer of `rows`. */
+    uint8_t start[FOLLOW_BANNER_BYTES];
+    size_t start_size;
+    bool has_passed_head; /* The file's first record has been read. */
+    unsigned samples; /* How many records have shown the number of columns, up to two. */
+    bool is_original; /* See struct follow_end. */
+};
+
+/* The searches since the latest read that returned bytes. */
+struct follow_searching {
+    uint64_t due_ms; /* When the next search is due, even if the live file has not changed. */
+    uint64_t fruitless_listing; /* The `sizes_hash` of a listing without a next file, or 0. */
+    uint64_t empty_inode; /* The live file of that listing. */
+    uint64_t failing_ms; /* Since when searches or reads have failed, or 0. */
+    struct error failure;
+};
+
+/* Valid in LEAVING and COMMITTING. */
+struct follow_leaving {
+    struct follow_found next;
+    uint64_t found_ms;
+};
+
+/* The file before the current one. It stays open, so that late lines can be reported. */
+struct follow_previous {
+    struct follow_file file;
+    struct follow_place place;
+    uint64_t size;
+};
+
+/* The state of follow_watch.c. */
+struct follow_watch {
+    uint64_t check_ms;
+    uint64_t reported_lines; /* How many bad and overlong lines have been reported. */
+    uint64_t progress; /* This changes whenever a line is completed. */
+    uint64_t rest_bytes; /* The first size of the incomplete line that was seen since then. */
+    uint64_t waiting_ms; /* Since when there has been a reason to report a wait, or 0. */
 };
 
 struct follow_options {
@@ -65,29 +120,15 @@ struct follow {
     uint64_t skip; /* The committed records that remain to be skipped. */
     bool is_position_due;
 
-    struct follow_file file; /* It is closed before the first file, and after a truncation. */
-    uint64_t offset; /* Where the next read begins. */
-    uint64_t modified_ns; /* The file's modification time before the latest read. */
-    struct follow_window before_offset;
-    struct follow_window before_buffer; /* The bytes that precede the buffer of `rows`. */
-    bool has_passed_head; /* The file's first record has been read. */
-    bool was_truncated;
+    struct follow_reading reading;
+    struct follow_searching searching;
+    struct follow_leaving leaving;
+    struct follow_previous previous;
+    struct follow_watch watch;
+    struct follow_stat live; /* The live file at the latest look, or zeros. */
     uint64_t read_ms; /* When a read last returned bytes. */
 
-    struct follow_file next; /* The file after `file`, once it has been found. */
-    struct error next_warning;
-    uint64_t found_ms;
-    struct follow_stat live; /* The live file at the latest look, or zeros. */
-    uint64_t search_ms; /* When the next search is due, even if the live file has not changed. */
-    uint64_t fruitless_listing; /* The `sizes_hash` of a listing without a next file, or 0. */
-    uint64_t trouble_ends_ms; /* When a failing search becomes an error, or 0. */
-
-    struct follow_file previous; /* It stays open, so that late lines can be reported. */
-    uint64_t previous_size;
-    uint64_t check_ms; /* When the previous file and the bad lines are next reported. */
-
     uint64_t bad_lines;
-    uint64_t reported_lines; /* How many bad and overlong lines have been reported. */
     struct error latest_bad;
 };
 
@@ -116,5 +157,8 @@ struct bytes follow_position(const struct follow *f, uint8_t memory[static FOLLO
 /* Returns how long the owner should wait after FOLLOW_IDLE. A busy file is read more often. */
 int follow_wait_ms(const struct follow *f, uint64_t now_ms);
 
-/* Reports the skipped lines that have not been reported yet. */
-void follow_report_skipped(struct follow *f);
+/* True at the end of a file, where the follower should not have to await the commit interval. */
+static inline bool follow_wants_commit(const struct follow *f)
+{
+    return f->state > FOLLOW_READING;
+}

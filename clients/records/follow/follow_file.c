@@ -2,7 +2,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/hash.h"
 #include "base/macros.h"
@@ -83,6 +82,7 @@ static int read_head(const struct follow_log *log, struct follow_file *file, str
         add_bytes(&h, bytes_of(buffer, rc == 0 ? size : 0));
     }
     file->begin = h.begin;
+    file->is_unended = !is_complete(&h);
     file->head = is_complete(&h) || (!file->is_live && h.has_begun_last)
                          ? hash_stream_value(h.hash) | 1
                          : 0;
@@ -90,13 +90,13 @@ static int read_head(const struct follow_log *log, struct follow_file *file, str
     return rc;
 }
 
-int follow_file_open(
-        const struct follow_log *log, const char *name, struct follow_file *file, struct error *err)
+int follow_file_open(const struct follow_log *log, const char *name, bool is_live,
+        struct follow_file *file, struct error *err)
 {
     const struct follow_files *files = log->files;
     int rc;
 
-    *file = (struct follow_file){.is_live = strcmp(name, files->path) == 0};
+    *file = (struct follow_file){.is_live = is_live};
     (void)snprintf(file->name, sizeof(file->name), "%s", name);
     rc = files->open(files->context, name, &file->handle, err);
     if (rc == 0) {

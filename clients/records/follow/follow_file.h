@@ -24,11 +24,12 @@ struct follow_file {
      * leaves NUL bytes before it. */
     uint64_t begin;
     uint64_t head; /* 0 if the file contains no complete record yet. */
+    bool is_unended; /* Its first record has no line end, so `head` changes if the file grows. */
 };
 
 /* Opens a file and computes its head. In a rotated file, a last line without an end is complete. */
-int follow_file_open(const struct follow_log *log, const char *name, struct follow_file *file,
-        struct error *err);
+int follow_file_open(const struct follow_log *log, const char *name, bool is_live,
+        struct follow_file *file, struct error *err);
 void follow_file_close(const struct follow_log *log, struct follow_file *file);
 
 /* Reads the window before an offset. Returns 1, 0 if the file is shorter, or an error. */

@@ -22,11 +22,19 @@ struct follow_stat {
 /* Receives one file of a listing. `name` is borrowed. */
 typedef void follow_add_function(void *listing, const char *name, const struct follow_stat *stat);
 
+enum follow_level {
+    FOLLOW_NOTICE,
+    FOLLOW_WARNING, /* This and the following levels are shown even with --quiet. */
+    FOLLOW_WAIT, /* No lines can be read. The report is repeated every second while that lasts. */
+    FOLLOW_LOSS, /* Lines were not sent, or may have been missed. */
+};
+
 struct follow_files {
     const char *path; /* The name of the live file. */
     /* The user has given a pattern, so every listed file is a rotated file. Otherwise the listing
      * contains the files whose names begin with `path`, and the follower selects among them. */
     bool has_pattern;
+    bool is_dated; /* `path` is a pattern too, and the newest listed file is the live file. */
     void *context;
     int (*list)(void *context, follow_add_function *add, void *listing, struct error *err);
     /* Examines the live file. Returns ERR_NOT_FOUND if it does not exist. */
@@ -38,6 +46,6 @@ struct follow_files {
     int (*read)(void *handle, uint64_t offset, uint8_t *to, size_t capacity, size_t *size,
             struct error *err);
     void (*close)(void *handle);
-    /* Tells the user something. A problem must be shown even with --quiet. */
-    void (*report)(void *context, bool is_problem, const char *text);
+    /* Tells the user something. Waits and losses also reach the cluster. */
+    void (*report)(void *context, enum follow_level level, const char *text);
 };

@@ -1,5 +1,6 @@
 #include "clients/records/follow/follow_listing.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,7 +11,10 @@
 
 enum {
     COUNTER_DIGITS_MAX = 5,
+    UNIX_TIME_DIGITS = 10,
 };
+
+static const char DIGITS[] = "0123456789";
 
 /* Formats that cannot be read are listed too, so that such a file is reported and not skipped. */
 static const char *const EXTENSIONS[] = {".gz", ".zst", ".xz", ".bz2", ".lz4", ".zip", ".Z"};
@@ -27,25 +31,14 @@ static size_t stem_size_of(const char *name)
     return strlen(name);
 }
 
-static bool consists_of(struct bytes text, const char *characters)
+/* True if the stem is the name of the live file, followed by a number or a date. */
+static bool has_rotated_name(const char *name, size_t stem_size, const char *path)
 {
-    return strspn((const char *)text.data, characters) >= text.size;
-}
+    size_t at = strlen(path) + 1;
 
-/* Returns the number or date in the name of a rotated file, or no bytes for any other name. */
-static struct bytes suffix_of(struct bytes stem, const char *path)
-{
-    struct bytes suffix;
-
-    if (stem.size < strlen(path) + 2 || !bytes_starts_with(stem, bytes_text(path)) ||
-            strchr(".-_", stem.data[strlen(path)]) == NULL) {
-        return bytes_text("");
-    }
-    suffix = bytes_skip(stem, strlen(path) + 1);
-    return consists_of(bytes_of(suffix.data, 1), "0123456789") &&
-                           consists_of(suffix, "0123456789.-_:TZ")
-                   ? suffix
-                   : bytes_text("");
+    return stem_size > at && strncmp(name, path, at - 1) == 0 &&
+           strchr(".-_", name[at - 1]) != NULL && strspn(name + at, DIGITS) > 0 &&
+           at + strspn(name + at, "0123456789.-_:TZ") >= stem_size;
 }
 
 static void add_entry(struct follow_listing *l, const char *name, struct follow_entry entry)
@@ -54,8 +47,9 @@ static void add_entry(struct follow_listing *l, const char *name, struct follow_
     const uint64_t state[] = {identity[0], identity[1], entry.stat.size, entry.stat.modified_ns};
 
     entry.name = memcpy(xmalloc(strlen(name) + 1), name, strlen(name) + 1);
-    l->entries = array_grow(l->entries, l->count, sizeof(entry));
-    l->entries[l->count++] = entry;
+    l->entries = array_grow(l->entries, l->total, sizeof(entry));
+    l->entries[l->total++] = entry;
+    l->count += entry.kind == FOLLOW_TEMPORARY ? 0 : 1;
     l->names_hash += hash_words(identity, COUNT_OF(identity));
     l->sizes_hash += hash_words(state, COUNT_OF(state));
 }
@@ -65,17 +59,24 @@ static void add_rotated(void *listing, const char *name, const struct follow_sta
 {
     struct follow_listing *l = listing;
     const struct follow_files *files = l->log->files;
-    struct follow_entry entry = {
-            .stem_size = stem_size_of(name), .stat = *stat, .counter = FOLLOW_NO_COUNTER};
-    struct bytes suffix = suffix_of(bytes_of(name, entry.stem_size), files->path);
-    uint64_t number;
+    struct follow_entry entry = {.stem_size = stem_size_of(name), .stat = *stat};
+    const char *dot = strrchr(name, '.');
 
-    if ((suffix.size == 0 && !files->has_pattern) || strcmp(name, files->path) == 0 ||
-            (l->count > 0 && l->entries[0].is_live && l->entries[0].stat.inode == stat->inode)) {
+    if (dot != NULL && strcmp(dot, ".tmp") == 0) {
+        entry.kind = FOLLOW_TEMPORARY;
+        entry.stem_size = (size_t)(dot - name);
+    }
+    if (!(files->has_pattern || has_rotated_name(name, entry.stem_size, files->path)) ||
+            strcmp(name, files->path) == 0 ||
+            (l->total > 0 && l->entries[0].kind == FOLLOW_LIVE &&
+                    l->entries[0].stat.inode == stat->inode)) {
         return;
     }
-    if (suffix.size <= COUNTER_DIGITS_MAX && bytes_to_u64(suffix, &number)) {
-        entry.counter = (int64_t)number;
+    for (size_t at = 0; at < entry.stem_size; at += MAX(strspn(name + at, DIGITS), 1)) {
+        entry.counter_at = isdigit((uint8_t)name[at]) ? at : entry.counter_at;
+    }
+    if (isdigit((uint8_t)name[entry.counter_at])) {
+        entry.counter = MIN(strtoll(name + entry.counter_at, NULL, 10), INT64_MAX - 1);
     }
     add_entry(l, name, entry);
 }
@@ -83,7 +84,7 @@ static void add_rotated(void *listing, const char *name, const struct follow_sta
 static int read_entries(struct follow_listing *l, const struct follow_log *log, struct error *err)
 {
     const struct follow_files *files = log->files;
-    struct follow_entry live = {.rank = UINT64_MAX, .is_live = true};
+    struct follow_entry live = {.stem_size = strlen(files->path), .kind = FOLLOW_LIVE};
     int rc = files->stat_path(files->context, &live.stat, err);
 
     *l = (struct follow_listing){.log = log};
@@ -100,94 +101,221 @@ static bool is_copy_of(const struct follow_log *log, const char *compressed, con
     struct follow_file file;
     bool is_copy;
 
-    if (follow_file_open(log, original, &file, NULL) != 0) {
+    if (follow_file_open(log, original, false, &file, NULL) != 0) {
         return false;
     }
-    is_copy = follow_file_open(log, compressed, &copy, NULL) != 0 || copy.head == 0 ||
+    is_copy = follow_file_open(log, compressed, false, &copy, NULL) != 0 || copy.head == 0 ||
               copy.head == file.head;
     follow_file_close(log, &copy);
     follow_file_close(log, &file);
     return is_copy;
 }
 
-static bool is_being_compressed(const struct follow_listing *l, const struct follow_entry *entry)
+/* --- the order --- */
+
+static int compare_numbers(uint64_t a, uint64_t b)
 {
-    for (size_t i = 0; entry->name[entry->stem_size] != '\0' && i < l->count; i++) {
-        if (bytes_equal_text(bytes_of(entry->name, entry->stem_size), l->entries[i].name)) {
-            return is_copy_of(l->log, entry->name, l->entries[i].name);
-        }
-    }
-    return false;
+    return (a > b) - (a < b);
 }
 
-static int compare_entries(const void *a, const void *b)
+/* Compares two stems, and the numbers in them as numbers. If `is_shape` is set, all numbers are
+ * equal. */
+static int compare_stems(const struct follow_entry *a, const struct follow_entry *b, bool is_shape)
 {
-    const struct follow_entry *left = a;
-    const struct follow_entry *right = b;
+    size_t i = 0;
+    size_t k = 0;
+    int order = 0;
 
-    if (left->rank != right->rank) {
-        return left->rank < right->rank ? -1 : 1;
+    while (order == 0 && i < a->stem_size && k < b->stem_size) {
+        if (!isdigit((uint8_t)a->name[i]) || !isdigit((uint8_t)b->name[k])) {
+            order = compare_numbers((uint8_t)a->name[i++], (uint8_t)b->name[k++]);
+            continue;
+        }
+        if (!is_shape) {
+            order = compare_numbers(
+                    strtoull(a->name + i, NULL, 10), strtoull(b->name + k, NULL, 10));
+        }
+        if (i == a->counter_at && MIN(a->counter, b->counter) < 0) {
+            order = -order;
+        }
+        i += strspn(a->name + i, DIGITS);
+        k += strspn(b->name + k, DIGITS);
     }
-    if (left->counter != right->counter) {
-        return left->counter > right->counter ? -1 : 1;
-    }
-    return bytes_compare(
-            bytes_of(left->name, left->stem_size), bytes_of(right->name, right->stem_size));
+    return order != 0 ? order : compare_numbers(a->stem_size - i, b->stem_size - k);
 }
 
-static void sort_entries(struct follow_listing *l)
+static int compare_names(const void *left, const void *right)
 {
-    size_t counters = 0;
-    size_t dates = 0;
+    const struct follow_entry *a = left;
+    const struct follow_entry *b = right;
+    int order = a->kind != b->kind ? compare_numbers(a->kind, b->kind) : compare_stems(a, b, false);
 
-    for (size_t i = 0; i < l->count; i++) {
-        if (!l->entries[i].is_live) {
-            *(l->entries[i].counter == FOLLOW_NO_COUNTER ? &dates : &counters) += 1;
+    return order != 0 ? order : strcmp(b->name, a->name); /* The compressed form comes first. */
+}
+
+static int compare_times(const void *left, const void *right)
+{
+    const struct follow_entry *a = left;
+    const struct follow_entry *b = right;
+    int order = compare_numbers(a->stat.modified_ns, b->stat.modified_ns);
+
+    return order != 0 ? order : compare_names(a, b);
+}
+
+/* True for a Unix time, and for a year that is followed by a month. */
+static bool begins_date(const char *text)
+{
+    size_t digits = strspn(text, DIGITS);
+
+    if (digits < 4 || strncmp(text, "20", 2) != 0) {
+        return digits >= UNIX_TIME_DIGITS && text[0] == '1';
+    }
+    return digits == 4 ? text[4] != '\0' && isdigit((uint8_t)text[5])
+                       : digits > 6 && text[4] <= '1';
+}
+
+/* Chooses the order of the first `count` entries, which are sorted by name. */
+static void choose_order(struct follow_listing *l, size_t count)
+{
+    const struct follow_entry *first = &l->entries[0];
+    const struct follow_entry *last = &l->entries[count - 1];
+    const char *counter = first->name + first->counter_at;
+    size_t same = 0;
+    size_t at = 0;
+
+    for (size_t i = 1; i < count; i++) {
+        if (compare_stems(first, &l->entries[i], true) != 0) {
+            return;
         }
     }
-    l->is_ordered_by_name = !l->log->files->has_pattern && (counters == 0 || dates == 0);
-    for (size_t i = 0; !l->is_ordered_by_name && i < l->count; i++) {
-        if (!l->entries[i].is_live) {
-            l->entries[i].rank = l->entries[i].stat.modified_ns;
+    while (same < first->stem_size && first->name[same] == last->name[same]) {
+        same++;
+    }
+    /* A number that the live file's name has too, such as a container's id, is not a date. */
+    while (!l->log->files->is_dated && at < same && first->name[at] == l->log->files->path[at]) {
+        at++;
+    }
+    for (; at <= same; at += MAX(strspn(first->name + at, DIGITS), 1)) {
+        if (begins_date(first->name + at)) {
+            l->order = FOLLOW_BY_DATE;
+            return;
         }
     }
-    if (l->count > 0) {
-        qsort(l->entries, l->count, sizeof(l->entries[0]), compare_entries);
+    /* A number with a leading zero may be an hour, and scattered numbers may be process ids. */
+    if (same >= first->counter_at && strspn(counter, DIGITS) <= COUNTER_DIGITS_MAX &&
+            (l->log->files->has_pattern
+                            ? count > 1 && (counter[0] != '0' || !isdigit((uint8_t)counter[1])) &&
+                                      last->counter - first->counter <= 2 * (int64_t)count
+                            : first->counter_at == strlen(l->log->files->path) + 1)) {
+        l->order = FOLLOW_BY_COUNTER;
     }
+}
+
+/* Each pair of neighbours votes. A compressed file counts as older than an uncompressed one. Without
+ * evidence, a counter alone is higher for older files, and a number after a date for newer files. */
+static bool counts_down(const struct follow_listing *l, size_t count)
+{
+    bool is_usual_to_count_up = l->log->files->has_pattern || l->order == FOLLOW_BY_DATE;
+    int64_t votes = 0;
+
+    for (size_t i = 1; i < count; i++) {
+        const struct follow_entry *a = &l->entries[i - 1];
+        const struct follow_entry *b = &l->entries[i];
+        int order = compare_numbers(follow_entry_is_compressed(b), follow_entry_is_compressed(a));
+
+        if (strncmp(a->name, b->name, a->counter_at) == 0) {
+            votes += order > 0 || (order < 0 && is_usual_to_count_up)
+                             ? order
+                             : compare_numbers(a->stat.modified_ns, b->stat.modified_ns);
+        }
+    }
+    if (l->order == FOLLOW_BY_COUNTER) {
+        return votes >= 0;
+    }
+    /* Only a number from 1 that is not padded can be a counter, and not a part of the date. */
+    return votes > 0 && l->entries[0].counter == 1 &&
+           l->entries[0].name[l->entries[0].counter_at] == '1';
+}
+
+void follow_listing_reverse(struct follow_listing *l)
+{
+    size_t count = 0;
+
+    for (; count < l->count && l->entries[count].kind == FOLLOW_ROTATED; count++) {
+        l->entries[count].counter = -l->entries[count].counter;
+    }
+    qsort(l->entries, count, sizeof(l->entries[0]), compare_names);
+}
+
+/* Drops each compressed file whose original still exists, and each file that is listed twice. */
+static void drop_duplicates(struct follow_listing *l)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < l->total; i++) {
+        const struct follow_entry *e = &l->entries[i];
+
+        if (i + 1 < l->count &&
+                (strcmp(e->name, e[1].name) == 0 ||
+                        (bytes_equal_text(bytes_of(e->name, e->stem_size), e[1].name) &&
+                                is_copy_of(l->log, e->name, e[1].name)))) {
+            free(e->name);
+        } else {
+            l->entries[kept++] = *e;
+        }
+    }
+    l->count -= l->total - kept;
+    l->total = kept;
 }
 
 int follow_listing_read(struct follow_listing *l, const struct follow_log *log, struct error *err)
 {
     int rc = read_entries(l, log, err);
+    size_t rotated;
 
-    for (size_t i = l->count; i-- > 0;) {
-        if (is_being_compressed(l, &l->entries[i])) {
-            free(l->entries[i].name);
-            l->entries[i] = l->entries[--l->count];
-        }
+    if (l->count == 0) {
+        return rc;
     }
-    sort_entries(l);
+    qsort(l->entries, l->total, sizeof(l->entries[0]), compare_names);
+    drop_duplicates(l);
+    rotated = l->count - (l->entries[l->count - 1].kind == FOLLOW_LIVE ? 1 : 0);
+    if (rotated == 0) {
+        return rc;
+    }
+    choose_order(l, rotated);
+    if (l->order == FOLLOW_BY_TIME) {
+        qsort(l->entries, rotated, sizeof(l->entries[0]), compare_times);
+    } else if (!log->files->is_dated && counts_down(l, rotated)) {
+        follow_listing_reverse(l);
+    }
+    if (log->files->is_dated && !follow_entry_is_compressed(&l->entries[l->count - 1])) {
+        l->entries[l->count - 1].kind = FOLLOW_LIVE;
+    }
     return rc;
+}
+
+int follow_listing_open(
+        const struct follow_listing *l, size_t index, struct follow_file *file, struct error *err)
+{
+    const struct follow_entry *entry = &l->entries[index];
+
+    return follow_file_open(l->log, entry->name, entry->kind == FOLLOW_LIVE, file, err);
 }
 
 void follow_listing_close(struct follow_listing *l)
 {
-    for (size_t i = 0; i < l->count; i++) {
+    for (size_t i = 0; i < l->total; i++) {
         free(l->entries[i].name);
     }
     free(l->entries);
     *l = (struct follow_listing){.count = 0};
 }
 
-int follow_listing_check(const struct follow_listing *l, struct error *err)
+bool follow_listing_is_current(const struct follow_listing *l)
 {
     struct follow_listing now;
-    int rc = read_entries(&now, l->log, err);
+    bool is_current = read_entries(&now, l->log, NULL) == 0 && now.names_hash == l->names_hash;
 
-    if (rc == 0 && now.names_hash != l->names_hash) {
-        rc = error_set(err, ERR_IO, "the files beside %.300s are being renamed all the time",
-                l->log->files->path);
-    }
     follow_listing_close(&now);
-    return rc;
+    return is_current;
 }

@@ -41,6 +41,13 @@ uint32_t follow_position_settings(const struct rows_options *options)
     return (uint32_t)hash_words(words, COUNT_OF(words));
 }
 
+/* No head is even, so release 0.5 finds no previous file. It keeps the mark in its own positions,
+ * where the mark becomes invalid as soon as the offset changes. */
+static uint64_t finished_mark(const struct follow_position *p)
+{
+    return 2 * p->place.offset + 2;
+}
+
 struct bytes follow_position_encode(
         const struct follow_position *p, uint8_t memory[static FOLLOW_POSITION_BYTES])
 {
@@ -54,7 +61,7 @@ struct bytes follow_position_encode(
     writer_u32le(&w, p->place.window);
     writer_u64le(&w, p->lines);
     writer_u64le(&w, p->place.modified_ns);
-    writer_u64le(&w, p->previous_head);
+    writer_u64le(&w, p->is_finished ? finished_mark(p) : p->previous_head);
     writer_u64le(&w, p->previous_size);
     assert(!w.failed && w.size == FOLLOW_POSITION_BYTES);
     return writer_bytes(&w);
@@ -74,6 +81,8 @@ bool follow_position_decode(struct follow_position *p, struct bytes encoded)
     p->place.modified_ns = reader_u64le(&r);
     p->previous_head = reader_u64le(&r);
     p->previous_size = reader_u64le(&r);
+    p->is_finished = p->previous_head == finished_mark(p);
+    p->previous_head = p->previous_head % 2 == 1 ? p->previous_head : 0;
     return encoded.size == FOLLOW_POSITION_BYTES && bytes_equal_text(magic, MAGIC) &&
            p->line_max > 0 && p->place.head != 0;
 }

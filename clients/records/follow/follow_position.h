@@ -32,6 +32,8 @@ struct follow_position {
     /* The file before this one, and its size when the follower left it. */
     uint64_t previous_head;
     uint64_t previous_size;
+    /* The program had left the file, and the place was its end. This replaces `previous_head`. */
+    bool is_finished;
 };
 
 /* The last bytes before some offset. */

@@ -1,219 +1,369 @@
 #include "clients/records/follow/follow_search.h"
 
 #include <inttypes.h>
+#include <string.h>
 
-/* A program may still write to a rotated file shortly after it has written to the next file. */
-static const uint64_t LATE_WRITE_NS = 5000000000;
+#include "base/macros.h"
 
-static int refuse_twins(const char *one, const char *other, struct error *err)
+enum {
+    COMPRESSED_BYTES_MIN = 9, /* Even a file without content is compressed to this many bytes. */
+    COMPRESSORS_MAX = 16, /* Only the newest files can still be in the course of compression. */
+};
+
+/* A copy can be a little older than the last write to its original. */
+static bool is_recent(const struct follow_entry *entry, const struct follow_place *place)
 {
-    return error_set(err, ERR_INVALID,
-            "cannot tell %.150s and %.150s apart, because they have the same content up to the "
-            "position; remove a file that is a copy, or else use another --name, which starts at "
-            "the beginning of the live file",
-            one, other);
+    return entry->kind == FOLLOW_LIVE || entry->stat.modified_ns + 5000000000 >= place->modified_ns;
 }
 
-/* Like follow_search_place, but also returns the index of the file. */
-static int find_place(const struct follow_listing *l, const struct follow_place *place,
-        struct follow_file *found, size_t *index, struct error *err)
+/* Returns how many of two bytes at an offset exist. */
+static size_t probe(const struct follow_log *log, const struct follow_file *file, uint64_t offset)
 {
-    *found = (struct follow_file){.handle = NULL};
-    err->text[0] = '\0';
-    for (size_t i = 0; place->head != 0 && i < l->count; i++) {
-        struct follow_file file;
+    uint8_t bytes[2];
+    size_t size;
 
-        if (follow_file_open(l->log, l->entries[i].name, &file, err) != 0 ||
-                follow_file_contains(l->log, &file, place, err) != 1) {
-            follow_file_close(l->log, &file);
-        } else if (found->handle != NULL) {
-            follow_file_close(l->log, &file);
+    return log->files->read(file->handle, offset, bytes, sizeof(bytes), &size, NULL) == 0 ? size
+                                                                                          : 0;
+}
+
+static bool has_size(const struct follow_listing *l, size_t index, uint64_t size)
+{
+    struct follow_file file;
+    bool has = follow_listing_open(l, index, &file, NULL) == 0 && size > 0 &&
+               probe(l->log, &file, size - 1) == 1;
+
+    follow_file_close(l->log, &file);
+    return has;
+}
+
+static uint64_t head_at(const struct follow_listing *l, size_t index)
+{
+    struct follow_file file;
+    uint64_t head = follow_listing_open(l, index, &file, NULL) == 0 ? file.head : 0;
+
+    follow_file_close(l->log, &file);
+    return head;
+}
+
+/* --- the file of a place --- */
+
+/* A place within a banner lies in every file of the log, so the best of these matches wins. */
+enum match {
+    NO_MATCH,
+    EARLIER,
+    LATER,
+    SAME_TIME,
+    UNCHANGED
+};
+
+/* Some compressors keep only the microseconds of a time. Others do not keep it, so that the previous
+ * file can look later than the place, and is recognized by its size. */
+static enum match rate(const struct follow_listing *l, size_t index, const struct follow_file *file,
+        const struct follow_place *place, uint64_t previous_size)
+{
+    if (follow_file_contains(l->log, file, place, NULL) != 1) {
+        return NO_MATCH;
+    }
+    if (file->stat.modified_ns / 1000 == place->modified_ns / 1000) {
+        return probe(l->log, file, place->offset) == 0 ? UNCHANGED : SAME_TIME;
+    }
+    if (file->stat.is_compressed && place->offset <= FOLLOW_BANNER_BYTES &&
+            has_size(l, index, previous_size) &&
+            !(index > 0 && has_size(l, index - 1, previous_size))) {
+        return EARLIER;
+    }
+    return file->stat.modified_ns < place->modified_ns ? EARLIER : LATER;
+}
+
+size_t follow_search_place(const struct follow_listing *l, const struct follow_place *place,
+        uint64_t previous_size, struct follow_file *found)
+{
+    enum match best = NO_MATCH;
+    size_t index = l->total;
+
+    *found = (struct follow_file){.handle = NULL};
+    for (size_t i = 0; place->head != 0 && i < l->total; i++) {
+        struct follow_file file;
+        enum match match;
+
+        if (!is_recent(&l->entries[i], place) || follow_listing_open(l, i, &file, NULL) != 0) {
+            continue;
+        }
+        match = rate(l, i, &file, place, previous_size);
+        if (match > best ||
+                (match == best && best != NO_MATCH && (best != LATER || found->is_live))) {
             follow_file_close(l->log, found);
-            return refuse_twins(found->name, file.name, err);
-        } else {
             *found = file;
-            *index = i;
-        }
-    }
-    return found->handle != NULL;
-}
-
-int follow_search_place(const struct follow_listing *l, const struct follow_place *place,
-        struct follow_file *found, struct error *err)
-{
-    size_t index;
-    int rc = find_place(l, place, found, &index, err);
-    struct error changed;
-
-    if (rc == 0 && follow_listing_check(l, &changed) != 0) {
-        *err = changed;
-        return ERR_IO;
-    }
-    return rc;
-}
-
-bool follow_search_head(const struct follow_listing *l, uint64_t head, struct follow_file *found)
-{
-    size_t count = 0;
-
-    *found = (struct follow_file){.handle = NULL};
-    for (size_t i = 0; head != 0 && i < l->count; i++) {
-        struct follow_file file;
-
-        if (follow_file_open(l->log, l->entries[i].name, &file, NULL) == 0 && file.head == head &&
-                count++ == 0) {
-            *found = file;
+            best = match;
+            index = i;
         } else {
             follow_file_close(l->log, &file);
         }
     }
-    if (count > 1) {
-        follow_file_close(l->log, found);
+    return index;
+}
+
+/* Returns the newest rotated file that matches the follower's file as far as it goes, or `total`.
+ * Nobody is still copying a file that is deleted. */
+static size_t find_partial_copy(const struct follow_listing *l, const struct follow_end *end)
+{
+    for (size_t i = l->count; end->start.size > 0 && !end->stat.is_deleted && i-- > 0;) {
+        uint8_t start[FOLLOW_BANNER_BYTES];
+        struct follow_file file;
+        size_t size;
+        bool is_copy;
+
+        if (l->entries[i].kind == FOLLOW_LIVE || !is_recent(&l->entries[i], &end->place) ||
+                follow_listing_open(l, i, &file, NULL) != 0) {
+            continue;
+        }
+        is_copy = l->log->files->read(
+                          file.handle, file.begin, start, end->start.size, &size, NULL) == 0 &&
+                  size > 0 && memcmp(start, end->start.data, size) == 0 &&
+                  follow_file_contains(l->log, &file, &end->place, NULL) != 1;
+        follow_file_close(l->log, &file);
+        if (is_copy) {
+            return i;
+        }
     }
-    return count == 1;
+    return l->total;
+}
+
+/* Returns the index of the follower's file, or `total`. Opens `same` if reading must continue in
+ * another file that holds the place. */
+static size_t find_end(
+        const struct follow_listing *l, const struct follow_end *end, struct follow_file *same)
+{
+    struct follow_listing placed = *l;
+    size_t index = 0;
+    bool is_temporary;
+
+    while (index < l->total && l->entries[index].stat.inode != end->stat.inode) {
+        index++;
+    }
+    if (index < l->count) {
+        return index;
+    }
+    is_temporary = index < l->total;
+    placed.total = end->stat.inode != 0 ? l->count : l->total;
+    index = follow_search_place(&placed, &end->place, end->previous_size, same);
+    if (index == placed.total || (is_temporary && same->is_live)) {
+        follow_file_close(l->log, same);
+        return find_partial_copy(l, end);
+    }
+    /* The program may still write to the open file, so that is kept if the other has no more. */
+    if (is_temporary || (end->stat.inode != 0 && !same->is_live &&
+                                probe(l->log, same, end->place.offset) == 0)) {
+        follow_file_close(l->log, same);
+    }
+    return index;
 }
 
 /* --- the next file --- */
 
-/* Sets `index` to the file in which the end lies, or to the number of files if there is none. */
-static int find_end(const struct follow_listing *l, const struct follow_end *end, size_t *index,
-        struct error *err)
+/* Returns the first file that may follow a file that is gone. */
+static size_t first_after_lost(const struct follow_listing *l, const struct follow_end *end)
 {
+    struct follow_listing placed = *l;
     struct follow_file file;
-    int rc;
+    size_t index;
 
-    for (*index = 0; *index < l->count; ++*index) {
-        if (l->entries[*index].stat.inode == end->inode) {
-            return 0;
-        }
-    }
-    rc = find_place(l, &end->place, &file, index, err);
+    placed.total = l->count;
+    index = follow_search_place(&placed, &end->previous, 0, &file);
     follow_file_close(l->log, &file);
-    return rc < 0 ? rc : 0;
+    if (index < l->count && !file.is_live && end->previous.head != end->place.head) {
+        return index + 1;
+    }
+    for (index = 0; index < l->count && l->entries[index].kind != FOLLOW_LIVE &&
+                    l->entries[index].stat.modified_ns <= end->place.modified_ns;) {
+        index++;
+    }
+    return index;
 }
 
-/* Opens the first file with a record that follows the file at `from`, and sets `index`. */
-static int open_successor(const struct follow_listing *l, const struct follow_end *end, size_t from,
-        struct follow_file *next, size_t *index, struct error *err)
+static bool is_previous(const struct follow_end *end, uint64_t head)
 {
-    bool is_lost = from == l->count;
-    bool expects_copy = is_lost && end->was_truncated;
+    return head != 0 && head == end->previous.head && end->place.head != 0 &&
+           head != end->place.head;
+}
 
-    for (*index = is_lost ? 0 : from + 1; *index < l->count; ++*index) {
+/* Opens the first file with a record from `index` on, and advances `index` to it. */
+static int open_successor(const struct follow_listing *l, const struct follow_end *end,
+        size_t *index, struct follow_found *found, struct error *err)
+{
+    for (; *index < l->count; ++*index) {
         const struct follow_entry *entry = &l->entries[*index];
         int rc;
 
-        if (is_lost && !entry->is_live && entry->stat.modified_ns <= end->place.modified_ns) {
+        if (follow_entry_is_compressed(entry) && entry->stat.size < COMPRESSED_BYTES_MIN) {
+            found->is_doubtful = true;
+            (void)error_set(&found->loss, 0, "gap: %.300s was never written", entry->name);
             continue;
         }
-        rc = follow_file_open(l->log, entry->name, next, err);
+        rc = follow_listing_open(l, *index, &found->file, err);
         if (rc != 0) {
+            found->is_doubtful = found->file.stat.is_compressed;
             return rc;
         }
-        if (expects_copy && !entry->is_live && next->head == end->place.head) {
-            expects_copy = false;
-        } else if (next->head != 0) {
-            return 1;
+        /* A late line or a compression can put the previous file here, if times decide. */
+        if (found->file.head != 0 &&
+                !(l->order == FOLLOW_BY_TIME && is_previous(end, found->file.head) &&
+                        (!found->file.is_live || l->log->files->is_dated))) {
+            return FOLLOW_FOUND_NEXT;
         }
-        follow_file_close(l->log, next);
+        follow_file_close(l->log, &found->file);
     }
-    return 0;
+    return FOLLOW_FOUND_NOTHING;
 }
 
-/* Counters decrease by one from file to file, down to 1 or 0. */
-static int check_counters(const struct follow_listing *l, const struct follow_end *end, size_t from,
-        size_t to, struct error *warning, struct error *err)
+/* A file that waits for its compression under a temporary name may come before the next file. */
+static void check_temporary(
+        const struct follow_listing *l, const struct follow_end *end, struct follow_found *found)
 {
-    for (size_t i = from; i < to && l->entries[i].counter != FOLLOW_NO_COUNTER; i++) {
+    for (size_t t = l->count; t < l->total; t++) {
+        uint64_t head = is_recent(&l->entries[t], &end->place) ? head_at(l, t) : 0;
+        bool is_placed = head == 0;
+
+        for (size_t i = l->count - MIN(l->count, COMPRESSORS_MAX); !is_placed && i < l->count;
+                i++) {
+            is_placed = l->entries[i].kind != FOLLOW_LIVE &&
+                        l->entries[i].stat.modified_ns >= l->entries[t].stat.modified_ns &&
+                        head_at(l, i) == head;
+        }
+        /* Files with a banner have the same head, so the head cannot show a file's place. */
+        found->is_doubtful |= !is_placed || (head == end->place.head && head == found->file.head);
+        if (!is_placed && l->entries[t].stat.inode != end->stat.inode &&
+                head != end->previous.head && head != end->place.head && head != found->file.head) {
+            (void)error_set(&found->loss, 0,
+                    "gap: %.300s is not sent, because it has kept its temporary name",
+                    l->entries[t].name);
+        }
+    }
+}
+
+/* Counters change by one from file to file. If they decrease, they do so down to 1 or 0. */
+static int check_counters(const struct follow_listing *l, const struct follow_end *end, size_t from,
+        size_t to, struct follow_found *found, struct error *err)
+{
+    for (size_t i = from; l->order == FOLLOW_BY_COUNTER && i < to; i++) {
         const struct follow_entry *older = &l->entries[i];
         const struct follow_entry *newer = &l->entries[i + 1];
 
-        if (older->counter > newer->counter + 1) {
-            (void)error_set(warning, 0,
-                    "the file with the number %" PRId64 " is missing between %.150s and %.150s",
-                    older->counter - 1, older->name, newer->name);
-            return end->accepts_gap ? 0
-                                    : error_set(err, ERR_NOT_FOUND,
-                                              "%.400s; put it back, or add --accept-gap to "
-                                              "continue without its lines",
-                                              warning->text);
+        if (older->counter + 1 >= newer->counter) {
+            continue;
         }
+        (void)error_set(&found->loss, 0,
+                "the file with the number %" PRId64 " is missing between %.150s and %.150s",
+                (int64_t)imaxabs(older->counter + 1), older->name, newer->name);
+        if (!end->accepts_gap && !l->log->files->has_pattern) {
+            return error_set(err, ERR_NOT_FOUND,
+                    "%.400s; put it back, or add --accept-gap to continue without its lines",
+                    found->loss.text);
+        }
+        found->is_doubtful = true;
     }
     return 0;
 }
 
-/* Some programs count upwards, or write dates with the day first. */
-static int check_times(const struct follow_listing *l, size_t from, size_t to,
-        struct error *warning, struct error *err)
+/* If the next file begins with all of the follower's file, that is either a banner or a copy, such
+ * as the one that `copytruncate` is making of the live file. */
+static int check_twins(const struct follow_listing *l, const struct follow_end *end, size_t from,
+        struct follow_found *found, struct error *err)
 {
-    static const char advice[] = "if the names do not show the order of the files, list the files "
-                                 "with --rotated, which orders them by time";
-    const struct follow_entry *last = &l->entries[from];
-    const struct follow_entry *next = &l->entries[to];
-
-    if (!next->is_live && next->stat.modified_ns + LATE_WRITE_NS < last->stat.modified_ns) {
-        return error_set(err, ERR_INVALID,
-                "%.150s seems to follow %.150s, but was modified earlier; %s", next->name,
-                last->name, advice);
+    if (end->was_live || l->log->files->is_dated ||
+            follow_file_contains(l->log, &found->file, &end->place, NULL) != 1) {
+        return 0;
     }
-    for (size_t i = 0; i < from; i++) {
-        if (l->entries[i].stat.modified_ns > last->stat.modified_ns + LATE_WRITE_NS) {
-            (void)error_set(warning, 0,
-                    "%.150s is not sent, although it was modified after %.150s; %s",
-                    l->entries[i].name, last->name, advice);
-        }
+    if (end->is_original && end->place.offset <= FOLLOW_BANNER_BYTES) {
+        found->is_doubtful |= found->file.is_live;
+        return 0;
     }
-    return 0;
+    return error_set(err, ERR_INVALID,
+            "cannot tell %.150s and %.150s apart, because they have the same content up to the "
+            "position; remove a file that is a copy, or else use another --name, which starts at "
+            "the beginning of the live file",
+            l->entries[from].name, found->file.name);
 }
 
-/* While `copytruncate` is copying, the file after the copy is the file that is being copied. */
-static int check_successor(const struct follow_listing *l, const struct follow_end *end,
-        size_t from, size_t to, const struct follow_file *next, struct error *warning,
-        struct error *err)
+/* Notes that the end of the follower's file, or files after it, may have been missed. */
+static void note_lost_file(const struct follow_end *end, struct follow_found *found)
+{
+    found->is_doubtful |= found->is_lost && (found->file.is_live || !end->stat.is_deleted);
+    (void)error_set(&found->loss, 0,
+            "possible gap: the previous file was %s, so lines before those of %.300s may have been "
+            "missed; %s",
+            end->stat.inode == 0 ? "truncated" : "deleted or moved away", found->file.name,
+            end->stat.inode == 0 ? "rotate it by renaming instead"
+                                 : "keep more rotated files, or name their place with --rotated");
+}
+
+/* A late line or a copy can make the times suggest the wrong direction. The previous file then comes
+ * after the follower's file, or a file that was written later comes before it. */
+static bool is_order_wrong(
+        const struct follow_listing *l, const struct follow_end *end, size_t from)
+{
+    const struct follow_entry *own = &l->entries[from];
+
+    if (l->order != FOLLOW_BY_COUNTER || own->kind == FOLLOW_LIVE || l->log->files->is_dated ||
+            (from > 0 && end->previous.head != 0 && head_at(l, from - 1) == end->previous.head)) {
+        return false;
+    }
+    if (from > 0 && own->counter > 0 && !l->log->files->has_pattern &&
+            !follow_entry_is_compressed(own - 1) && own[-1].stat.modified_ns > end->begun_ns) {
+        return true;
+    }
+    return from + 1 < l->count && own[1].kind == FOLLOW_ROTATED &&
+           is_previous(end, head_at(l, from + 1)) &&
+           (end->previous_size == 0 || has_size(l, from + 1, end->previous_size));
+}
+
+static int search(struct follow_listing *l, const struct follow_end *end,
+        struct follow_found *found, struct error *err)
+{
+    size_t from = find_end(l, end, &found->file);
+    size_t to;
+    int rc;
+
+    if (found->file.handle != NULL) {
+        return FOLLOW_FOUND_SAME;
+    }
+    if (from < l->count && is_order_wrong(l, end, from)) {
+        follow_listing_reverse(l);
+        from = find_end(l, end, &found->file);
+        follow_file_close(l->log, &found->file);
+    }
+    found->is_lost = from >= l->count;
+    to = found->is_lost ? first_after_lost(l, end) : from + 1;
+    rc = open_successor(l, end, &to, found, err);
+    if (rc != FOLLOW_FOUND_NEXT) {
+        return rc;
+    }
+    if (end->place.head != 0 && (found->is_lost || end->stat.inode == 0)) {
+        note_lost_file(end, found);
+    }
+    if (!found->is_lost && ((rc = check_twins(l, end, from, found, err)) != 0 ||
+                                   (rc = check_counters(l, end, from, to, found, err)) != 0)) {
+        return rc;
+    }
+    found->is_doubtful |= found->file.is_unended && !found->file.stat.is_compressed;
+    check_temporary(l, end, found);
+    return FOLLOW_FOUND_NEXT;
+}
+
+int follow_search(struct follow_listing *l, const struct follow_end *end,
+        struct follow_found *found, struct error *err)
 {
     int rc;
 
-    if (from == l->count) {
-        if (end->inode != 0) {
-            (void)error_set(warning, 0,
-                    "the previous file was deleted or moved away, so any file between it and "
-                    "%.300s may have been missed; --rotated tells where rotated files go",
-                    next->name);
-        }
-        return 0;
+    *found = (struct follow_found){.is_lost = false};
+    rc = search(l, end, found, err);
+    if ((rc != FOLLOW_FOUND_NOTHING || found->is_lost) && !follow_listing_is_current(l)) {
+        found->is_doubtful = true;
+        rc = error_set(err, ERR_IO, "the files beside %.300s are being renamed all the time",
+                l->log->files->path);
     }
-    rc = follow_file_contains(l->log, next, &end->place, err);
-    if (rc != 0) {
-        return rc < 0 ? rc : refuse_twins(l->entries[from].name, next->name, err);
+    if (rc < 0) {
+        follow_file_close(l->log, &found->file);
     }
-    if (!l->is_ordered_by_name) {
-        return 0;
-    }
-    rc = check_times(l, from, to, warning, err);
-    return rc != 0 ? rc : check_counters(l, end, from, to, warning, err);
-}
-
-int follow_search_next(const struct follow_listing *l, const struct follow_end *end,
-        struct follow_file *next, struct error *warning, struct error *err)
-{
-    size_t from;
-    size_t to = 0;
-    int rc = find_end(l, end, &from, err);
-
-    *next = (struct follow_file){.handle = NULL};
-    warning->text[0] = '\0';
-    if (rc == 0) {
-        rc = open_successor(l, end, from, next, &to, err);
-    }
-    if (rc != 1) {
-        return rc;
-    }
-    rc = check_successor(l, end, from, to, next, warning, err);
-    if (rc == 0) {
-        rc = follow_listing_check(l, err);
-    }
-    if (rc != 0) {
-        follow_file_close(l->log, next);
-    }
-    return rc == 0 ? 1 : rc;
+    return rc;
 }

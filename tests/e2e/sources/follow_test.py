@@ -7,20 +7,26 @@ import lzma
 import os
 import pathlib
 import signal
+import subprocess
 import time
 
 from support.cluster import ClusterTest, freeze, wait_until
+from support.machine import needs
+from support.released import FIFTH, released_weft
 
 
 class Following(ClusterTest):
     def setUp(self):
         super().setUp()
         (self.node,) = self.cluster.start(1, **{"node.data_dir": self.path("data")})
-        self.spawn(self.node, "recv", "s", "--follow", "--commit-to", self.path("out"),
-                   "--commit-interval", "10ms")
+        self.start_sink("10ms")
         os.mkdir(self.path("l[o]gs"))  # The name must not be taken for a pattern.
         self.log = pathlib.Path(self.path("l[o]gs/app.log"))
         self.follower = None
+
+    def start_sink(self, interval):
+        self.sink = self.spawn(self.node, "recv", "s", "--follow", "--commit-to", self.path("out"),
+                               "--commit-interval", interval)
 
     def beside(self, suffix):
         return self.log.with_name(self.log.name + suffix)
@@ -95,6 +101,8 @@ class FollowedFile(Following):
         self.expect("a", "b", "unfinished", "c")
         self.append("late\n", self.beside(".1"))
         self.expect_message("gap: 5 bytes were appended to the previous file")
+        wait_until("the stage shows the loss",
+                   lambda: b"gap: 5 bytes" in self.node.run("stages").stdout)
         self.kill()
         self.follow()
         self.expect_message("gap: 5 bytes were appended to the previous file")
@@ -136,6 +144,15 @@ class FollowedFile(Following):
         self.expect("a", "b")
         self.append("c\n")
         self.expect("a", "b", "c")
+
+    def test_pattern_follows_the_newest_of_its_files(self):
+        self.append("old\n", self.path("pg-2026-02-28.log"))
+        self.append("a\n", self.path("pg-2026-03-01.log"))
+        self.log = self.path("pg-*.log")
+        self.follow()
+        self.expect("a")
+        self.append("b\n", self.path("pg-2026-03-02.log"))
+        self.expect("a", "b")
 
     def test_deleted_file_is_read_to_its_end(self):
         self.append("a\n")
@@ -181,6 +198,18 @@ class FollowedFormats(Following):
         self.follow("--json", "k")
         self.expect('{"k": 1}', '{"k": 2}', '{"k": 3}', '{"other": 4}')
         self.expect_message('have no field "k"')
+
+    def test_first_line_that_looks_like_an_array_costs_only_itself(self):
+        self.append('[2026-03-01] starting\n{"k": 1}\n')
+        self.follow("--json", "k", "--skip-bad")
+        self.expect('{"k": 1}')
+
+    def test_cut_first_row_does_not_set_the_number_of_columns(self):
+        flags = ("--csv", "--key-field", "2", "--skip-bad")
+        self.send_and_stop("x,1", "a,b,2", "c,d,3", flags=flags)
+        self.append("too,many,fields,4\ne,f,5\n")
+        self.follow(*flags)
+        self.expect("x,1", "a,b,2", "c,d,3", "e,f,5")
 
     def test_stray_quote_costs_only_its_own_line(self):
         self.append('a,1\n"b,2\nc,3\nd,"4"\n')
@@ -263,14 +292,11 @@ class RotatedWhileDown(Following):
         self.follow("--accept-gap")
         self.expect("a", "c")
 
-    def test_files_that_cannot_be_told_apart_are_refused(self):
+    def test_file_that_holds_only_the_banner_is_followed_by_the_next(self):
         self.send_and_stop("starting")
         self.log.rename(self.beside(".1"))
         self.append("starting\nb\n")
         self.follow()
-        self.expect_failure("apart, because they have the same content")
-        self.assertEqual(self.received(), ["starting"])
-        self.follow(name="other")
         self.expect("starting", "starting", "b")
 
     def test_copy_of_the_file_must_be_removed(self):
@@ -283,13 +309,53 @@ class RotatedWhileDown(Following):
         self.follow()
         self.expect("a", "b")
 
-    def test_counters_that_count_upwards_are_refused(self):
+    def test_counters_may_count_upwards(self):
         self.send_and_stop("a")
-        self.log.rename(self.beside(".2"))
-        self.append("older\n", self.beside(".1"))
-        os.utime(self.beside(".1"), (0, 0))
+        self.log.rename(self.beside(".9"))
+        self.append("older\n", self.beside(".8"))
+        os.utime(self.beside(".8"), (0, 0))
+        self.append("b\n", self.beside(".10"))
+        self.append("c\n")
+        self.follow()
+        self.expect("a", "b", "c")
+
+    def test_file_is_awaited_while_it_is_being_compressed(self):
+        self.send_and_stop("a")
+        self.log.rename(self.beside(".2026-03-01.0"))
+        lines = [str(number) for number in range(100_000)]
+        packed = gzip.compress("".join(f"{line}\n" for line in lines).encode())
+        self.append(packed[:100_000], self.beside(".2026-03-01.1.gz"))
         self.append("b\n")
         self.follow()
-        self.expect_failure("was modified earlier")
-        self.follow("--rotated", glob.escape(str(self.log)) + ".*")
+        wait_until("the first half arrives", lambda: len(self.received()) > 1)
+        self.append(packed[100_000:], self.beside(".2026-03-01.1.gz"))
+        self.expect("a", *lines, "b")
+
+    def test_end_of_a_file_does_not_await_the_commit_interval(self):
+        self.send_and_stop("a")
+        self.sink.kill()
+        self.sink.wait()
+        self.start_sink("1h")
+        self.log.rename(self.beside(".9"))
+        for number in range(8, 0, -1):
+            self.append(f"{number}\n", self.beside(f".{number}"))
+        self.follow()
+        self.expect(*"a87654321")
+
+    @needs("releases")
+    def test_each_release_resumes_from_the_position_of_the_other(self):
+        self.append("a\n")
+        self.follow()
+        self.expect("a")
+        self.log.rename(self.beside(".1"))
+        time.sleep(1.5)  # The position now says that the file is finished.
+        self.kill()
+        self.append("b\n")
+        command = self.node.command("send", "s", self.log, "--follow", "--name", "n")
+        self.follower = subprocess.Popen([released_weft(FIFTH), *command[1:]])
+        self.addCleanup(self.follower.kill)
         self.expect("a", "b")
+        self.kill()
+        self.append("c\n")
+        self.follow()
+        self.expect("a", "b", "c")

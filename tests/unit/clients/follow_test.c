@@ -1,7 +1,8 @@
-/* A follower on a simulated directory. A writer appends lines in pieces, and a rotator works like
- * logrotate, one step at a time. Both also act between any two of the follower's system calls. The
+/* A follower on a simulated directory. A writer appends lines in pieces, and a rotator imitates a
+ * real program, one step at a time. Both also act between any two of the follower's system calls. The
  * cluster commits a random part of what was sent, and the follower crashes at random. In the end,
- * the committed records must be exactly the lines that were written. */
+ * the committed records must be exactly the lines that were written, unless a file has expired
+ * and the follower has reported a loss. */
 #include "clients/records/follow/follow.h"
 
 #include "base/macros.h"
@@ -16,7 +17,8 @@ enum {
     FILE_BYTES = 64 << 10,
     LINES_MAX = 400,
     LINE_MAX_BYTES = 300,
-    NAME_BYTES = 32,
+    NAME_BYTES = 48,
+    STEPS_MAX = 32,
     POSITIONS_MAX = 4096,
 };
 
@@ -25,20 +27,42 @@ struct file {
     char name[NAME_BYTES]; /* Empty if the file is deleted. */
     unsigned opens;
     bool is_compressed;
+    bool is_partial; /* It is still being copied or compressed. */
     uint64_t modified_ns;
     size_t size;
     uint8_t data[FILE_BYTES];
     struct world *world;
 };
 
-enum rotation_step {
-    RESTING,
-    COMPRESSING, /* log.1.gz has been created. */
-    SHIFTING, /* The file with the number `shifted` is renamed next. */
-    CREATING, /* The live file has been renamed. */
-    REOPENING, /* The new file exists, and the writer still writes to the old one. */
-    COPYING, /* Half of the live file has been copied to log.1. */
-    TRUNCATING,
+enum rotator {
+    LOGROTATE,
+    COPYTRUNCATE,
+    LOGBACK,
+    LOG4J2,
+    PYTHON_BY_SIZE,
+    PYTHON_BY_DAY,
+    LUMBERJACK,
+    KUBELET,
+    DOCKER,
+    DATED,
+    RSYNC,
+    ROTATORS,
+};
+
+/* One step of a rotation. It does nothing if the file `from` does not exist. */
+struct step {
+    enum action {
+        RENAME, /* An empty name deletes the file. */
+        CREATE,
+        COPY_HALF,
+        COPY_REST,
+        KEEP_TIME,
+        TRUNCATE,
+        CLOSE, /* The writer finishes its line, and pauses. */
+        REOPEN,
+    } action;
+    char from[NAME_BYTES];
+    char to[NAME_BYTES];
 };
 
 struct stored_position {
@@ -50,17 +74,18 @@ struct world {
     struct prng chance;
     uint64_t now_ms;
     uint64_t clock_ns; /* The time of the latest modification. */
-    bool is_calm;
     bool is_csv;
-    bool copies; /* The log is rotated with copytruncate. */
+    enum rotator rotator;
+    unsigned kept; /* The number of rotated files that do not expire. */
     struct file files[FILES_MAX];
 
-    struct file *written; /* The writer's open file. */
+    struct file *written; /* The writer's open file, or NULL. */
     char rest[2 * LINE_MAX_BYTES]; /* The part of the current line that is not written yet. */
     uint64_t lines; /* The good lines that the writer has begun. */
-    enum rotation_step step;
+    struct step steps[STEPS_MAX];
+    size_t steps_count;
+    size_t steps_done;
     unsigned rotations;
-    unsigned shifted;
 
     struct follow_files interface;
     struct rows_options options;
@@ -71,6 +96,9 @@ struct world {
     struct stored_position positions[POSITIONS_MAX];
     size_t positions_count;
     unsigned crashes;
+    uint64_t numbers[LINES_MAX + 1]; /* The line that should follow each count of records. */
+    bool has_loss; /* A loss has been reported. */
+    struct error reported;
 };
 
 static bool happens(struct world *w, uint64_t one_in)
@@ -95,7 +123,7 @@ static void append(struct file *file, const void *data, size_t size)
     assert_true(file->size + size <= FILE_BYTES);
     memcpy(file->data + file->size, data, size);
     file->size += size;
-    file->modified_ns = ++file->world->clock_ns;
+    file->modified_ns = file->world->clock_ns += 1000000;
 }
 
 static struct file *create(struct world *w, const char *name)
@@ -107,6 +135,7 @@ static struct file *create(struct world *w, const char *name)
     }
     (void)snprintf(file->name, NAME_BYTES, "%s", name);
     file->is_compressed = strstr(name, ".gz") != NULL;
+    file->is_partial = false;
     file->size = 0;
     file->world = w;
     append(file, "", 0);
@@ -153,79 +182,206 @@ static void finish_line(struct world *w)
     }
 }
 
-static void shift_one(struct world *w)
-{
-    char name[NAME_BYTES];
-    struct file *file;
+struct name {
+    char text[NAME_BYTES];
+};
 
-    if (w->shifted > 0) {
-        (void)snprintf(name, sizeof(name), "log.%u.gz", w->shifted--);
-        file = find(w, name);
-        (void)snprintf(file->name, NAME_BYTES, "log.%u.gz", w->shifted + 2);
-    } else if (w->copies) {
-        finish_line(w);
-        append(create(w, "log.1"), w->written->data, w->written->size / 2);
-        w->step = COPYING;
+/* Returns the name of a rotated file. Counters pass 9, and days pass the end of a month. */
+static struct name name_of(const struct world *w, unsigned n, const char *ending)
+{
+    static const char *const parts[ROTATORS][2] = {[LOGBACK] = {"log.2026-03-01.", ""},
+            [LOG4J2] = {"log-", ".txt"},
+            [LUMBERJACK] = {"log-2026-03-01T10-00-00.", ".txt"},
+            [KUBELET] = {"log.20260301-100", ""},
+            [DATED] = {"log-2026-03-01_100", ".txt"}};
+    const char *const *part = parts[w->rotator];
+    struct name name;
+
+    if (w->rotator == PYTHON_BY_DAY) {
+        (void)snprintf(name.text, NAME_BYTES, "log.%02u-%02u-2026%s", (n + 27) % 31 + 1,
+                3 + (n + 27) / 31, ending);
     } else {
-        (void)strcpy(w->written->name, "log.1");
-        w->step = CREATING;
+        (void)snprintf(name.text, NAME_BYTES, "%s%0*u%s%s", part[0] == NULL ? "log." : part[0],
+                part[0] != NULL && w->rotator >= LUMBERJACK ? 3 : 1, n,
+                part[1] == NULL ? "" : part[1], ending);
     }
+    return name;
 }
 
-static void rotate_one_step(struct world *w)
+static void plan(struct world *w, enum action action, const char *from, const char *to)
 {
-    struct file *first = find(w, "log.1");
-    struct file *compressed = find(w, "log.1.gz");
+    struct step *step = &w->steps[w->steps_count++];
 
-    switch (w->step) {
-    case RESTING:
-        w->shifted = w->rotations++;
-        w->step = first != NULL ? COMPRESSING : SHIFTING;
-        if (first != NULL) {
-            (void)create(w, "log.1.gz");
+    assert_true(w->steps_count <= STEPS_MAX);
+    step->action = action;
+    (void)snprintf(step->from, NAME_BYTES, "%s", from);
+    (void)snprintf(step->to, NAME_BYTES, "%s", to);
+}
+
+static void plan_copy(struct world *w, const char *from, const char *to)
+{
+    plan(w, CREATE, from, to);
+    plan(w, COPY_HALF, from, to);
+    plan(w, COPY_REST, from, to);
+}
+
+/* Only logrotate keeps a file's time, and only the kubelet hides the incomplete result. */
+static void plan_compression(struct world *w, unsigned n, const char *ending)
+{
+    const struct name from = name_of(w, n, ending);
+    const struct name to = name_of(w, n, w->rotator == KUBELET ? ".gz.tmp" : ".gz");
+
+    plan_copy(w, from.text, to.text);
+    if (w->rotator == KUBELET) {
+        plan(w, RENAME, to.text, name_of(w, n, ".gz").text);
+    } else if (w->rotator <= COPYTRUNCATE) {
+        plan(w, KEEP_TIME, from.text, to.text);
+    }
+    plan(w, RENAME, from.text, "");
+}
+
+static void plan_shift(struct world *w, const char *ending)
+{
+    for (unsigned n = MIN(w->rotations, w->kept); n > 0; n--) {
+        plan(w, RENAME, name_of(w, n, ending).text,
+                n == w->kept ? "" : name_of(w, n + 1, ending).text);
+    }
+}
+
+/* Only logrotate renames the file while the program is writing to it. */
+static void plan_switch(struct world *w, unsigned n, const char *ending)
+{
+    if (w->rotator != LOGROTATE) {
+        plan(w, CLOSE, "log", "");
+    }
+    plan(w, RENAME, "log", name_of(w, n, ending).text);
+    plan(w, CREATE, name_of(w, n, ending).text, "log");
+    plan(w, REOPEN, "log", "");
+}
+
+static void plan_rotation(struct world *w)
+{
+    unsigned n = ++w->rotations;
+
+    w->steps_count = w->steps_done = 0;
+    switch (w->rotator) {
+    case LOGROTATE:
+        plan_compression(w, 1, "");
+        plan_shift(w, ".gz");
+        plan_switch(w, 1, "");
+        return;
+    case COPYTRUNCATE: /* The writer pauses during the copy, because its lines would be lost. */
+        plan_compression(w, 1, "");
+        plan_shift(w, ".gz");
+        plan(w, CLOSE, "log", "");
+        plan_copy(w, "log", "log.1");
+        plan(w, TRUNCATE, "log", "");
+        plan(w, REOPEN, "log", "");
+        return;
+    case RSYNC:
+    case PYTHON_BY_SIZE:
+        if (w->rotator == RSYNC && !happens(w, 3)) {
+            plan(w, CLOSE, "log", "");
+            plan_copy(w, "log", ".log.new");
+            plan(w, RENAME, ".log.new", "log");
+            plan(w, REOPEN, "log", "");
+        } else {
+            plan_shift(w, "");
+            plan_switch(w, 1, "");
         }
+        return;
+    case DOCKER:
+        plan_shift(w, ".gz");
+        plan_switch(w, 1, "");
+        plan_compression(w, 1, "");
+        return;
+    case LOG4J2:
+        for (unsigned i = 1; n > w->kept && i <= w->kept; i++) {
+            plan(w, RENAME, name_of(w, i, ".gz").text, i == 1 ? "" : name_of(w, i - 1, ".gz").text);
+        }
+        plan_switch(w, MIN(n, w->kept), "");
+        plan_compression(w, MIN(n, w->kept), "");
+        return;
+    case LOGBACK:
+    case LUMBERJACK:
+        plan_switch(w, n, w->rotator == LOGBACK ? "8812.tmp" : "");
+        plan_compression(w, n, w->rotator == LOGBACK ? "8812.tmp" : "");
         break;
-    case COMPRESSING:
-        append(compressed, first->data, first->size);
-        compressed->modified_ns = first->modified_ns;
-        first->name[0] = '\0';
-        w->step = SHIFTING;
+    case KUBELET:
+        plan_compression(w, n - 1, "");
+        plan_switch(w, n, "");
         break;
-    case SHIFTING:
-        shift_one(w);
+    case PYTHON_BY_DAY:
+        plan_switch(w, n, "");
         break;
-    case CREATING:
-        (void)create(w, "log");
-        w->step = REOPENING;
+    case DATED:
+        plan(w, CREATE, w->written->name, name_of(w, n, "").text);
+        plan(w, REOPEN, name_of(w, n, "").text, "");
         break;
-    case REOPENING:
+    case ROTATORS:
+        fail();
+    }
+    if (n > w->kept) {
+        plan(w, RENAME, name_of(w, n - w->kept - 1, "").text, "");
+        plan(w, RENAME, name_of(w, n - w->kept - 1, ".gz").text, "");
+    }
+}
+
+static void take_step(struct world *w, const struct step *step)
+{
+    struct file *from = find(w, step->from);
+    struct file *to = find(w, step->to);
+
+    if (from == NULL) {
+        return;
+    }
+    switch (step->action) {
+    case RENAME:
+        (to == NULL ? from : to)->name[0] = '\0';
+        memcpy(from->name, step->to, NAME_BYTES);
+        break;
+    case CREATE:
+        create(w, step->to)->is_partial = true;
+        break;
+    case COPY_HALF:
+    case COPY_REST:
+        to->is_partial = step->action == COPY_HALF;
+        append(to, from->data + to->size, to->is_partial ? from->size / 2 : from->size - to->size);
+        break;
+    case KEEP_TIME:
+        to->modified_ns = from->modified_ns;
+        break;
+    case TRUNCATE:
+        from->size = 0;
+        append(from, "", 0);
+        break;
+    case CLOSE:
+    case REOPEN:
         finish_line(w);
-        w->written = find(w, "log");
-        w->step = RESTING;
-        break;
-    case COPYING:
-        append(first, w->written->data + first->size, w->written->size - first->size);
-        w->step = TRUNCATING;
-        break;
-    case TRUNCATING:
-        w->written->size = 0;
-        append(w->written, "", 0);
-        w->step = RESTING;
+        w->written = step->action == REOPEN ? from : NULL;
         break;
     }
 }
 
-/* The writer pauses during a copy, because copytruncate would lose its lines. A first command does
- * not send files that were rotated before it, so rotations begin after the first commit. */
+static bool is_rotating(const struct world *w)
+{
+    return w->steps_done < w->steps_count;
+}
+
+/* A first command does not send files that were rotated before it, so rotations begin after the
+ * first commit. */
 static void disturb(struct world *w)
 {
-    if (w->step < COPYING && happens(w, 12)) {
+    if (w->written != NULL && happens(w, 12)) {
         write_some(w);
     }
-    if (w->step != RESTING ? happens(w, 3)
-                           : !w->is_calm && w->committed > 0 && w->rotations < ROTATIONS_MAX &&
-                                     happens(w, 400)) {
-        rotate_one_step(w);
+    if (is_rotating(w)) {
+        if (happens(w, w->steps[w->steps_done].action == COPY_REST ? 20 : 3)) {
+            take_step(w, &w->steps[w->steps_done++]);
+        }
+    } else if (w->lines < LINES_MAX && w->committed > 0 && w->rotations < ROTATIONS_MAX &&
+               happens(w, 300)) {
+        plan_rotation(w);
     }
 }
 
@@ -234,7 +390,7 @@ static void disturb(struct world *w)
 static struct follow_stat stat_of(const struct file *file)
 {
     return (struct follow_stat){.inode = (uint64_t)(file - file->world->files) + 1,
-            .size = file->size,
+            .size = file->size + (file->is_compressed && !file->is_partial ? 20 : 0),
             .modified_ns = file->modified_ns,
             .is_deleted = file->name[0] == '\0',
             .is_compressed = file->is_compressed};
@@ -245,7 +401,7 @@ static int list_files(void *context, follow_add_function *add, void *listing, st
     struct world *w = context;
 
     for (size_t i = 0; i < FILES_MAX; i++) {
-        if (w->files[i].name[0] != '\0') {
+        if (w->files[i].name[0] == 'l') {
             const struct follow_stat stat = stat_of(&w->files[i]);
 
             add(listing, w->files[i].name, &stat);
@@ -296,8 +452,8 @@ static int read_file(void *handle, uint64_t offset, uint8_t *to, size_t capacity
     disturb(file->world);
     *size = offset < file->size ? MIN(capacity, file->size - offset) : 0;
     memcpy(to, file->data + MIN(offset, file->size), *size);
-    return file->world->step == COMPRESSING && strcmp(file->name, "log.1.gz") == 0
-                   ? error_set(err, ERR_INVALID, "log.1.gz is truncated")
+    return file->is_compressed && file->is_partial && *size < capacity
+                   ? error_set(err, ERR_INVALID, "%s is truncated", file->name)
                    : 0;
 }
 
@@ -308,11 +464,16 @@ static void close_file(void *handle)
     assert_true(file->opens-- > 0);
 }
 
-/* Nothing is lost in these stories, so no gap may be reported. */
-static void check_report(void *context, bool is_problem, const char *text)
+/* No gap may be reported unless files expire. */
+static void check_report(void *context, enum follow_level level, const char *text)
 {
-    if (is_problem && strstr(text, "skipped") == NULL && strstr(text, "was truncated") == NULL) {
-        fail_msg("%s", text);
+    struct world *w = context;
+
+    if (level >= FOLLOW_WAIT && strstr(text, "skipped") == NULL) {
+        w->has_loss |= level == FOLLOW_LOSS;
+        if (w->rotations <= w->kept) {
+            fail_msg("%s", text);
+        }
     }
 }
 
@@ -331,7 +492,9 @@ static void start_follower(struct world *w)
     w->sent = w->committed;
     rows_init(&w->rows, &w->options, LINE_MAX_BYTES);
     assert_int_equal(follow_init(&w->follow, &w->interface, &w->rows,
-                             (struct follow_options){.skips_bad = true}, &err),
+                             (struct follow_options){
+                                     .skips_bad = true, .accepts_gap = w->kept < ROTATIONS_MAX},
+                             &err),
             0);
     assert_int_equal(
             follow_resume(&w->follow,
@@ -378,7 +541,8 @@ static void run_follower(struct world *w)
         struct bytes record = row.record.body;
 
         assert_true(bytes_to_u64(bytes_cut(&record, ','), &number));
-        assert_int_equal(number, w->sent++);
+        assert_in_range(number, w->numbers[w->sent], w->has_loss ? LINES_MAX : w->numbers[w->sent]);
+        w->numbers[++w->sent] = number + 1;
         assert_true(bytes_starts_with(record, bytes_text("text")) ||
                     record.data[record.size - 1] == '"');
     } else if (status == FOLLOW_IDLE) {
@@ -399,13 +563,12 @@ static void let_others_run(struct world *w)
 static void run_story(struct world *w)
 {
     start_follower(w);
-    for (int i = 0; i < 200000 && (w->committed < LINES_MAX || w->step != RESTING); i++) {
-        w->is_calm = w->lines == LINES_MAX;
+    for (int i = 0; i < 200000 && (w->numbers[w->committed] < LINES_MAX || is_rotating(w)); i++) {
         run_follower(w);
         if (happens(w, 6)) {
             w->committed += prng_below(&w->chance, w->sent - w->committed + 1);
         }
-        if (happens(w, 150)) {
+        if (happens(w, 150) && i < 100000) {
             stop_follower(w);
             w->crashes++;
             let_others_run(w);
@@ -414,7 +577,7 @@ static void run_story(struct world *w)
             let_others_run(w); /* The follower is held up. */
         }
     }
-    assert_int_equal(w->committed, LINES_MAX);
+    assert_int_equal(w->numbers[w->committed], LINES_MAX);
     stop_follower(w);
 }
 
@@ -426,13 +589,16 @@ static struct world *open_world(uint64_t seed)
     prng_init(&w->chance, seed);
     w->now_ms = 1;
     w->is_csv = seed % 2 == 0;
-    w->copies = seed % 3 == 0;
-    w->written = create(w, "log");
+    w->rotator = (enum rotator)(seed % ROTATORS);
+    w->kept = seed % 5 == 4 ? 3 : ROTATIONS_MAX;
+    w->written = create(w, w->rotator == DATED ? name_of(w, 0, "").text : "log");
     if (w->is_csv) {
         w->options.keys = (struct record_key_options){
                 .kind = RECORD_KEY_CSV, .format.delimiter = ',', .name = "text"};
     }
     w->interface = (struct follow_files){.path = "log",
+            .has_pattern = w->rotator == LOG4J2 || w->rotator == LUMBERJACK || w->rotator == DATED,
+            .is_dated = w->rotator == DATED,
             .context = w,
             .list = list_files,
             .stat_path = stat_path,
@@ -448,7 +614,7 @@ TEST(every_line_is_committed_once_and_in_order_despite_rotations_and_crashes)
 {
     unsigned rotations = 0;
     unsigned crashes = 0;
-    struct seeds s = seeds_from(1, 200);
+    struct seeds s = seeds_from(1, 330);
 
     while (seeds_next(&s)) {
         struct world *w = open_world(s.seed);
@@ -461,8 +627,13 @@ TEST(every_line_is_committed_once_and_in_order_despite_rotations_and_crashes)
     assert_true(s.is_replay || (rotations > 1000 && crashes > 500));
 }
 
-static void ignore_report(void *context, bool is_problem, const char *text)
+static void keep_report(void *context, enum follow_level level, const char *text)
 {
+    struct world *w = context;
+
+    if (level >= FOLLOW_WAIT) {
+        (void)error_set(&w->reported, 0, "%s", text);
+    }
 }
 
 /* Returns the first result that ends the reading: a record, a wait or an error. */
@@ -482,9 +653,8 @@ TEST(new_lines_are_not_skipped_in_the_place_of_committed_lines_that_the_file_has
     struct error err;
     struct row row;
 
-    w->is_calm = true;
     w->lines = LINES_MAX;
-    w->interface.report = ignore_report;
+    w->interface.report = keep_report;
     append(w->written, "a\n", 2);
     start_follower(w);
     assert_int_equal(read_on(w, &row, &err), FOLLOW_RECORD);
@@ -505,9 +675,121 @@ TEST(new_lines_are_not_skipped_in_the_place_of_committed_lines_that_the_file_has
     free(w);
 }
 
+/* Starts a follower of a log that only the test changes. */
+static struct world *open_quiet_world(const char *content)
+{
+    struct world *w = open_world(1);
+
+    w->lines = LINES_MAX;
+    w->interface.report = keep_report;
+    append(w->written, content, strlen(content));
+    start_follower(w);
+    return w;
+}
+
+/* Runs the follower for 15 seconds, and commits everything. `records` are concatenated. */
+static void expect(struct world *w, const char *records, const char *report)
+{
+    struct bytes rest = bytes_text(records);
+    struct error err;
+    struct row row;
+
+    w->reported.text[0] = '\0';
+    for (uint64_t end_ms = w->now_ms + 15000; w->now_ms < end_ms; w->now_ms += FOLLOW_POLL_MS) {
+        int status = follow_next(&w->follow, w->now_ms, true, &row, &err);
+
+        assert_true(status >= 0);
+        if (status == FOLLOW_RECORD) {
+            assert_true(bytes_starts_with(rest, row.record.body));
+            rest = bytes_skip(rest, row.record.body.size);
+            w->committed = ++w->sent;
+        }
+        if (status == FOLLOW_RECORD || status == FOLLOW_POSITION) {
+            assert_true(store_position(w));
+        }
+    }
+    assert_int_equal(rest.size, 0);
+    assert_contains(w->reported.text, report);
+    assert_true(report[0] != '\0' || w->reported.text[0] == '\0');
+}
+
+static void rotate_to(struct world *w, const char *name, const char *content)
+{
+    (void)snprintf(w->written->name, NAME_BYTES, "%s", name);
+    w->written = create(w, "log");
+    append(w->written, content, strlen(content));
+}
+
+static void restart(struct world *w)
+{
+    stop_follower(w);
+    start_follower(w);
+}
+
+TEST(files_with_only_a_banner_are_told_apart)
+{
+    struct world *w = open_quiet_world("B\n");
+
+    expect(w, "B", "");
+    rotate_to(w, "log-20260301", "B\n");
+    expect(w, "B", "");
+    restart(w);
+    append(w->written, "1\n", 2);
+    rotate_to(w, "log-20260302", "B\n");
+    rotate_to(w, "log-20260303", "B\n2\n");
+    expect(w, "1BB2", "");
+    stop_follower(w);
+    free(w);
+}
+
+TEST(late_line_does_not_reverse_the_order_of_two_numbered_files)
+{
+    struct world *w = open_quiet_world("1\n");
+
+    expect(w, "1", "");
+    restart(w);
+    rotate_to(w, "log.2", "3\n");
+    rotate_to(w, "log.1", "4\n");
+    append(find(w, "log.2"), "2\n", 2);
+    expect(w, "234", "");
+    stop_follower(w);
+    free(w);
+}
+
+TEST(expiry_of_a_finished_file_is_a_possible_gap_only_after_a_restart)
+{
+    struct world *w = open_quiet_world("1\n");
+
+    expect(w, "1", "");
+    rotate_to(w, "", "");
+    expect(w, "", "");
+    append(w->written, "2\n", 2);
+    expect(w, "2", "");
+    rotate_to(w, "", "");
+    expect(w, "", "");
+    restart(w);
+    append(w->written, "3\n", 2);
+    expect(w, "3", "possible gap");
+    stop_follower(w);
+    free(w);
+}
+
+TEST(missing_file_and_endless_line_are_reported_but_a_buffered_line_is_not)
+{
+    struct world *w = open_quiet_world("1\n2");
+
+    expect(w, "1", "");
+    append(w->written, "\r3", 2);
+    expect(w, "", "its last line does not end");
+    w->written->name[0] = '\0';
+    expect(w, "", "it does not exist");
+    stop_follower(w);
+    free(w);
+}
+
 TEST(position_survives_encoding_and_other_bytes_are_rejected)
 {
-    const struct follow_position position = {1, 2, {3, 4, 5, 6}, 7, 8, 9};
+    const struct follow_position position = {1, 2, {3, 4, 5, 6}, 7, 8, 9, true};
     uint8_t memory[FOLLOW_POSITION_BYTES];
     struct bytes encoded = follow_position_encode(&position, memory);
     struct follow_position decoded;
@@ -516,6 +798,7 @@ TEST(position_survives_encoding_and_other_bytes_are_rejected)
     assert_true(follow_position_decode(&decoded, encoded));
     assert_int_equal(decoded.place.modified_ns, 6);
     assert_int_equal(decoded.previous_size, 9);
+    assert_true(decoded.is_finished);
     for (size_t size = 0; size < encoded.size; size++) {
         assert_false(follow_position_decode(&decoded, bytes_of(memory, size)));
     }
