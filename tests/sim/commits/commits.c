@@ -707,18 +707,30 @@ static void settle(struct commits *c, const char *what)
     } while (!world_within(c->w, are_settled, 0, 1000) || !are_imports_done(c));
 }
 
+/* A node with an emptied disk has no vote until the next election, although its id is listed. */
+static size_t votes_of(struct commits *c, const struct commit_roster *roster, uint64_t node)
+{
+    const struct control_node *voter = commit_roster_find_voter(roster, node);
+    const struct node *n = world_node(c->w, node);
+
+    return voter != NULL && n != NULL && voter->disk == commit_self(&n->commit)->epochs.disk ? 1
+                                                                                             : 0;
+}
+
 /* Crashes random nodes, but leaves a majority of the current voters running. */
 static void leave_some_down(struct commits *c)
 {
     struct commit_roster roster;
-    size_t voters;
+    size_t voters = 0;
 
     expect(c, operator_has_stable_voters, "the list of voters is stable");
     roster = c->all.agreement.roster;
-    voters = roster.voters_count;
+    for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
+        voters += votes_of(c, &roster, node);
+    }
     for (uint64_t i = 0; i < c->trouble.nodes / 2; i++) {
         uint64_t node = trouble_any_node(&c->trouble);
-        size_t votes = commit_roster_find_voter(&roster, node) != NULL ? 1 : 0;
+        size_t votes = votes_of(c, &roster, node);
 
         if (world_node(c->w, node) != NULL && commit_roster_is_majority(&roster, voters - votes)) {
             voters -= votes;
