@@ -46,6 +46,10 @@ void commit_acceptor_on_elect(
     }
     c->acceptor.promised = elect->term;
     store_and_answer(c, now_ms, from, EPOCH_PROMISE);
+    if (from != c->options.id && c->lead.phase == COMMIT_PHASE_CUTTING) {
+        /* This node can no longer answer its own cut, which would otherwise wait for a second. */
+        commit_messenger_refuse(c, c->options.id, c->lead.attempts, "");
+    }
 }
 
 void commit_acceptor_on_prepare(
