@@ -305,8 +305,15 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage
     uint64_t leader =
             c->local_cut.cut_id != 0 ? c->local_cut.leader : commit_leadership_find_leader(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, leader);
+    const struct shuffle_member_entry *elected =
+            commit_participants_find_node(c, c->acceptor.promised.leader);
 
     stage_reasons_set(&c->local_cut.blocked, blocked->items, blocked->count);
+    /* A new leader may hold an earlier report before gossip shows this node that it leads. */
+    if (elected != NULL && elected != entry && elected->facts.live &&
+            elected->facts.epochs.can_isolate) {
+        commit_local_cut_send_blocked(c, elected->facts.id);
+    }
     if (entry != NULL && compat_knows_blocked(&entry->facts)) {
         commit_local_cut_send_blocked(c, leader);
     }

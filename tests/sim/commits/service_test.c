@@ -125,6 +125,15 @@ TEST(killed_node_holds_up_nobody_and_its_sources_are_reported)
     strike_both_roles(kill_node);
 }
 
+TEST(stage_resumes_although_a_member_learns_late_that_the_leader_is_dead)
+{
+    struct service s;
+
+    begin(&s, 8);
+    kill_node(&s, LEADER);
+    end(&s);
+}
+
 static void expect_no_lost_source(const struct service *s)
 {
     for (size_t i = 0; i < world_programs(s->w); i++) {
