@@ -109,7 +109,11 @@ class Calls:
                 return "searching"
             self._commit(transaction, claim, end, further)
         except (BadBatch, Temporary) as failure:
-            self._fail(failure, time.monotonic() - began, records, place, suspects)
+            if further and isinstance(failure, BadBatch):  # Each batch may still succeed alone.
+                self._pace.stop_merging(time.monotonic(), time.monotonic() - began)
+                self._session.roll_back()
+            else:
+                self._fail(failure, time.monotonic() - began, records, place, suspects)
             return "searching"
         finally:
             self._inbox.watched_pid = None

@@ -42,9 +42,13 @@ class Pace:
         if merged_epochs == 0:
             self.call_s = (self.call_s + took_s) / 2 if self.call_s else took_s
         elif merged_epochs == 1 or took_s > merged_epochs * self.call_s:
-            self._merged, self._merge_at = MERGED_MIN, now + 50 * took_s
+            self.stop_merging(now, took_s)
         elif took_s < QUICK_S:
             self._merged = min(2 * self._merged, MERGED_MAX)
+
+    def stop_merging(self, now: float, took_s: float) -> None:
+        """The pause keeps the time that is wasted on such attempts small."""
+        self._merged, self._merge_at = MERGED_MIN, now + 50 * took_s
 
     def deadlock(self, now: float) -> None:
         """The period doubles if the deadlocks return soon after it."""
