@@ -230,6 +230,7 @@ static void continue_in(struct follow *f, const struct follow_listing *l, struct
     if (f->state != FOLLOW_SEEKING) {
         follow_file_close(&f->log, &f->reading.file);
         f->reading.file = *file;
+        f->reading.has_successor = false;
         keep_reading(f);
         return;
     }
@@ -258,6 +259,7 @@ static void begin_leaving(struct follow *f, uint64_t now_ms, struct follow_found
     }
     follow_file_close(&f->log, &f->leaving.next.file);
     f->leaving.next = *found;
+    f->reading.has_successor = true;
     f->state = FOLLOW_LEAVING;
 }
 

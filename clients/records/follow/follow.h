@@ -70,6 +70,7 @@ struct follow_reading {
     size_t start_size;
     bool has_passed_head; /* The file's first record has been read. */
     unsigned samples; /* How many records have shown the number of columns, up to two. */
+    bool has_successor; /* A later file has been found. */
     bool is_original; /* See struct follow_end. */
 };
 
@@ -102,6 +103,7 @@ struct follow_watch {
     uint64_t progress; /* This changes whenever a line is completed. */
     uint64_t rest_bytes; /* The first size of the incomplete line that was seen since then. */
     uint64_t waiting_ms; /* Since when there has been a reason to report a wait, or 0. */
+    uint64_t begun_ns; /* Identifies the file that was being read then. */
 };
 
 struct follow_options {

@@ -174,6 +174,55 @@ static bool begins_date(const char *text)
                        : digits > 6 && text[4] <= '1';
 }
 
+static bool is_written_later(const struct follow_entry *a, const struct follow_entry *b)
+{
+    return !follow_entry_is_compressed(a) && !follow_entry_is_compressed(b) &&
+           a->stat.modified_ns > b->stat.modified_ns;
+}
+
+/* True if the counter runs in a circle, as it does for the logs of Java's garbage collector. */
+static bool has_wrapped(const struct follow_listing *l, size_t count)
+{
+    size_t descents = 0;
+
+    for (size_t i = 1; i < count; i++) {
+        descents += is_written_later(&l->entries[i - 1], &l->entries[i]) ? 1 : 0;
+    }
+    return count > 2 && descents == 1 && is_written_later(&l->entries[0], &l->entries[count - 1]) &&
+           (l->log->files->has_pattern || l->entries[0].counter == 0);
+}
+
+/* Returns the date as the number YYYYMMDDHH if its hour can occur twice in local time, or else 0. */
+static uint64_t night_hour(const char *date)
+{
+    uint64_t hour = 0;
+    int digits = 0;
+
+    for (; *date != '\0' && digits <= 10; date++) {
+        if (isdigit((uint8_t)*date) && ++digits <= 10) {
+            hour = 10 * hour + (uint64_t)(*date - '0');
+        }
+    }
+    return digits > 10 && hour >= 2000000000 && hour % 100 >= 1 && hour % 100 <= 3 ? hour : 0;
+}
+
+/* An hour is repeated when daylight saving time ends, so times decide within such an hour. */
+static void sort_night_hours(struct follow_listing *l, size_t count, size_t date_at)
+{
+    for (size_t first = 0, end = 0; first < count; first = MAX(end, first + 1)) {
+        uint64_t hour =
+                night_hour(l->entries[first].name + MIN(date_at, l->entries[first].stem_size));
+
+        for (end = first;
+                hour != 0 && end < count && !follow_entry_is_compressed(&l->entries[end]) &&
+                night_hour(l->entries[end].name + MIN(date_at, l->entries[end].stem_size)) ==
+                        hour;) {
+            end++;
+        }
+        qsort(l->entries + first, end - first, sizeof(l->entries[0]), compare_times);
+    }
+}
+
 /* Chooses the order of the first `count` entries, which are sorted by name. */
 static void choose_order(struct follow_listing *l, size_t count)
 {
@@ -198,11 +247,13 @@ static void choose_order(struct follow_listing *l, size_t count)
     for (; at <= same; at += MAX(strspn(first->name + at, DIGITS), 1)) {
         if (begins_date(first->name + at)) {
             l->order = FOLLOW_BY_DATE;
+            sort_night_hours(l, count, at);
             return;
         }
     }
     /* A number with a leading zero may be an hour, and scattered numbers may be process ids. */
-    if (same >= first->counter_at && strspn(counter, DIGITS) <= COUNTER_DIGITS_MAX &&
+    if (same >= first->counter_at && !has_wrapped(l, count) &&
+            strspn(counter, DIGITS) <= COUNTER_DIGITS_MAX &&
             (l->log->files->has_pattern
                             ? count > 1 && (counter[0] != '0' || !isdigit((uint8_t)counter[1])) &&
                                       last->counter - first->counter <= 2 * (int64_t)count

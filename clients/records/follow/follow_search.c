@@ -56,21 +56,26 @@ enum match {
     UNCHANGED
 };
 
-/* Some compressors keep only the microseconds of a time. Others do not keep it, so that the previous
- * file can look later than the place, and is recognized by its size. */
+/* Some compressors keep only the microseconds of a time. A compression or a late line can make
+ * the previous file look later than the place, so that file is recognized by its size. */
 static enum match rate(const struct follow_listing *l, size_t index, const struct follow_file *file,
         const struct follow_place *place, uint64_t previous_size)
 {
+    bool is_same_time = file->stat.modified_ns / 1000 == place->modified_ns / 1000;
+
     if (follow_file_contains(l->log, file, place, NULL) != 1) {
         return NO_MATCH;
     }
-    if (file->stat.modified_ns / 1000 == place->modified_ns / 1000) {
-        return probe(l->log, file, place->offset) == 0 ? UNCHANGED : SAME_TIME;
+    if (is_same_time && probe(l->log, file, place->offset) == 0) {
+        return UNCHANGED;
     }
-    if (file->stat.is_compressed && place->offset <= FOLLOW_BANNER_BYTES &&
+    if (!file->is_live && place->offset <= FOLLOW_BANNER_BYTES &&
             has_size(l, index, previous_size) &&
             !(index > 0 && has_size(l, index - 1, previous_size))) {
         return EARLIER;
+    }
+    if (is_same_time) {
+        return SAME_TIME;
     }
     return file->stat.modified_ns < place->modified_ns ? EARLIER : LATER;
 }
@@ -166,16 +171,25 @@ static size_t first_after_lost(const struct follow_listing *l, const struct foll
 {
     struct follow_listing placed = *l;
     struct follow_file file;
+    size_t older = l->count;
     size_t index;
 
+    /* The newest dated file is an old one if the follower's file was deleted. */
+    if (older > 0 && l->entries[older - 1].kind == FOLLOW_LIVE &&
+            !(l->log->files->is_dated && end->place.head != 0)) {
+        older--;
+    }
     placed.total = l->count;
     index = follow_search_place(&placed, &end->previous, 0, &file);
     follow_file_close(l->log, &file);
-    if (index < l->count && !file.is_live && end->previous.head != end->place.head) {
+    /* Before the first file, a new file may match the previous one merely by its banner. */
+    if (index < older && end->previous.head != end->place.head &&
+            (end->previous_size > 0 || file.stat.is_compressed ||
+                    file.stat.modified_ns <= end->place.modified_ns)) {
         return index + 1;
     }
-    for (index = 0; index < l->count && l->entries[index].kind != FOLLOW_LIVE &&
-                    l->entries[index].stat.modified_ns <= end->place.modified_ns;) {
+    for (index = 0;
+            index < older && l->entries[index].stat.modified_ns <= end->place.modified_ns;) {
         index++;
     }
     return index;
@@ -207,7 +221,7 @@ static int open_successor(const struct follow_listing *l, const struct follow_en
         }
         /* A late line or a compression can put the previous file here, if times decide. */
         if (found->file.head != 0 &&
-                !(l->order == FOLLOW_BY_TIME && is_previous(end, found->file.head) &&
+                !(l->order != FOLLOW_BY_COUNTER && is_previous(end, found->file.head) &&
                         (!found->file.is_live || l->log->files->is_dated))) {
             return FOLLOW_FOUND_NEXT;
         }
@@ -303,13 +317,18 @@ static bool is_order_wrong(
         const struct follow_listing *l, const struct follow_end *end, size_t from)
 {
     const struct follow_entry *own = &l->entries[from];
+    bool is_unusual = own->counter > 0 && !l->log->files->has_pattern;
 
     if (l->order != FOLLOW_BY_COUNTER || own->kind == FOLLOW_LIVE || l->log->files->is_dated ||
             (from > 0 && end->previous.head != 0 && head_at(l, from - 1) == end->previous.head)) {
         return false;
     }
-    if (from > 0 && own->counter > 0 && !l->log->files->has_pattern &&
-            !follow_entry_is_compressed(own - 1) && own[-1].stat.modified_ns > end->begun_ns) {
+    if (is_unusual && end->previous.head == 0 && end->is_original && !end->was_live &&
+            !follow_entry_is_compressed(own) && own->stat.modified_ns != end->begun_ns) {
+        return true; /* The time of a finished file has changed, so the files were copied. */
+    }
+    if (is_unusual && from > 0 && !follow_entry_is_compressed(own - 1) &&
+            own[-1].stat.modified_ns > end->begun_ns) {
         return true;
     }
     return from + 1 < l->count && own[1].kind == FOLLOW_ROTATED &&

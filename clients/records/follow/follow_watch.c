@@ -96,6 +96,9 @@ static const char *find_obstacle(struct follow *f, uint64_t now_ms)
     if (f->searching.failing_ms != 0) {
         return f->searching.failure.text;
     }
+    if (f->reading.has_successor && now_ms < f->read_ms + FOLLOW_TROUBLE_MS) {
+        return "a program still writes to the rotated file; make it reopen its log";
+    }
     if (f->state != FOLLOW_READING && f->state != FOLLOW_FINISHED) {
         return NULL;
     }
@@ -124,7 +127,8 @@ void follow_watch_check(struct follow *f, uint64_t now_ms)
     follow_watch_skipped(f);
     follow_watch_previous(f);
     obstacle = find_obstacle(f, now_ms);
-    if (obstacle == NULL || f->watch.waiting_ms == 0) {
+    if (obstacle == NULL || f->watch.waiting_ms == 0 || f->watch.begun_ns != f->reading.begun_ns) {
+        f->watch.begun_ns = f->reading.begun_ns;
         f->watch.waiting_ms = obstacle == NULL ? 0 : now_ms;
     } else if (now_ms >= f->watch.waiting_ms + FOLLOW_WAIT_MS) {
         follow_watch_report(

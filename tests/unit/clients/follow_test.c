@@ -756,6 +756,24 @@ TEST(late_line_does_not_reverse_the_order_of_two_numbered_files)
     free(w);
 }
 
+TEST(names_that_repeat_an_hour_or_run_in_a_circle_are_ordered_by_time)
+{
+    static const char *const names[][3] = {{"log.1", "log.2", "log.0"},
+            {"log.20261025-0250", "log.20261025-0210", "log.20261025-0300"}};
+
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
+        struct world *w = open_quiet_world("1\n");
+
+        expect(w, "1", "");
+        rotate_to(w, names[i][0], "2\n");
+        rotate_to(w, names[i][1], "3\n");
+        rotate_to(w, names[i][2], "4\n");
+        expect(w, "234", "");
+        stop_follower(w);
+        free(w);
+    }
+}
+
 TEST(expiry_of_a_finished_file_is_a_possible_gap_only_after_a_restart)
 {
     struct world *w = open_quiet_world("1\n");
