@@ -65,6 +65,9 @@ ELSEWHERE = (
     "repeat those flags, or use another --name",  # follow_test.py
     "make the program reopen its log after each rotation",  # follow_nginx_test.py
     "add --rotated PATTERN, or add --accept-gap",  # follow_test.py
+    "or name their place with --rotated",  # follow_test.py
+    "or make the program reopen its log",  # follow_test.c
+    "make it reopen its log",  # follow_test.c
     "add --accept-gap to continue at its end",  # follow_test.c
     "add --skip-bad to skip and report such lines",  # follow_test.py
     "remove a file that is a copy, or else use another --name",  # follow_test.py

@@ -801,6 +801,28 @@ TEST(missing_file_and_endless_line_are_reported_but_a_buffered_line_is_not)
     expect(w, "", "its last line does not end");
     w->written->name[0] = '\0';
     expect(w, "", "it does not exist");
+    rotate_to(w, "", "4\n");
+    expect(w, "2\r34", "the previous file was deleted");
+    stop_follower(w);
+    free(w);
+}
+
+TEST(program_that_keeps_writing_to_the_rotated_file_is_reported_until_it_stops)
+{
+    struct world *w = open_quiet_world("1\n");
+    struct error err;
+    struct row row;
+
+    expect(w, "1", "");
+    rotate_to(w, "log.1", "2\n");
+    for (int i = 0; i < 30; i++, w->now_ms += 500) {
+        append(find(w, "log.1"), "x\n", 2);
+        assert_int_equal(read_on(w, &row, &err), FOLLOW_RECORD);
+        assert_int_equal(read_on(w, &row, &err), FOLLOW_IDLE);
+    }
+    assert_contains(w->reported.text, "still writes to the rotated file");
+    expect(w, "2", "rotated file");
+    expect(w, "", "");
     stop_follower(w);
     free(w);
 }
