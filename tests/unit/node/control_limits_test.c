@@ -204,7 +204,7 @@ static void check_commits(struct parts *p)
             {EPOCH_CANCEL, .cancel = {v, p->reason}},
             {EPOCH_PROMISE, .promise = state},
             {EPOCH_WRITTEN, .written = {v.term, n, n, n, v.names, v.names_count, v.partitions,
-                                    v.partitions_count}},
+                                    v.partitions_count, NULL, 0}},
             {EPOCH_ACCEPTED, .accepted = {v.term, n, n}},
             {EPOCH_REFUSE, .refuse = {state, n, p->reason}},
             {EPOCH_STATE, .state = state},
