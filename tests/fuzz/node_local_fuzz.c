@@ -39,7 +39,8 @@ static bool may_say(enum local_role role, uint8_t tag)
         return tag == SHUFFLE_TAG_CALL;
     case LOCAL_SOURCE:
         return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_DATA || tag == SHUFFLE_TAG_MARK ||
-               tag == SHUFFLE_TAG_FAIL || tag == SHUFFLE_TAG_HEADER || tag == SHUFFLE_TAG_POSITION;
+               tag == SHUFFLE_TAG_FAIL || tag == SHUFFLE_TAG_HEADER ||
+               tag == SHUFFLE_TAG_POSITION || tag == SHUFFLE_TAG_GRANT;
     case LOCAL_SINK:
         return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK ||
                tag == SHUFFLE_TAG_DONE || tag == SHUFFLE_TAG_FAIL;
