@@ -132,6 +132,8 @@ target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
 # With this seed, a node returns while the others keep reporting its sinks as lost.
 computing_test(sim_returning_node extended 5000 weft-sim --scenario files --row 1 --seed 8812185)
+# With this seed, two stages with slow sinks become ready in turns.
+computing_test(sim_two_slow_stages extended 5000 weft-sim --scenario files --row 1 --seed 7712540)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.

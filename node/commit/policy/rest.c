@@ -13,6 +13,8 @@ enum {
     NOISE_MS = 20,
     /* A stage is active if it was requested at most this long before the slow stage's latest cut. */
     ACTIVE_MS = 1000,
+    THROTTLED_MS = 500, /* A sink that needs this long is throttled by its node. */
+    YIELD_MS = 50,
 };
 
 static uint64_t typical_ms(const struct commit_stage_pace *pace)
@@ -61,6 +63,18 @@ static bool delays_quicker_stage(const struct commit *c, const struct commit_sta
     return false;
 }
 
+/* A throttled sink blocks the cut that directly follows its commit (shuffle/cut/pace.h). Its stage
+ * skips that cut, which would otherwise be aborted each time for another throttled stage. */
+static uint64_t end_of_rest(const struct commit *c, const struct commit_stage_pace *pace)
+{
+    uint64_t decided_ms = pace->rest_until_ms - REST_FACTOR * typical_ms(pace);
+
+    if (delays_quicker_stage(c, pace)) {
+        return pace->rest_until_ms;
+    }
+    return typical_ms(pace) >= THROTTLED_MS ? decided_ms + YIELD_MS : 0;
+}
+
 void commit_rest_update(struct commit *c, uint64_t now_ms)
 {
     bool may_rest = c->supports_intervals &&
@@ -69,11 +83,11 @@ void commit_rest_update(struct commit *c, uint64_t now_ms)
     c->agenda.rest_ends_ms = DEADLINE_NEVER;
     for (size_t i = 0; i < c->placements_count; i++) {
         struct commit_placement *p = &c->placements[i];
+        uint64_t ends_ms = now_ms < p->pace.rest_until_ms ? end_of_rest(c, &p->pace) : 0;
 
-        p->pace.must_rest =
-                may_rest && now_ms < p->pace.rest_until_ms && delays_quicker_stage(c, &p->pace);
+        p->pace.must_rest = may_rest && now_ms < ends_ms;
         if (p->pace.must_rest && p->demand.is_due) {
-            c->agenda.rest_ends_ms = MIN(c->agenda.rest_ends_ms, p->pace.rest_until_ms);
+            c->agenda.rest_ends_ms = MIN(c->agenda.rest_ends_ms, ends_ms);
         }
     }
 }
