@@ -7,7 +7,7 @@
 
 enum {
     REST_FACTOR = 4,
-    /* A stage is much quicker than another if that one needs QUICKER_FACTOR times as long, plus
+    /* A stage counts as much quicker if the slow stage needs QUICKER_FACTOR times as long, plus
      * NOISE_MS, which covers the scheduling delays of a busy machine. */
     QUICKER_FACTOR = 4,
     NOISE_MS = 20,

@@ -107,7 +107,7 @@ class Database:
         self._address = address
         self._password = self._parameters.get("password", "")
         self._may_alter = may_alter
-        self.tables_id = 0  # This is 0 while the tables are unknown, or those of release 0.5.
+        self.tables_id = 0  # This is 0 until the worker has connected to upgraded tables.
         self.upgrade_at = 0.0  # When a new connection next tries to upgrade the tables.
         self._upgrade_error = ""
         self._password_deadline = math.inf
