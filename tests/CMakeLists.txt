@@ -134,6 +134,9 @@ computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
 computing_test(sim_returning_node extended 5000 weft-sim --scenario files --row 1 --seed 8812185)
 # With this seed, two stages with slow sinks become ready in turns.
 computing_test(sim_two_slow_stages extended 5000 weft-sim --scenario files --row 1 --seed 7712540)
+# With this seed, a stage must stop resting as soon as its slow disk has recovered.
+computing_test(sim_recovered_stage extended 5000
+    weft-sim --scenario partitions --row 1 --seed 6612172)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.

@@ -44,7 +44,9 @@ void commit_rest_on_decided(struct commit *c, uint64_t now_ms, const struct epoc
 
         if (!p->demand.is_resting && !commit_skips_stage(value, bytes_text(p->stage))) {
             p->pace.recent_ms[p->pace.cuts++ % COUNT_OF(p->pace.recent_ms)] = p->pace.running_ms;
-            p->pace.rest_until_ms = now_ms + REST_FACTOR * typical_ms(&p->pace);
+            p->pace.decided_ms = now_ms;
+            p->pace.rest_until_ms =
+                    now_ms + REST_FACTOR * MIN(p->pace.running_ms, typical_ms(&p->pace));
             p->pace.cut_ms = now_ms - MIN(now_ms, p->pace.running_ms);
         }
     }
@@ -67,12 +69,10 @@ static bool delays_quicker_stage(const struct commit *c, const struct commit_sta
  * skips that cut, which would otherwise be aborted each time for another throttled stage. */
 static uint64_t end_of_rest(const struct commit *c, const struct commit_stage_pace *pace)
 {
-    uint64_t decided_ms = pace->rest_until_ms - REST_FACTOR * typical_ms(pace);
-
     if (delays_quicker_stage(c, pace)) {
         return pace->rest_until_ms;
     }
-    return typical_ms(pace) >= THROTTLED_MS ? decided_ms + YIELD_MS : 0;
+    return typical_ms(pace) >= THROTTLED_MS ? pace->decided_ms + YIELD_MS : 0;
 }
 
 void commit_rest_update(struct commit *c, uint64_t now_ms)

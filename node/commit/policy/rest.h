@@ -4,8 +4,10 @@
  * after each commit, for four times as long as its own sinks typically need. The quicker stage then
  * waits for it for at most a fifth of the time. Stages of similar speed keep sharing their cuts.
  *
- * The typical time is the median of the last three committed cuts, so one delayed cut earns no rest.
- * A stage does not rest after its placement has changed, nor while a node is shutting down. */
+ * The typical time is the median of the last three committed cuts, so one delayed cut earns no
+ * rest. If the latest cut was quicker, its time counts instead, so a stage that has recovered
+ * resumes at once. A stage does not rest after its placement has changed, nor while a node is
+ * shutting down. */
 #pragma once
 
 #include "node/commit/state/state.h"

@@ -92,8 +92,9 @@ struct commit_stage_pace {
     uint64_t running_ms;
     uint64_t recent_ms[3];
     uint64_t cuts;
-    /* When its latest committed cut began, and when a member last asked for one. */
+    /* When its latest committed cut began and was decided, and when a member last asked for one. */
     uint64_t cut_ms;
+    uint64_t decided_ms;
     uint64_t requested_ms;
     uint64_t rest_until_ms;
     /* The next cut leaves the stage out even if it is due. */
