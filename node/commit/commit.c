@@ -16,6 +16,7 @@
 #include "node/commit/acceptor/postponed.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
+#include "node/commit/leader/phases.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/learner/recovery.h"
@@ -179,6 +180,11 @@ void commit_on_partitions_installed(
     assert(c->claims.tables_in_transit > 0);
     c->claims.tables_in_transit--;
     commit_set_claims(c, now_ms, claims);
+}
+
+void commit_on_connection_lost(struct commit *c, uint64_t id)
+{
+    commit_phases_repeat_request(c, id);
 }
 
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)

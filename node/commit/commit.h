@@ -108,6 +108,9 @@ void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_p
 void commit_on_partitions_installed(
         struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims);
 
+/* Reports that a connection to or from the member has ended, which may have lost a message. */
+void commit_on_connection_lost(struct commit *c, uint64_t id);
+
 /* Reports that the member with that id has changed or was removed from the table. */
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
 

@@ -159,6 +159,7 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         break;
     case SHUFFLE_POOL_DOWN:
         on_link_down(n, action);
+        commit_on_connection_lost(&n->commit, action->peer);
         break;
     case SHUFFLE_POOL_UNREACHABLE:
         on_peer_unreachable(n, action);

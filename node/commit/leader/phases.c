@@ -434,6 +434,21 @@ void commit_phases_on_accepted(
 
 /* --- retransmission --- */
 
+void commit_phases_repeat_request(struct commit *c, uint64_t to)
+{
+    const struct commit_participant *participant = commit_participants_find(&c->lead, to);
+    const struct epoch_message elect = commit_phases_make_elect_message(c);
+
+    if (participant == NULL || participant->has_answered) {
+        return;
+    }
+    if (c->lead.phase == COMMIT_PHASE_ELECTING) {
+        commit_messenger_send(c, to, &elect);
+    } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_quorum_must_ask(c, to)) {
+        commit_phases_send_accept(c, to);
+    }
+}
+
 /* The list of participants is rebuilt, to include nodes that have returned. Earlier answers remain
  * valid, because what they report is on disk. */
 void commit_phases_retransmit(struct commit *c, uint64_t now_ms)

@@ -37,6 +37,9 @@ void commit_phases_send_accept(struct commit *c, uint64_t to);
 void commit_phases_on_accepted(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_accepted *accepted);
 
+/* Resends ELECT or ACCEPT to one member, if it still owes an answer. */
+void commit_phases_repeat_request(struct commit *c, uint64_t to);
+
 /* Resends ELECT or ACCEPT, or ends the phase if the missing answers are no longer needed. */
 void commit_phases_retransmit(struct commit *c, uint64_t now_ms);
 

@@ -155,6 +155,15 @@ TEST(node_that_is_cut_off_holds_up_nobody_and_its_sources_survive)
     strike_both_roles(cut_off_node);
 }
 
+TEST(returning_leader_repeats_the_request_that_a_replaced_connection_has_lost)
+{
+    struct service s;
+
+    begin(&s, 24);
+    cut_off_node(&s, LEADER);
+    end(&s);
+}
+
 static void pause_repeatedly(struct service *s, uint64_t node)
 {
     for (int i = 0; i < 8; i++) {
