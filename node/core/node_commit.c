@@ -120,6 +120,7 @@ static void publish_epochs_if_changed(struct node *n)
     const struct shuffle_member_epochs *own = &commit_self(&n->commit)->epochs;
     const struct shuffle_member_epochs *last = &n->published_epochs;
 
+    n->streams.has_slow_disk = own->has_slow_disk;
     if (last->is_known &&
             (own->keeper != last->keeper || own->epoch != last->epoch || own->disk != last->disk ||
                     own->history != last->history ||

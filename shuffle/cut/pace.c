@@ -98,8 +98,9 @@ static bool is_empty(const struct shuffle_sink *sink)
 uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     uint64_t normal_ms = shuffle_commit_wait_max_ms(st);
+    bool is_slow = sink->stage->slow_marks > 0 || st->has_slow_disk;
 
-    return sink->stage->slow_marks > 0 && normal_ms < PATIENCE_MS ? PATIENCE_MS : normal_ms;
+    return is_slow && normal_ms < PATIENCE_MS ? PATIENCE_MS : normal_ms;
 }
 
 void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink)

@@ -17,7 +17,7 @@
  * A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. A frozen sink
  * cannot be told from one that waits for a slow disk, so the node remembers that a sink of the
  * stage was evicted or has needed seconds for a mark. Until the stage's sink commits records
- * quickly again, it is given a minute. */
+ * quickly again, it is given a minute. So is every sink while the node's own disk is slow. */
 #pragma once
 
 #include "shuffle/flow/context.h"

@@ -75,6 +75,7 @@ struct shuffle_streams {
     bool must_recheck; /* the next turn must check all sources and sinks against the members */
     bool is_unsettled; /* another turn must run before the node waits for input */
     bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
+    bool has_slow_disk; /* set by the node while the writes of its own state are slow */
 
     /* Stages and their clients. */
     struct shuffle_stage *stages; /* in the order of their creation; `laminar` is always last */
