@@ -137,6 +137,10 @@ computing_test(sim_two_slow_stages extended 5000 weft-sim --scenario files --row
 # With this seed, a stage must stop resting as soon as its slow disk has recovered.
 computing_test(sim_recovered_stage extended 5000
     weft-sim --scenario partitions --row 1 --seed 6612172)
+# With this seed, a leader that is about to step down overtakes the election of its successor.
+computing_test(sim_handover extended 5000 weft-sim --scenario partitions --row 1 --seed 9912515)
+# With this seed, the sinks of a stage would be evicted one after another while all disks are slow.
+computing_test(sim_slow_sinks extended 5000 weft-sim --scenario partitions --row 1 --seed 4412634)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.

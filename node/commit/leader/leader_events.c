@@ -153,21 +153,32 @@ static void allow_for_pause(struct commit_lead *lead, uint64_t now_ms)
     }
 }
 
+/* Ends this node's term in favour of `leader`. That term may have overtaken the new leader's own,
+ * which learns so from the state instead of waiting a second for answers that never come. */
+static void follow(struct commit *c, uint64_t now_ms, uint64_t leader)
+{
+    if (c->lead.phase == COMMIT_PHASE_CUTTING) {
+        commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
+    }
+    if (c->lead.phase != COMMIT_PHASE_FOLLOWING) {
+        commit_leadership_step_down(c);
+        if (leader != 0) {
+            commit_messenger_send_state(c, leader, EPOCH_STATE_REQUEST);
+        }
+    }
+    commit_blocked_reset(c);
+}
+
 void commit_leader_events_tick(struct commit *c, uint64_t now_ms)
 {
     struct commit_lead *lead = &c->lead;
+    uint64_t leader = commit_leadership_find_leader(c);
 
     if (now_ms >= commit_postponed_deadline_ms(c)) {
         commit_postponed_flush(c);
     }
-    if (commit_leadership_find_leader(c) != c->options.id) {
-        if (lead->phase == COMMIT_PHASE_CUTTING) {
-            commit_phases_cancel_cut(c, now_ms, COMMIT_CUT_RETRY_MS);
-        }
-        if (lead->phase != COMMIT_PHASE_FOLLOWING) {
-            commit_leadership_step_down(c);
-        }
-        commit_blocked_reset(c);
+    if (leader != c->options.id) {
+        follow(c, now_ms, leader);
         return;
     }
     commit_stall_watch_tick(c, now_ms);
