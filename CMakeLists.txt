@@ -114,16 +114,16 @@ weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_U
 weft_folder(conf WITHOUT manual CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 
 # The local socket: what both ends share, the C library, and the commands that use it.
-weft_folder(clients/protocol CORE weft_shuffle weft_conf)
-weft_folder(clients/c CORE weft_clients_protocol
-    ADAPTORS weft_clients_protocol_adaptors weft_base_adaptors)
-weft_folder(clients WITHOUT "c|protocol" CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
+weft_folder(node/api CORE weft_shuffle weft_conf)
+weft_folder(clients/c CORE weft_node_api
+    ADAPTORS weft_node_api_adaptors weft_base_adaptors)
+weft_folder(clients WITHOUT c CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
     ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors)
 
-weft_folder(node WITHOUT "sim|program" CORE weft_gossip weft_shuffle weft_clients_protocol
+weft_folder(node WITHOUT "api|sim|program" CORE weft_gossip weft_shuffle weft_node_api
     PkgConfig::WEFT_ZLIB
     ADAPTORS weft_gossip_adaptors weft_shuffle_adaptors weft_conf_adaptors
-    weft_clients_protocol_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
+    weft_node_api_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
     $<TARGET_NAME_IF_EXISTS:PkgConfig::WEFT_HTTP>)
 # libmicrohttpd is loaded at run time, except in a static executable: the build needs only its
 # header.
@@ -217,7 +217,7 @@ if(NOT WEFT_SHARED)
         VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}
         LINK_DEPENDS ${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     target_link_libraries(libweft PRIVATE weft_flags
-        weft_clients_protocol_adaptors weft_base_adaptors)
+        weft_node_api_adaptors weft_base_adaptors)
     target_link_options(libweft PRIVATE ${WEFT_LINK_WHOLE} LINKER:--as-needed
         LINKER:--version-script=${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     file(RELATIVE_PATH up /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)

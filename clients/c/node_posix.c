@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "base/text/json_walk.h"
-#include "clients/protocol/fields.h"
 #include "clients/c/packer.h"
 #include "clients/c/stream_posix.h"
+#include "node/api/fields.h"
 
 enum {
     CONNECT_PAUSE_MS = 20, /* The pause between two attempts to connect. */

@@ -3,7 +3,7 @@
 
 #include "clients/c/files/commit_files.h"
 #include "clients/c/lifecycle/outcome.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 /* Requests the outcome of the file's checkpoint on an open connection. Returns the same as
  * client_wait_answer. */

@@ -7,7 +7,7 @@
 
 #include "clients/c/outcome_posix.h"
 #include "clients/c/weft.h"
-#include "clients/protocol/fields.h"
+#include "node/api/fields.h"
 
 enum {
     ANSWER_MS = 2000,

@@ -21,7 +21,7 @@
 
 #include "clients/c/files/commit_files_posix.h"
 #include "clients/c/lifecycle/outcome.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     /* How long a new run waits for the node to learn the latest epoch. A joining node needs a few

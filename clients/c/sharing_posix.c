@@ -6,7 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     MS_PER_S = 1000,

@@ -11,9 +11,9 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/text/write_json.h"
-#include "clients/c/stream_posix.h"
 #include "clients/c/files/thread_posix.h"
-#include "clients/protocol/fields.h"
+#include "clients/c/stream_posix.h"
+#include "node/api/fields.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {

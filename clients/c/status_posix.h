@@ -20,7 +20,7 @@
 
 #include "clients/c/files/batch_ages.h"
 #include "clients/c/files/batch_files_posix.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 /* --- a single text --- */
 

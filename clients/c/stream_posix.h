@@ -8,7 +8,7 @@
 
 #include "clients/c/marks.h"
 #include "clients/c/weft.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum stream_state {
     STREAM_ATTACHING,

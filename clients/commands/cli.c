@@ -5,8 +5,8 @@
 
 #include "base/edit.h"
 #include "base/macros.h"
-#include "clients/protocol/request.h"
 #include "conf/text.h"
+#include "node/api/request.h"
 #include "shuffle/wire/wire.h"
 
 enum {

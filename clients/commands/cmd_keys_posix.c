@@ -13,8 +13,8 @@
 #include "base/keyring.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/show.h"
-#include "clients/protocol/client_posix.h"
 #include "conf/key_file_posix.h"
+#include "node/api/client_posix.h"
 
 struct change {
     const struct cli *cli;

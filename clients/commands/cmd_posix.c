@@ -15,7 +15,7 @@
 #include "base/text/format.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/commands/start_hint_posix.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     SENTENCE_BYTES = 8 << 10, /* The size of a message, which may contain the longest path. */

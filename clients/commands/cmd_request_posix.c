@@ -14,7 +14,7 @@
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/commands/show.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     VALUE_MAX = 64 << 10, /* larger than any value that a node accepts */

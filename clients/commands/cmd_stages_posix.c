@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "clients/commands/stages.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     /* The time between the two requests. It exceeds the second that lies between two reports of a

@@ -11,10 +11,10 @@
 
 #include "base/xmalloc.h"
 #include "clients/commands/cmd.h"
-#include "clients/protocol/socket_path_posix.h"
 #include "conf/key_file_posix.h"
 #include "conf/text.h"
 #include "conf/value.h"
+#include "node/api/socket_path_posix.h"
 
 static const char system_file[] = "/etc/weft/weft.ini";
 

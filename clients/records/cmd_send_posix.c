@@ -13,9 +13,9 @@
 #include "clients/c/source_status_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
-#include "clients/protocol/client_posix.h"
 #include "clients/records/replay_posix.h"
 #include "clients/records/suggestion_posix.h"
+#include "node/api/client_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

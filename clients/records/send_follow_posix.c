@@ -6,8 +6,8 @@
 #include "base/hash.h"
 #include "base/xmalloc.h"
 #include "clients/c/source_posix.h"
-#include "clients/protocol/client_posix.h"
 #include "clients/records/follow/follow_watch.h"
+#include "node/api/client_posix.h"
 
 int send_follow_open(struct send_follow *s, struct send_input *input, struct error *err)
 {

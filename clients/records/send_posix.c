@@ -16,8 +16,8 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/show.h"
-#include "clients/protocol/client_posix.h"
 #include "clients/records/send_follow_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     BLOCKER_BYTES = 160,

@@ -4,7 +4,7 @@
 
 #include "clients/c/files/sink_dir_posix.h"
 #include "clients/commands/cmd.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     PAUSE_MS = 20,

@@ -13,8 +13,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "clients/protocol/client_posix.h"
-#include "clients/protocol/socket_path_posix.h"
+#include "node/api/client_posix.h"
+#include "node/api/socket_path_posix.h"
 #include "node/core/node.h"
 
 enum {

@@ -13,7 +13,7 @@
  * token always requires it. */
 #pragma once
 
-#include "clients/protocol/request_json.h"
+#include "node/api/request_json.h"
 
 enum {
     ADMIN_METHODS_BYTES = 32,

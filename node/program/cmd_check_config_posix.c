@@ -15,9 +15,9 @@
 #include "base/text/write_json.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/commands/start_hint_posix.h"
-#include "clients/protocol/socket_path_posix.h"
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
+#include "node/api/socket_path_posix.h"
 
 /* Where systemd finds the credentials of the installed service. */
 #define CHECK_CREDENTIALS "/etc/credstore"

@@ -22,7 +22,7 @@
 #include "base/text/format.h"
 #include "clients/c/find_posix.h"
 #include "clients/commands/show.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 #include "node/program/dev_cluster_posix.h"
 
 enum {

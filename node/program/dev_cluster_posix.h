@@ -16,7 +16,7 @@
 #include <sys/types.h>
 
 #include "clients/commands/cli.h"
-#include "clients/protocol/socket_path_posix.h"
+#include "node/api/socket_path_posix.h"
 
 enum {
     DEV_PATH_BYTES = PATH_MAX + 32, /* Room for a directory and one of our file names. */

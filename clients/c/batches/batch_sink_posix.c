@@ -9,12 +9,12 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/c/batches/batch_sink_internal_posix.h"
-#include "clients/protocol/fields.h"
+#include "clients/c/files/thread_posix.h"
 #include "clients/c/outcome_posix.h"
 #include "clients/c/sink_posix.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/stream_posix.h"
-#include "clients/c/files/thread_posix.h"
+#include "node/api/fields.h"
 #include "shuffle/wire/record.h"
 
 enum {

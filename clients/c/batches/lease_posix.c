@@ -3,7 +3,7 @@
 #include <time.h>
 
 #include "clients/c/stream_posix.h"
-#include "clients/protocol/fields.h"
+#include "node/api/fields.h"
 
 enum {
     ANSWER_MS = 200, /* This is short, because an attached sink reads no records meanwhile. */

@@ -11,7 +11,7 @@
 #include "base/files/entries_posix.h"
 #include "base/writer.h"
 #include "clients/c/files/epoch_marker_posix.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -1,6 +1,6 @@
 #include "clients/c/lifecycle/outcome.h"
 
-#include "clients/protocol/fields.h"
+#include "node/api/fields.h"
 
 enum outcome outcome_read(struct bytes json, uint64_t epoch)
 {

@@ -5,7 +5,7 @@
 
 #include "base/hash.h"
 #include "clients/c/source_posix.h"
-#include "clients/protocol/fields.h"
+#include "node/api/fields.h"
 #include "shuffle/wire/passed.h"
 
 enum {

@@ -15,8 +15,8 @@
 
 #include "clients/c/files/commit_files.h"
 #include "clients/c/weft.h"
-#include "clients/protocol/client_posix.h"
 #include "clients/records/pipe/unsent.h"
+#include "node/api/client_posix.h"
 
 /* The caller sets both fields, and surveys `unsent` before the first check. */
 struct outdated {

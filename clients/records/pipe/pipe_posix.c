@@ -12,13 +12,13 @@
 #include "clients/c/batches/batches_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
-#include "clients/protocol/client_posix.h"
 #include "clients/records/pipe/dead_letters_posix.h"
 #include "clients/records/pipe/outdated_posix.h"
 #include "clients/records/pipe/pipe_directory_posix.h"
 #include "clients/records/pipe/runner_posix.h"
 #include "clients/records/send_posix.h"
 #include "clients/records/standby_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     TERM_MS = 2000, /* The time from SIGTERM to SIGKILL. */

@@ -19,8 +19,8 @@
 #include "base/files/entries_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "clients/protocol/client_posix.h"
 #include "clients/records/spool/spool_format.h"
+#include "node/api/client_posix.h"
 
 enum {
     /* A new file is visible a moment before the kernel counts its writer. */

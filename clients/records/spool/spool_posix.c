@@ -15,7 +15,7 @@
 #include "base/files/entries_posix.h"
 #include "base/keyring.h"
 #include "base/text/format.h"
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,

@@ -12,7 +12,7 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "base/text/write_json.h"
-#include "clients/protocol/request_json.h"
+#include "node/api/request_json.h"
 #include "node/core/cluster/destinations.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sink_reports.h"

@@ -6,7 +6,7 @@
  * summary is merged into the view (pipeline/view.h) as it arrives, and is not kept. */
 #pragma once
 
-#include "clients/protocol/request.h"
+#include "node/api/request.h"
 #include "node/core/pipeline/view.h"
 #include "node/core/state/state.h"
 

@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "base/macros.h"
-#include "clients/protocol/request.h"
-#include "clients/protocol/request_json.h"
+#include "node/api/request.h"
+#include "node/api/request_json.h"
+#include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
-#include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sink_reports.h"
 #include "node/core/cluster/source_reports.h"
@@ -18,10 +18,10 @@
 #include "node/core/report/timeline.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/events.h"
-#include "node/core/requests/source_names.h"
-#include "node/core/requests/stage_keys.h"
 #include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
+#include "node/core/requests/source_names.h"
+#include "node/core/requests/stage_keys.h"
 #include "node/core/requests/values.h"
 #include "node/core/state/output.h"
 

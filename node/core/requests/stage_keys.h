@@ -2,7 +2,7 @@
  * `forget_stage`. */
 #pragma once
 
-#include "clients/protocol/request.h"
+#include "node/api/request.h"
 #include "node/core/state/state.h"
 
 /* Answers from what this node knows, without asking the leader. */

@@ -6,9 +6,9 @@
 #pragma once
 
 #include "base/addr.h"
-#include "clients/protocol/request.h"
 #include "gossip/gossip.h"
 #include "gossip/sealing.h"
+#include "node/api/request.h"
 #include "node/checkpoint/checkpoint.h"
 #include "node/commit/commit.h"
 #include "node/core/state/sample.h"

@@ -8,9 +8,9 @@
 #include <sys/un.h>
 
 #include "clients/commands/cmd.h"
-#include "clients/protocol/request_json.h"
 #include "clients/records/recv_posix.h"
 #include "clients/records/send_posix.h"
+#include "node/api/request_json.h"
 
 enum {
     WORDS_MAX = 16,

@@ -4,7 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "clients/protocol/socket_path_posix.h"
+#include "node/api/socket_path_posix.h"
 #include "tests/cmocka.h"
 
 enum {

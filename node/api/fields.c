@@ -1,4 +1,4 @@
-#include "clients/protocol/fields.h"
+#include "node/api/fields.h"
 
 #include <string.h>
 

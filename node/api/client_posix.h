@@ -21,7 +21,7 @@
 #include "base/error.h"
 #include "base/frames/frame.h"
 #include "base/writer.h"
-#include "clients/protocol/request.h"
+#include "node/api/request.h"
 
 enum {
     CLIENT_READ_BYTES = 128 << 10, /* The minimum free space for each read. */

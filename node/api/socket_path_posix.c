@@ -1,4 +1,4 @@
-#include "clients/protocol/socket_path_posix.h"
+#include "node/api/socket_path_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-#include "clients/protocol/request.h"
+#include "node/api/request.h"
 
 #include <assert.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-#include "clients/protocol/request_report.h"
+#include "node/api/request_report.h"
 
 #include <assert.h>
 #include <stddef.h>

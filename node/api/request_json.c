@@ -1,4 +1,4 @@
-#include "clients/protocol/request_json.h"
+#include "node/api/request_json.h"
 
 #include <json-c/json.h>
 

@@ -1,4 +1,4 @@
-#include "clients/protocol/client_posix.h"
+#include "node/api/client_posix.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "clients/protocol/socket_path_posix.h"
+#include "node/api/socket_path_posix.h"
 #include "shuffle/wire/wire.h"
 
 uint64_t client_now_ms(void)

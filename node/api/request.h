@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "clients/protocol/request_report.h"
+#include "node/api/request_report.h"
 
 enum {
     REQUEST_KEYS_MAX = 64, /* The most rows that the answer to `keys` can have. */

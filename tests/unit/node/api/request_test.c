@@ -1,6 +1,6 @@
 /* Parsing of CALL requests, and the messages for invalid ones. */
 #include "base/macros.h"
-#include "clients/protocol/request_json.h"
+#include "node/api/request_json.h"
 #include "tests/cmocka.h"
 
 TEST(every_command_is_understood)
